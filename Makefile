@@ -15,8 +15,8 @@ RELEASE_CHECKS = fuzz-bolt fuzz tck drawn writes restricted simulate life instal
 help:
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile | expand -t 16
 
-verify: lint  ## lint, and run the tests that need no cluster; changes nothing
-	$(PYTHON) -m pytest -q -m "not cluster and not slow"
+verify: lint  ## lint, and run the quick tier of the tests without its cluster; changes nothing
+	$(PYTHON) -m pytest -q -n 3 --tier=quick -m "not cluster"
 
 lint:  ## check format, lint rules, types, imports and dead code
 	$(PYTHON) -m ruff format --check .
@@ -36,7 +36,7 @@ site:  ## build the manual as a site with search, in build/site
 	mkdir -p build/pages
 	$(PYTHON) -m mkdocs build --config-file docs/mkdocs.yml
 
-test:  ## run the tests of CI, including those that start real clusters
+test:  ## run the quick and the extended tier, as CI does, with real clusters
 	$(PYTHON) -m pytest -q -n 3 -m "not slow"
 
 # The README's tests on Linux, under an imitation of macOS (tests/support/macos). As there, a process may open
@@ -47,7 +47,7 @@ macos:
 	mkdir -p $$top/private/var/T && ln -s private/var $$top/var && ulimit -S -n 256 && \
 	TMPDIR=$$top/var/T/ PYTHONPATH=$(CURDIR)/tests/support/macos $(PYTHON) -m pytest -q --assert=plain $(TESTS)
 
-slow: libraries  ## run the tests that take too long for CI
+slow: libraries  ## run the tests that CI leaves out
 	# What some examples want besides.
 	$(PYTHON) -m pip install -q build ipykernel 'ray[serve]' onnxruntime 'tokenizers>=1' huggingface_hub
 	$(PYTHON) -m pip install -q s3fs 'moto[s3]' flask flask-cors 'ladybug==0.22.*'

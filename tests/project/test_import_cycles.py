@@ -4,7 +4,6 @@ import re
 from pathlib import Path
 
 import networkx
-import pytest
 
 ROOT = Path(__file__).parents[2]
 IMPORT = re.compile(
@@ -50,7 +49,6 @@ def cycles(graph):
     return [group for group in networkx.strongly_connected_components(graph) if len(group) > 1]
 
 
-@pytest.mark.extended
 def test_only_the_listed_references_close_a_cycle():
     graph = import_graph()
     assert set(BACK_REFERENCES) <= set().union(*cycles(graph)), "an exception is no longer needed"

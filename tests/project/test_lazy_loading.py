@@ -12,6 +12,8 @@ from rayft._lazy_modules import LazyModule
 from rayft.graph.cypher.compiler import compile as compiler
 from tests.project.test_import_cycles import import_graph
 
+pytestmark = pytest.mark.extended(needs="subprocesses")
+
 ROOT = Path(__file__).parents[2]
 
 
@@ -25,7 +27,6 @@ def run(directory, program):
     return {name[len("rayft.") :] for name in done.stdout.split() if name.startswith("rayft.")}
 
 
-@pytest.mark.extended
 def test_each_lazy_module_is_the_one_that_type_checkers_see():
     paths = [path for top in ("actors", "graph") for path in (ROOT / top).rglob("*.py")]
     texts = [text for path in paths if "LazyModule(" in (text := path.read_text("utf-8"))]
@@ -71,7 +72,6 @@ FEATURES = (
 
 # A module costs about a millisecond. The limits leave a tenth for growth; beyond that, look for a
 # feature that can wait for its first use.
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("program", "modules_max", "unused"),
     [
@@ -89,7 +89,6 @@ def test_a_program_loads_few_modules(tmp_path, program, modules_max, unused):
     assert len(loaded) <= modules_max
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("module", "make"),
     [
@@ -134,13 +133,11 @@ atexit.register(db.backup, "last.backup")
 """
 
 
-@pytest.mark.extended
 def test_features_can_be_first_used_in_many_threads_and_at_exit(tmp_path):
     run(tmp_path, FIRST_USES)
     assert (tmp_path / "last.backup").exists()
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("mistake", "meant"),
     [("RETURN apoc.coll.summ([1])", "apoc.coll.sum"), ("CALL db.lables()", "db.labels")],
@@ -166,7 +163,6 @@ for statement in ("RETURN apoc.coll.sum([1])", "SHOW DATABASES"):
 """
 
 
-@pytest.mark.extended
 def test_a_program_whose_files_were_replaced_is_told_to_restart(tmp_path):
     run(tmp_path, LEFT_BEHIND)
 

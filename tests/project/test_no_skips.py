@@ -6,6 +6,8 @@ from pathlib import Path
 
 import pytest
 
+pytestmark = pytest.mark.extended(needs="subprocesses")
+
 TESTS = """
 import pytest
 @pytest.mark.skipif(True, reason="needs the command sshd")
@@ -15,7 +17,6 @@ def test_expected(): pytest.skip("not applicable")
 """
 
 
-@pytest.mark.extended
 def test_only_expected_skips_pass(tmp_path: Path) -> None:
     (tmp_path / "test_some.py").write_text(TESTS)
     (tmp_path / "test_whole.py").write_text("import pytest\npytest.importorskip('absent')")

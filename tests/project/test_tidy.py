@@ -308,7 +308,6 @@ def _allowed(finding: str, source: Source, exceptions: dict[str, str]) -> str | 
     return next((key for key in keys if key in exceptions), None)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("rule", "exceptions"),
     [
@@ -340,7 +339,6 @@ def test_packages(rule: Rule, exceptions: dict[str, str]) -> None:
     assert set(exceptions) == used, "an exception that nothing needs any more"
 
 
-@pytest.mark.extended
 def test_there_is_something_to_judge() -> None:
     assert {source.path.partition("/")[0] for source in files()} >= set(PACKAGES)
 
@@ -484,7 +482,6 @@ def _assignments(node: ast.Assign) -> Iterator[tuple[ast.expr, ast.expr]]:
         yield from zip(targets, node.value.elts if is_paired else repeat(node.value), strict=False)
 
 
-@pytest.mark.extended
 def test_no_object_is_finished_by_assigning_it_a_callback() -> None:
     """An object is whole when it is made: its constructor takes what it calls."""
     places = ("actors/database/", "actors/launch/")
@@ -506,7 +503,6 @@ def test_files_of_tests_have_names_of_their_own() -> None:
 # --- Documents ------------------------------------------------------------------------------------
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("name", ["run", "test"])
 def test_readme_has_the_command(name: str) -> None:
     """What .ci/run relies on: a marker, and under it a fenced block of one line."""

@@ -9,8 +9,6 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-import pytest
-
 ROOT = Path(__file__).parents[2]
 READS_THE_CLOCK = re.compile(
     r"\btime\.(time|time_ns|strftime|gmtime|localtime|ctime)\b|\bfrom time import|CLOCK_REALTIME"
@@ -87,7 +85,6 @@ USES = {
 }
 
 
-@pytest.mark.extended
 def test_the_manual_lists_each_use_of_the_wall_clock() -> None:
     found = {
         path.relative_to(ROOT).as_posix().removeprefix("actors/")

@@ -14,6 +14,8 @@ from rayft.actors.base import limits
 from rayft.actors.database.gateway.commands import transactions
 from tests.system.cluster.running import eventually
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 PAGE = Path(__file__).parents[3] / "docs/reference/cypher/running-queries.md"
 SLOW = "CALL apoc.util.sleep(50000)"
 
@@ -23,7 +25,6 @@ def statuses(db: rayft.Database, database: str) -> list[str]:
     return sorted(row["status"] for row in rows if row["database"] == database)
 
 
-@pytest.mark.extended
 def test_the_recipes_find_and_end_only_slow_queries(monkeypatch: pytest.MonkeyPatch) -> None:
     first, ending = re.findall(
         r"^    SHOW TRANSACTIONS.*(?:\n    .*)*", PAGE.read_text("utf-8"), re.M

@@ -1,4 +1,4 @@
-"""Each guide begins with code, and all of its code runs and prints what the guide shows.
+"""All code of each guide runs and prints what the guide shows.
 
 The guides share one cluster. A database in this process stands in for a second one at port 7690.
 """
@@ -6,10 +6,8 @@ The guides share one cluster. A database in this process stands in for a second 
 from __future__ import annotations
 
 import os
-import re
 import shutil
 import sys
-from collections import Counter
 from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
@@ -22,6 +20,8 @@ from tests.project.manual.examples import examples
 from tests.project.manual.reader import ELSEWHERE, WAYS, Reader
 from tests.support import sql_servers
 from tests.system.cluster.running import ROOT, Cluster, free_ports, new_place
+
+pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
 
 FOLDER = ROOT / "docs" / "guides"
 # Last, since an erasure would wait for the first one's archive, and the others change servers.
@@ -51,49 +51,6 @@ MATCH (u) REMOVE u:__mg_vertex__, u.__mg_id__;
 WHOLE_GRAPH = "MATCH (a)-[r]->(b) RETURN [n IN [a, b] | [labels(n), properties(n)]], properties(r)"
 
 
-def problems_of(name: str, text: str) -> list[str]:
-    """What keeps a block of a guide from being run."""
-    blocks = examples(f"guides/{name}", {}, text)
-    fences = len(re.findall(r"^\s*(?:```|~~~)", text, re.MULTILINE))
-    prose = re.sub(r"^```.*?^```$", "", text, flags=re.DOTALL | re.MULTILINE)
-    problems = re.findall(r"\n\n {4,}\S.*", prose)  # a block by indentation
-    if fences != 2 * sum(1 + bool(block.expected) for block in blocks):
-        problems.append("a block is indented, has no language, or is the output of none")
-    for kind, count in Counter(block.kind for block in blocks).items():
-        if kind not in WAYS and ELSEWHERE.get((name, kind), (0,))[0] != count:
-            problems.append(f"no test runs the blocks of the kind {kind}")
-    known = ("sh", "cypher", "python")
-    return problems + [one.code for one in blocks if not one.kind and one.language not in known]
-
-
-@pytest.mark.parametrize("name", GUIDES)
-def test_a_guide_begins_with_code_and_a_test_runs_each_block(name: str) -> None:
-    text = (FOLDER / name).read_text("utf-8")
-    assert "```" in text.partition("\n## ")[0]
-    assert problems_of(name, text) == []
-
-
-@pytest.mark.parametrize(
-    "block",
-    [
-        "    rayft status",
-        "```\nrayft status\n```",
-        "```py\nprint()\n```",
-        "```text\nready\n```",
-        "1. Run:\n   ```sh\n   rayft status\n   ```",
-        "<!-- example:skip -->\n```sh\nrayft status\n```",
-        "<!-- example:ray -->\n```python\nprint()\n```",
-    ],
-)
-def test_a_block_that_no_test_runs_is_found(block: str) -> None:
-    assert problems_of("ray.md", f"{(FOLDER / 'ray.md').read_text('utf-8')}\n{block}\n")
-
-
-def test_the_other_tests_read_their_guides() -> None:
-    for (name, _), (_, test) in ELSEWHERE.items():
-        assert f"guides/{name}" in (ROOT / test).read_text("utf-8")
-
-
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[Cluster]:
     with new_place() as place:
@@ -105,11 +62,10 @@ def cluster() -> Iterator[Cluster]:
         running.stop()
 
 
-@pytest.mark.cluster
 @pytest.mark.parametrize(
     ("name", "starts_servers"),
     [pytest.param(name, True, marks=pytest.mark.slow) for name in STARTING]
-    + [pytest.param(name, False, marks=pytest.mark.extended) for name in GUIDES],
+    + [(name, False) for name in GUIDES],
 )
 def test_a_guide_works(
     cluster: Cluster, name: str, starts_servers: bool, monkeypatch: pytest.MonkeyPatch

@@ -19,6 +19,8 @@ from tests.project.manual.examples import examples
 from tests.servers.gateway.running import GatewayProcess
 from tests.system.cluster.running import eventually, free_ports, new_place
 
+pytestmark = pytest.mark.extended(needs="other programs")
+
 LIBRARIES = Path(os.environ.get("LIBRARIES", "none"))  # ``make slow`` installs them
 # A client of MCP, which starts the server as its configuration says, and calls each tool.
 MCP_CLIENT = """
@@ -71,7 +73,6 @@ def output_of(environment: Path, *arguments: str) -> str:
     return ended.stdout
 
 
-@pytest.mark.extended
 def test_the_web_service() -> None:
     pytest.importorskip("fastapi")
     program, command = examples("guides/web-service.md", {7687: 7687})

@@ -75,7 +75,6 @@ def named_files(name: str, text: str) -> set[str]:
     }
 
 
-@pytest.mark.extended
 def test_named_files_exist() -> None:
     """A text may leave out the folders that a file is in."""
     endings = {path.split("/", depth)[-1] for path in files() for depth in range(8)}

@@ -13,7 +13,6 @@ from tests.project.manual.reference import FOLDER, PAGES, generate
 ROOT = FOLDER.parents[1]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("name", PAGES)
 def test_a_generated_page_is_up_to_date(name: str) -> None:
     assert (FOLDER / name).read_text("utf-8") == generate(name), "run: make reference"
@@ -23,7 +22,6 @@ def test_the_performance_chart_shows_its_table() -> None:
     assert CHART.read_text("utf-8") == chart(PAGE.read_text("utf-8")), "run: make reference"
 
 
-@pytest.mark.extended
 def test_every_code_in_the_source_is_in_the_list_of_codes() -> None:
     """Otherwise the reference lacks it, and clients get the GQLSTATUS of an unexpected error."""
     sources = [path for top in ("actors", "graph") for path in (ROOT / top).rglob("*.py")]

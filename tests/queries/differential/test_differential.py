@@ -29,6 +29,8 @@ from tests.queries.differential.recursive import recursive
 from tests.queries.drawn.settings import COUNTING, MEMOIZING, PATH_METHODS, always_counting
 from tests.queries.drawn.thresholds import extremes
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 # The functions that must each have answered in a run of many questions.
 METHODS = [
     (best.BestPathsOperator, "_best"),
@@ -68,18 +70,15 @@ def _compared(script, seeds, *prefixes):
     return sum(kinds, Counter())
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("script", [scripts.queries, scripts.pipelines])
 def test_rewrites_change_no_answer(script):
     assert _compared(script, range(3))["with rows"] > 15, "no rows cannot tell a wrong plan"
 
 
-@pytest.mark.extended
 def test_counted_matches_give_the_answers_of_listed_ones():
     assert _compared(scripts.counted, range(4), *COUNTING)["with rows"] > 30
 
 
-@pytest.mark.extended
 def test_a_restricted_user_counts_what_an_administrator_counts_on_a_copy():
     kinds = Counter()
     with always_counting():
@@ -90,7 +89,6 @@ def test_a_restricted_user_counts_what_an_administrator_counts_on_a_copy():
     assert kinds["read"] > 40, kinds
 
 
-@pytest.mark.extended
 def test_each_method_for_paths_agrees_with_listing(monkeypatch):
     unused = {name for _, name in METHODS}
 
@@ -113,7 +111,6 @@ def test_each_method_for_paths_agrees_with_listing(monkeypatch):
     assert not unused
 
 
-@pytest.mark.extended
 def test_a_wrong_rewrite_is_noticed(monkeypatch):
     def without_filters(plan, _):
         return bottom_up(plan, lambda node: node.input if isinstance(node, Filter) else node)
@@ -123,7 +120,6 @@ def test_a_wrong_rewrite_is_noticed(monkeypatch):
         _compared(scripts.queries, range(3))
 
 
-@pytest.mark.extended
 def test_a_relationship_that_is_used_twice_is_noticed(monkeypatch):
     monkeypatch.setattr(terms, "_same_link", lambda *_: iter(()))
     with pytest.raises(Difference, match="drawn: "):

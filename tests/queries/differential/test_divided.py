@@ -21,7 +21,7 @@ from tests.queries.differential.restricted import _random_grants, _restrictions
 from tests.queries.drawn.settings import COUNTING, applied
 from tests.queries.drawn.thresholds import extremes
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.extended(needs="generated cases")
 
 UNIQUE = tuple(f"CREATE CONSTRAINT FOR (n:{label}) REQUIRE n.u IS UNIQUE" for label in "AB")
 

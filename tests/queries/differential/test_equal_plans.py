@@ -32,10 +32,12 @@ from tests.queries.differential.respellings import (
 from tests.queries.tck.__main__ import FOLDER
 from tests.queries.tck.features import read_feature
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 _TOP = Path(__file__).parents[3]
 _FEATURES = FOLDER / "features"
 _SEEDS = [
-    pytest.param(0, marks=pytest.mark.extended),
+    0,
     *(pytest.param(seed, marks=pytest.mark.slow) for seed in (1, 2, 3)),
 ]
 
@@ -79,7 +81,7 @@ def _compare(texts, seed):
     return changed
 
 
-@pytest.mark.skipif(not _FEATURES.is_dir(), reason="RAYFT_TCK does not name the openCypher TCK")
+@pytest.mark.skipif(not _FEATURES.is_dir(), reason="no openCypher TCK: see tests/README.md")
 @pytest.mark.parametrize("seed", _SEEDS)
 def test_statements_of_the_tck(seed):
     # Of the examples of an outline, which mostly differ in literals, each seed takes one.
@@ -132,7 +134,6 @@ def _steps(query):
     ]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("text", _WITH_READ_LITERALS)
 def test_comments_and_keywords_hide_no_literal_from_the_planner(text):
     engine, random, expected = Engine(), Random(text), _steps(parse(text))

@@ -11,6 +11,8 @@ from rayft.graph.errors import GraphError
 from tests.queries.differential.neo4j_writes import CONTENTS, ERROR, cases, digest, recorded
 from tests.unit.graph.engine_support import Graph
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 # ``docs/reference/cypher/differences.md`` explains these to users.
 _REASONS = {
     "clauses": "Neo4j's plan may take a row through several clauses before the next row",
@@ -38,8 +40,8 @@ def _answer(case, text):
 
 def _checks():
     for number, case in enumerate(cases()):
-        mark = pytest.mark.extended if case.group == "position" else pytest.mark.slow
-        yield pytest.param(case, "", marks=mark, id=f"{number}")
+        marks = [] if case.group == "position" else [pytest.mark.slow]
+        yield pytest.param(case, "", marks=marks, id=f"{number}")
         yield pytest.param(
             case, "CYPHER optimizer=off ", marks=pytest.mark.slow, id=f"{number}-off"
         )

@@ -12,14 +12,14 @@ from tests.queries.differential.compare import Difference
 from tests.queries.differential.restricted import check_seed
 from tests.queries.differential.restricted_statements import PROCEDURES
 
+pytestmark = pytest.mark.extended(needs="generated cases")
 
-@pytest.mark.extended
+
 def test_a_restricted_user_gets_what_an_administrator_gets_on_a_copy() -> None:
     kinds = sum(map(check_seed, range(1, 7)), Counter[str]())
     assert kinds["read"] > 20 and kinds["written"] > 10 and kinds["refused"], kinds
 
 
-@pytest.mark.extended
 def test_every_procedure_answers_as_on_a_copy() -> None:
     kinds = check_seed(29, list(PROCEDURES), conditions=False)
     assert kinds["read"] > 60 and kinds["written"] > 20 and kinds["refused"], kinds

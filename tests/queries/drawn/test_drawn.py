@@ -14,8 +14,9 @@ from rayft.graph.traversal.network import SubgraphNetwork
 from tests.queries.drawn.settings import applied, draw, shrunk
 from tests.queries.drawn.thresholds import declared, sources
 
+pytestmark = pytest.mark.extended(needs="subprocesses")
 
-@pytest.mark.extended
+
 def test_drawn_settings_change_no_answer(pytestconfig):
     """They run in their own process, because other tests keep chunks of the usual size."""
     # ``test_differential.py`` has recursive scripts, and the referee has a deadline.
@@ -24,7 +25,6 @@ def test_drawn_settings_change_no_answer(pytestconfig):
     subprocess.run(command, cwd=pytestconfig.rootpath, check=True)
 
 
-@pytest.mark.extended
 def test_a_change_reaches_imports_derived_constants_and_classes():
     def values():
         return names.COPIED_MAX, digest._HELD_BYTES_MAX, SubgraphNetwork.narrow_nodes_max
@@ -40,7 +40,6 @@ def test_a_change_reaches_imports_derived_constants_and_classes():
     assert values() == before
 
 
-@pytest.mark.extended
 def test_no_threshold_is_a_default_which_a_change_would_miss():
     for module, text in sources().items():
         own = {one.name for one in declared().values() if one.owner is module}

@@ -10,6 +10,8 @@ import pytest
 from rayft.graph.engine import QueryLimits
 from tests.unit.graph.engine_support import Graph
 
+pytestmark = pytest.mark.extended(needs="large data")
+
 LAST = 32
 # A run may look at its deadline this often. A listing does so for every few thousand paths.
 CHECKS_MAX = 600
@@ -60,13 +62,11 @@ def histogram(value, initial=0.0):
     return found
 
 
-@pytest.mark.extended
 def test_a_filter_towards_a_fixed_end():
     expected = histogram(lambda total, *_: total > 3.0)[True]
     assert answer(f"{TO_END} WHERE {TOTAL} > 3.0 RETURN count(*)") == [(expected,)]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("text", "value"),
     [
@@ -83,7 +83,6 @@ def test_a_histogram_and_the_extremes_towards_a_fixed_end(text, value):
     assert answer(f"{TO_END} RETURN min({text})") == [(min(expected),)]
 
 
-@pytest.mark.extended
 def test_rows_keep_their_starts_and_their_repeated_ends():
     text = (
         f"UNWIND [{LAST}, {LAST}] AS i MATCH (b:N {{id: i}}) WITH b SKIP 0"
@@ -102,7 +101,6 @@ def test_an_initial_value_of_the_last_node():
     assert dict(answer(text)) == expected
 
 
-@pytest.mark.extended
 def test_least_costs_that_begin_with_the_values_of_several_ends_among_cycles():
     ends = [LAST, FEES.index(0.1 if FEES[LAST] > 0.1 else 0.7, 20)]
     text = (
@@ -116,7 +114,6 @@ def test_least_costs_that_begin_with_the_values_of_several_ends_among_cycles():
     assert dict(answer(text)) == least
 
 
-@pytest.mark.extended
 def test_a_filter_on_a_least_cost_with_a_penalty_among_cycles():
     text = (
         f"MATCH p = (a:N)-[r:S*]->(:N {{id: {LAST}}}) WHERE a.id < {LAST}"

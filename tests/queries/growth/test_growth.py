@@ -14,6 +14,8 @@ import pytest
 from tests.queries.growth.application import PARAMETERS, with_data, with_indexes
 from tests.queries.growth.work import Database, TooMuchWork
 
+pytestmark = pytest.mark.extended(needs="large data")
+
 _USERS = 400
 _LARGER = 10
 # Allowed growth of the work. Trees get deeper, and paths longer, with the logarithm of the size.
@@ -56,7 +58,6 @@ def _work(database: Database, text: str, limit: float, complaint: str) -> int:
     return work
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(("text", "local"), _STATEMENTS)
 def test_work_grows_with_the_answer(
     bare: Database, small: Database, large: Database, text: str, local: bool
@@ -67,7 +68,6 @@ def test_work_grows_with_the_answer(
     _work(large, text, growth * work + _LITTLE, f"The larger graph adds to {work:,}")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("text", "local"),
     [

@@ -22,6 +22,8 @@ from tests.queries.drawn.thresholds import change
 from tests.queries.growth.steps import cost_of
 from tests.support.block_store import BlockStore
 
+pytestmark = pytest.mark.extended(needs="large data")
+
 NODES, SMALL, LARGE = 120, 10, 30_000
 # All limits on bytes are lowered to this, so that a few megabytes are many portions.
 PORTION = 50_000
@@ -77,7 +79,6 @@ ACTIONS: dict[str, Callable[[Root], Any]] = {
 }
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("name", [*ACTIONS, "diff"])
 def test_memory_does_not_follow_the_size_of_all_values(name: str) -> None:
     def peak_bytes(size: int) -> int:

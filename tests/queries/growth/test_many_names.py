@@ -40,6 +40,8 @@ from rayft.graph.storage.writes.growth import growth_bytes
 from tests.queries.growth.steps import assert_alike, cost_of
 from tests.support.block_store import BlockStore
 
+pytestmark = pytest.mark.extended(needs="large data")
+
 FEW, MANY = 10, 10_000
 _NOW = DateTime(2024, 5, 17)
 DENIED = Restrictions(
@@ -193,7 +195,6 @@ def compare(roots: tuple[Root, Root], action: Callable[[Root], Any], lines_each:
     assert_alike(*costs, lines_each * MANY, 100 * lines_each * MANY)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("way", ["operators", "code", "restricted"])
 @pytest.mark.parametrize("text", LOCAL)
 def test_planning_running_and_committing(
@@ -210,13 +211,11 @@ def test_planning_running_and_committing(
     compare(roots, action)
 
 
-@pytest.mark.extended
 def test_a_fork_and_its_diff(roots: tuple[Root, Root], engine: Engine) -> None:
     compare(roots, Root.fork)
     compare(roots, lambda root: diff(root, run(root, engine, f"{ONE} DETACH DELETE a")))
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("what", ["INDEX", "CONSTRAINT"])
 def test_dropping(roots: tuple[Root, Root], engine: Engine, what: str) -> None:
     rest = "ON (n.name)" if what == "INDEX" else "REQUIRE n.name IS UNIQUE"
@@ -234,7 +233,6 @@ def test_capturing_what_is_deleted(roots: tuple[Root, Root]) -> None:
     compare(roots, lambda root: captured(root, write_set, []))
 
 
-@pytest.mark.extended
 def test_a_checkpoint_after_a_small_write(roots: tuple[Root, Root], engine: Engine) -> None:
     store, costs, written = BlockStore(), [], []
     for root in roots:

@@ -15,6 +15,8 @@ from rayft.graph.engine import Engine, QueryLimits
 from rayft.graph.traversal import best_first
 from tests.unit.graph.engine_support import Graph
 
+pytestmark = pytest.mark.extended(needs="large data")
+
 KM = "reduce(s = 0.0, r IN relationships(p) | s + r.w)"
 SHARE = "reduce(s = 1, r IN relationships(p) | s * r.w / 3)"
 
@@ -66,7 +68,6 @@ def listed(graph, text):
         return graph.run(text)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "text",
     [
@@ -91,7 +92,6 @@ def test_floats_are_rounded_as_the_statement_says(text):
         assert sorted(grid(6).run(text)) == sorted(listed(grid(6), text))
 
 
-@pytest.mark.extended
 def test_the_towns_within_a_distance_are_those_from_which_a_search_arrives():
     text = "MATCH p = (a)-[:R*..13]-(:N {{id: 55}}) WHERE {} <= 1.2 RETURN DISTINCT a.id"
     found = sorted(rows(grid(12), text.format(KM), 20_000))
@@ -151,7 +151,6 @@ def test_integer_totals_beyond_the_precision_of_floats_are_exact(ends, maximum):
     assert found == [([2**60 + 1, 1], 2**60 + 2)]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "text",
     [

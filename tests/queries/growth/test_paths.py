@@ -10,6 +10,8 @@ import pytest
 from rayft.graph.cypher.operators.paths import histories
 from tests.queries.growth.work import Database
 
+pytestmark = pytest.mark.extended(needs="large data")
+
 LINK = "UNWIND $pairs AS e MATCH (a:N {id: e[0]}), (b:N {id: e[1]}) CREATE (a)-[:R]->(b)"
 
 
@@ -43,7 +45,6 @@ def test_the_first_paths_beside_a_hub(pattern):
     assert len(network(1_000).measure(text, {}, 20_000)[1]) == 20
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("text", "rows"),
     [
@@ -66,7 +67,6 @@ def test_a_chain_costs_its_length(text, rows, monkeypatch):
     assert sum(copied) < 30 * 300
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("pattern", "rows"),
     [

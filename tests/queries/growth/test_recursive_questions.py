@@ -16,6 +16,8 @@ from rayft.graph.errors import CypherArgumentError, LimitError
 from rayft.graph.traversal import trails
 from tests.unit.graph.engine_support import Graph, plain
 
+pytestmark = pytest.mark.extended(needs="large data")
+
 # A run may look at its deadline this often. A listing does so for every few thousand paths.
 CHECKS_MAX = 1_500
 WORDS = {
@@ -50,7 +52,6 @@ def answer(text, checks_max=CHECKS_MAX, **limits):
     return [value for row in rows for value in row]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("text", "expected"),
     [
@@ -164,7 +165,6 @@ def test_a_count_that_overflows_is_an_error_only_for_rows_that_are_counted():
         answer(text.format(40))
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("limits", [{"checks_max": 200}, {"memory_bytes_max": 8 << 20}])
 @pytest.mark.parametrize("ending", ["SET x.seen = true", "RETURN collect(x.id)"])
 def test_a_listing_that_reaches_a_limit_names_a_cheaper_form(ending, limits):
@@ -172,7 +172,6 @@ def test_a_listing_that_reaches_a_limit_names_a_cheaper_form(ending, limits):
         answer(f"MATCH (A)-[:R*]->(x) {ending}", **limits)
 
 
-@pytest.mark.extended
 def test_a_listing_that_has_ended_is_not_blamed():
     text = "MATCH (A)-[:R*..14]->(x) WITH collect(x) AS l"
     text += " UNWIND l AS x UNWIND l AS y RETURN count(x = y)"
@@ -264,7 +263,6 @@ def test_the_states_of_a_summary_stay_charged_while_they_grow():
     assert max(charged) > 100_000
 
 
-@pytest.mark.extended
 def test_paths_that_come_once_for_each_row_of_earlier_transactions():
     start = "UNWIND [1, 2] AS i CALL (i) { CREATE () } IN TRANSACTIONS"
     start += " MATCH p = (:N {id: 0})-[:R*]->()"
@@ -276,7 +274,6 @@ def test_paths_that_come_once_for_each_row_of_earlier_transactions():
         assert db.query(f"{start} {totals}").single()[0] == 2
 
 
-@pytest.mark.extended
 def test_a_chain_passes_its_target_again_only_on_a_cycle():
     graph = Graph(
         "CREATE CONSTRAINT FOR (n:N) REQUIRE n.id IS UNIQUE",
@@ -295,7 +292,6 @@ def test_a_chain_passes_its_target_again_only_on_a_cycle():
         assert plain(rows)[-1] == [100, last]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("start", "page", "expected", "is_ranked"),
     [

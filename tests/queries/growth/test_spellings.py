@@ -10,6 +10,8 @@ import pytest
 
 from tests.queries.growth.work import Database
 
+pytestmark = pytest.mark.extended(needs="large data")
+
 _PEOPLE = 600
 # A spelling may take this many times the work of another, and one more pass over the people.
 _FACTOR, _SLACK = 3, 4 * _PEOPLE
@@ -64,7 +66,6 @@ _ENDS = (
 )
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(12))
 def test_a_random_question_in_random_words(seed: int) -> None:
     random = Random(seed)
@@ -87,7 +88,6 @@ def test_a_random_question_in_random_words(seed: int) -> None:
 _LIVES = "MATCH (p:P)-[:IN]->(c)"
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "branch",
     [
@@ -108,7 +108,6 @@ _RISING = "(:P {id: 3})-[q:K]->()-[r:K]->()-[s:K]->()-[t:K]->()-[u:K]->()"
 _FRIENDS = "OPTIONAL MATCH (p)-[:K]->()-[:K]->(f) WITH p, count(DISTINCT f.age) AS n"
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("plain", "other"),
     [
@@ -204,7 +203,6 @@ def test_a_question_in_other_words(plain: str, other: str) -> None:
     _check(plain, other)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("plain", "other"),
     [
@@ -224,7 +222,6 @@ _REPEATED = "(a:P)-[:K*3]->(d)", "(a:P)-[:K]->{3}(d)"
 _EARLY = "q.at < 50 AND r.at < 50 AND s.at < 50"
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("plain", "test", "paths"),
     [
@@ -248,7 +245,6 @@ def test_a_condition_prunes_a_path_of_fixed_length(plain, test, paths) -> None:
         _check(f"MATCH {_THREE} WHERE {plain} {end}", f"MATCH p = {path} WHERE {test} {end}")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "path", ["(a {id: 30})-[:K*0..4]-(b)", "(a)-->()-[:K*..4]->(b:P {id: 30})"]
 )
@@ -261,7 +257,6 @@ def test_a_condition_on_the_nodes_between_the_ends_prunes_a_path(path: str, part
     assert "2" in part or _FACTOR * work < whole
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("first", ["a", "b"])
 @pytest.mark.parametrize(
     "path", ["(a:P)-[s:K*2..3]->(b:P)", "(a:P)<-[s:K*0..2]-()-[:K*..2]->(b:P)"]
@@ -285,7 +280,6 @@ def test_a_repeated_step_does_not_begin_among_nodes_that_it_may_never_reach() ->
     assert indexed <= _FACTOR * unindexed
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("listed", ["[r IN s | r.at]", "[n IN nodes(p) | n.age]"])
 @pytest.mark.parametrize(
     "path", ["(a:P {id: 3})-[s:K*0..3]->(b)", "(a)-[s:K*..2]->()-->(b:P {id: 3})"]
@@ -302,7 +296,6 @@ def test_only_a_condition_on_all_pairs_prunes_a_path(listed: str, path: str) -> 
             assert sorted(found) == sorted(expected), early
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "test",
     [
@@ -317,7 +310,6 @@ def test_a_list_that_rows_share_is_read_once(test: str) -> None:
     _check(f"{rows} RETURN p.id, p IN l", f"{rows} RETURN p.id, {test}")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("text", "plain", "other"),
     [
@@ -341,7 +333,6 @@ def test_a_list_is_not_made_for_its_end_or_emptiness(text: str, plain: str, othe
     _check(text.replace("@", plain), text.replace("@", other))
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("plain", "other"),
     [
@@ -360,7 +351,6 @@ def test_a_name_in_a_string_is_a_label_or_type(plain: str, other: str) -> None:
     _check(text.format(plain), text.format(other))
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("starts", ["a.id = 3", "a.id < 3"])
 @pytest.mark.parametrize(
     "path",
@@ -378,7 +368,6 @@ def test_searches_for_a_path_share_a_common_end(starts: str, path: str) -> None:
     _check(f"{begin} MATCH {path} {end}", f"{begin} {tested} {end}")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("step", ["-[:T{}]->", "<-[:T{}]-"])
 @pytest.mark.parametrize("dead_ends", [0, 1])
 def test_a_shared_search_stops_when_the_other_ends_lead_nowhere(step: str, dead_ends: int) -> None:

@@ -14,11 +14,12 @@ from tests.queries.referee.databases import Answer, Embedded
 from tests.queries.referee.queries import ORDERED
 from tests.queries.referee.verdict import difference
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 # Names are known once a statement has used them, so it matters what was asked before.
 _SAME = ("", "last digits", "more notifications of unknown names")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("policy", [NEVER, ALWAYS], ids=["operators", "generated"])
 def test_answers_are_those_of_neo4j(policy: Policy) -> None:
     database, found = Embedded(policy), []

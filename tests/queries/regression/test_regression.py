@@ -18,6 +18,8 @@ from tests.queries.regression.versions import (
     source_of,
 )
 
+pytestmark = pytest.mark.extended(needs="subprocesses")
+
 ANSWERED = Outcome("answered", "1", 0.02)
 FAILED = Outcome("failed", "ArithmeticError", 0)
 CRASHED = Outcome("crashed", "KeyError", 0)
@@ -30,7 +32,6 @@ def current():
         yield version
 
 
-@pytest.mark.extended
 def test_statements_keep_the_answers_of_the_last_release(current, tmp_path):
     if not has_commit(LAST_RELEASE):
         pytest.skip("the repository's history lacks the last release")
@@ -41,7 +42,6 @@ def test_statements_keep_the_answers_of_the_last_release(current, tmp_path):
     assert sum(judged.word == "same" for judged in verdicts.values()) > 0.8 * len(statements)
 
 
-@pytest.mark.extended
 def test_an_outcome_shows_the_stored_graph_and_leaves_it_unchanged(current):
     graph = Statement("CREATE ({v: 1})")
     writes = [Statement(f"MATCH (n) SET n.v = n.v + {step}", after=graph) for step in (1, 2, 1)]

@@ -6,11 +6,12 @@ import pytest
 
 from tests.queries.tck.__main__ import FOLDER, main
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 _CLAUSES = FOLDER / "features" / "clauses"
 
 
-@pytest.mark.extended
-@pytest.mark.skipif(not _CLAUSES.is_dir(), reason="RAYFT_TCK does not name the openCypher TCK")
+@pytest.mark.skipif(not _CLAUSES.is_dir(), reason="no openCypher TCK: see tests/README.md")
 def test_clauses_by_generated_functions(capsys) -> None:
     status = main(["--generated", str(_CLAUSES)])
     report = capsys.readouterr().out

@@ -25,7 +25,7 @@ from tests.servers.gateway.browser import (
 )
 from tests.servers.gateway.running import GatewayProcess
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.extended(needs="other programs")
 
 # From MMX to LHR one flies by CPH, AMS or the base, which a guest does not see. Most of the routes
 # of AMS lead to bases. All other airports, which come first in a scan, have "por" in their names.

@@ -21,7 +21,7 @@ from tests.servers.gateway.browser import (
     wait_for_rest,
 )
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.extended(needs="other programs")
 
 MARKUP = "<img src=x onerror=document.title=1>"
 FILES = {

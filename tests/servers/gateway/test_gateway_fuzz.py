@@ -19,16 +19,16 @@ from tests.servers.gateway.conftest import Pair
 from tests.servers.gateway.running import GatewayProcess
 from tests.servers.gateway.wire import PULL, log_in, read_message, run
 
+pytestmark = pytest.mark.extended(needs="subprocesses")
+
 SECONDS = 8.0
 
 
-@pytest.mark.extended
 def test_no_conversation_does_harm() -> None:
     kinds, summary = asyncio.run(fuzz(seed=0, count=40_000, seconds=SECONDS))
     assert not kinds, f"{summary}\n" + "\n".join(map(str, kinds.values()))
 
 
-@pytest.mark.extended
 def test_a_gateway_survives_them(tmp_path: Path, pair: Pair) -> None:
     """With and without TLS; meanwhile it answers another client, and holds no more memory."""
     files = {"certificate_file": str(pair.certificate), "key_file": str(pair.key)}

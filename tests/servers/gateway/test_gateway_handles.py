@@ -13,6 +13,8 @@ import rayft
 from rayft.actors.database.rpc import local_sockets
 from tests.servers.gateway.running import GatewayProcess
 
+pytestmark = pytest.mark.extended(needs="subprocesses")
+
 
 @pytest.fixture
 def data(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
@@ -29,7 +31,6 @@ def double(x: int) -> int:
     return 2 * x
 
 
-@pytest.mark.extended
 def test_a_program_of_the_same_user_is_trusted(data: Path) -> None:
     with GatewayProcess(data) as gateway:
         with rayft.connect() as db:
@@ -42,7 +43,6 @@ def test_a_program_of_the_same_user_is_trusted(data: Path) -> None:
             assert raised.value.code == "Neo.ClientError.Security.Forbidden"
 
 
-@pytest.mark.extended
 def test_others_cannot_reach_the_socket(data: Path) -> None:
     with GatewayProcess(data):
         private = local_sockets.private_directory()

@@ -23,6 +23,8 @@ from tests.servers.gateway.wire import (
     run,
 )
 
+pytestmark = pytest.mark.extended(needs="subprocesses")
+
 MEBIBYTE = 2**20
 
 
@@ -50,7 +52,6 @@ def answers(client: socket.socket) -> None:
         pass
 
 
-@pytest.mark.extended
 def test_ten_thousand_that_never_log_in(gateway: GatewayProcess, stack: ExitStack) -> None:
     """Silent, in half a handshake, or before HELLO: the gateway goes on answering all others."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
@@ -91,7 +92,6 @@ BOMBS = {
 }
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("bomb", BOMBS)
 def test_bombs_before_the_login(gateway: GatewayProcess, bomb: str) -> None:
     """The connection ends, with a reason if there is somebody to read it; little is held."""
@@ -109,7 +109,6 @@ def test_bombs_before_the_login(gateway: GatewayProcess, bomb: str) -> None:
     assert gateway.memory_bytes() - before < 10 * MEBIBYTE
 
 
-@pytest.mark.extended
 def test_who_does_not_log_in_in_time(tmp_path: Path, stack: ExitStack) -> None:
     """One byte now and then does not help, nor does a request that is answered."""
     limits = {"AUTHENTICATION_SECONDS_MAX": 0.5}
@@ -140,7 +139,6 @@ def test_who_does_not_log_in_in_time(tmp_path: Path, stack: ExitStack) -> None:
     answers(client)
 
 
-@pytest.mark.extended
 def test_a_full_house(tmp_path: Path, stack: ExitStack) -> None:
     settings = {"connections_max": 3, "connections_per_address_max": 2}
     gateway = stack.enter_context(GatewayProcess(tmp_path, **settings))
@@ -176,7 +174,6 @@ def test_who_does_not_read(gateway: GatewayProcess, stack: ExitStack) -> None:
     assert gateway.memory_bytes() - before < 50 * MEBIBYTE
 
 
-@pytest.mark.extended
 def test_who_does_nothing_or_does_not_read_is_disconnected(
     tmp_path: Path, stack: ExitStack
 ) -> None:

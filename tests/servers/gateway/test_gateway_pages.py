@@ -21,8 +21,6 @@ def get(gateway: GatewayProcess, path: str) -> str:
         return text
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_an_ordinary_request(gateway: GatewayProcess) -> None:
     url = f"http://127.0.0.1:{gateway.port}/"
     with urllib.request.urlopen(url) as answer:
@@ -34,8 +32,6 @@ def test_an_ordinary_request(gateway: GatewayProcess) -> None:
     assert document["neo4j_version"].startswith("5.")
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_health(gateway: GatewayProcess) -> None:
     for question in ("alive", "ready", "writable?from=balancer"):
         with urllib.request.urlopen(f"http://127.0.0.1:{gateway.port}/health/{question}") as answer:

@@ -16,6 +16,8 @@ from neo4j.exceptions import ServiceUnavailable
 from tests.servers.gateway.conftest import Pair
 from tests.servers.gateway.running import GatewayProcess, eventually
 
+pytestmark = pytest.mark.extended(needs="subprocesses")
+
 
 def asks(driver: neo4j.Driver) -> None:
     with driver, driver.session() as session:
@@ -32,7 +34,6 @@ def serial(gateway: GatewayProcess) -> bytes:
     return ssl.get_server_certificate(gateway.address).encode()
 
 
-@pytest.mark.extended
 def test_encrypted_connections(tmp_path: Path, pair: Pair) -> None:
     files = {"certificate_file": str(pair.certificate), "key_file": str(pair.key)}
     known = neo4j.TrustCustomCAs(str(pair.authority))
@@ -58,7 +59,6 @@ def test_encrypted_connections(tmp_path: Path, pair: Pair) -> None:
             assert json.load(reply)["data"]["values"] == [[1]]
 
 
-@pytest.mark.extended
 def test_encryption_may_be_left_to_the_client(tmp_path: Path, pair: Pair) -> None:
     files = {"certificate_file": str(pair.certificate), "key_file": str(pair.key)}
     with GatewayProcess(tmp_path, **files) as gateway:
@@ -66,13 +66,11 @@ def test_encryption_may_be_left_to_the_client(tmp_path: Path, pair: Pair) -> Non
             asks(gateway.driver(scheme))
 
 
-@pytest.mark.extended
 def test_a_client_that_wants_encryption_where_there_is_none(gateway: GatewayProcess) -> None:
     fails(gateway.driver("bolt+ssc"))
     eventually(lambda: "--bolt_cert_file" in gateway.log(), "the log says what is missing")
 
 
-@pytest.mark.extended
 def test_a_new_certificate_is_used_without_a_restart(tmp_path: Path, pair: Pair) -> None:
     files = {"certificate_file": str(pair.certificate), "key_file": str(pair.key)}
     with (

@@ -23,6 +23,8 @@ from tests.servers.gateway.conftest import Pair
 from tests.servers.gateway.running import GatewayProcess
 from tests.servers.gateway.wire import HANDSHAKE, HELLO, LOGON, PULL, message, run
 
+pytestmark = pytest.mark.extended(needs="subprocesses")
+
 VERSION = bytes((0, 0, 4, 5))
 RECORD_ONE = bytes.fromhex("0004 b171 9101 0000")
 
@@ -61,8 +63,6 @@ def closes(client: ClientConnection, code: int) -> None:
     assert caught.value.rcvd.code == code
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_a_query(gateway: GatewayProcess) -> None:
     with socket_to(gateway) as client:
         log_in(client)
@@ -70,8 +70,6 @@ def test_a_query(gateway: GatewayProcess) -> None:
         assert client.ping().wait(60)
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_however_the_bytes_are_cut(gateway: GatewayProcess) -> None:
     with socket_to(gateway) as client:
         client.send([bytes((byte,)) for byte in HANDSHAKE])  # fragments of one message
@@ -96,7 +94,6 @@ def test_large_results_and_parameters(gateway: GatewayProcess) -> None:
         receive(client, RECORD_ONE)
 
 
-@pytest.mark.extended
 def test_encrypted(tmp_path: Path, pair: Pair) -> None:
     files = {"certificate_file": str(pair.certificate), "key_file": str(pair.key)}
     with GatewayProcess(tmp_path, **files, plain=False) as gateway:
@@ -130,8 +127,6 @@ def test_a_stranger_may_send_small_frames_only(gateway: GatewayProcess) -> None:
         closes(client, 1009)
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_pings_whose_answers_nobody_reads(gateway: GatewayProcess) -> None:
     before = gateway.memory_bytes()
     with socket_to(gateway) as client:
@@ -147,8 +142,6 @@ def test_pings_whose_answers_nobody_reads(gateway: GatewayProcess) -> None:
     assert gateway.memory_bytes() - before < 50 * 2**20
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_pages_of_other_sites_are_refused(tmp_path: Path) -> None:
     with GatewayProcess(tmp_path, origins=["https://browser.example"]) as gateway:
         with socket_to(gateway, origin="https://browser.example") as client:

@@ -13,7 +13,7 @@ import pytest
 
 from tests.servers.gateway.browser import opened_page, wait_for_rest
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.extended(needs="other programs")
 
 SECONDS_MAX = 120
 MARKUP = "</script><img src=x onerror=document.title=1>"

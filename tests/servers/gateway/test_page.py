@@ -21,7 +21,7 @@ from tests.servers.gateway.browser import (
 )
 from tests.servers.gateway.running import GatewayProcess
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.extended(needs="other programs")
 
 
 @pytest.fixture(scope="module")

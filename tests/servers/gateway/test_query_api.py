@@ -14,6 +14,8 @@ import pytest
 from rayft.actors.database.gateway.http.origins import OriginPolicy
 from tests.servers.gateway.running import GatewayProcess
 
+pytestmark = pytest.mark.extended(needs="subprocesses")
+
 QUERY = "/db/neo4j/query/v2"
 TYPED = "application/vnd.neo4j.query"
 
@@ -85,7 +87,6 @@ VALUES = [
 ]
 
 
-@pytest.mark.extended
 def test_values_both_ways(gateway: GatewayProcess) -> None:
     statement = "RETURN " + ", ".join(f"{value[0]} AS c{i}" for i, value in enumerate(VALUES))
     assert run(gateway, statement)["data"]["values"] == [[value[1] for value in VALUES]]
@@ -103,7 +104,6 @@ def test_values_both_ways(gateway: GatewayProcess) -> None:
     assert document["data"]["values"] == [[{"$type": "List", "_value": row}]]
 
 
-@pytest.mark.extended
 def test_a_graph_counters_and_bookmarks(gateway: GatewayProcess) -> None:
     document = run(
         gateway, "CREATE p=(:A {x: 1})-[:R {y: [2]}]->(:B) RETURN p", includeCounters=True
@@ -119,7 +119,6 @@ def test_a_graph_counters_and_bookmarks(gateway: GatewayProcess) -> None:
     assert "queryPlan" in run(gateway, "EXPLAIN MATCH (n) RETURN n")
 
 
-@pytest.mark.extended
 def test_many_rows_and_lines(gateway: GatewayProcess) -> None:
     values = run(gateway, "UNWIND range(1, 20000) AS x RETURN x")["data"]["values"]
     assert values == [[x] for x in range(1, 20_001)]
@@ -170,7 +169,6 @@ def test_bad_requests(
     assert failure(send(gateway, **request_)) == (status, code)
 
 
-@pytest.mark.extended
 def test_explicit_transactions(gateway: GatewayProcess) -> None:
     def inside(opened: Any, end: str = "", method: str = "POST", **body: Any) -> tuple[int, Any]:
         return send(gateway, body or None, f"{QUERY}/tx/{opened['id']}{end}", method)
@@ -257,7 +255,6 @@ def test_notifications_are_filtered(gateway: GatewayProcess, wanted: Any, told: 
     assert bool(document.get("notifications")) is told
 
 
-@pytest.mark.extended
 def test_users(tmp_path_factory: pytest.TempPathFactory) -> None:
     directory = tmp_path_factory.mktemp("users")
     with GatewayProcess(directory, servers="real", administrator=["ada", "x:1"]) as gateway:

@@ -13,6 +13,8 @@ from neo4j.exceptions import ConstraintError, Forbidden, Neo4jError
 import rayft
 from tests.servers.gateway.running import GatewayProcess
 
+pytestmark = pytest.mark.extended(needs="subprocesses")
+
 PASSWORD = "a long password"
 SCRIPT = (
     "CREATE CONSTRAINT FOR (n:Person) REQUIRE n.name IS UNIQUE",
@@ -57,7 +59,6 @@ def rows(driver: neo4j.Driver, text: str, **options: Any) -> list[list[Any]]:
         return session.run(text).values()
 
 
-@pytest.mark.extended
 def test_a_handle_shows_no_hidden_name(gateway: GatewayProcess, ada: neo4j.Driver) -> None:
     for user, sees in (("ada", True), ("bob", False)):
         with rayft.connect(f"bolt://127.0.0.1:{gateway.port}", auth=(user, PASSWORD)) as db:
@@ -66,7 +67,6 @@ def test_a_handle_shows_no_hidden_name(gateway: GatewayProcess, ada: neo4j.Drive
             assert "name" in db.schema().labels["Person"]["properties"]
 
 
-@pytest.mark.extended
 def test_each_kind_of_transaction_is_restricted(ada: neo4j.Driver, bob: neo4j.Driver) -> None:
     for _ in range(12):  # until the statement runs as generated code
         assert len(rows(ada, PEOPLE)) == 3
@@ -80,7 +80,6 @@ def test_each_kind_of_transaction_is_restricted(ada: neo4j.Driver, bob: neo4j.Dr
     assert rows(ada, "MATCH (n:Note {text: 'Cy'}) RETURN n") == []
 
 
-@pytest.mark.extended
 def test_a_serializable_transaction_is_restricted_when_it_is_run_again(
     ada: neo4j.Driver, bob: neo4j.Driver
 ) -> None:
@@ -92,7 +91,6 @@ def test_a_serializable_transaction_is_restricted_when_it_is_run_again(
         transaction.commit()
 
 
-@pytest.mark.extended
 def test_writes_are_refused_without_a_trace(ada: neo4j.Driver, bob: neo4j.Driver) -> None:
     for text in (
         "CREATE (:Note {text: 'lost'}) WITH 1 AS one MATCH (n:Person) SET n.salary = 0",
@@ -108,7 +106,6 @@ def test_writes_are_refused_without_a_trace(ada: neo4j.Driver, bob: neo4j.Driver
     assert rows(ada, "MATCH (n:Note) WHERE n.text IN ['lost', 'old'] RETURN n.text") == [["old"]]
 
 
-@pytest.mark.extended
 def test_writes_of_two_users_that_wait_together(ada: neo4j.Driver, bob: neo4j.Driver) -> None:
     def changed(driver: neo4j.Driver) -> int:
         with driver.session() as session:

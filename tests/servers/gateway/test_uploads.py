@@ -12,7 +12,7 @@ import pytest
 import rayft
 from tests.servers.gateway.running import GatewayProcess
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.extended(needs="subprocesses")
 
 PEOPLE = b"id,name\n1,Ada\n2,Bob\n"
 

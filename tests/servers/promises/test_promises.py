@@ -33,6 +33,8 @@ from rayft.graph.errors import GraphError, LimitError
 from tests.servers.promises.server import QUERY_MIB, Server, running
 from tests.servers.promises.ways import TIMEOUT_SECONDS, TOUCH, WAYS, Broken, Client
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 ACTORS = Path(__file__).parents[3] / "actors"
 USERS = {"ada": "admin", "bo": "writer", "cy": "clerk"}
 PREPARATION = (
@@ -289,13 +291,11 @@ CASES = [
 ]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(("way", "promise"), CASES)
 def test_a_statement(server, way, promise):
     promise(Check(server, way, promise in HANDED_OVER.get(way, ())))
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "command", ["SHOW CURRENT USER YIELD user", "CALL dbms.showCurrentUser() YIELD username"]
 )
@@ -341,7 +341,6 @@ def without(field, value):
         yield
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("way", "promise", "field"),
     [(w, p, field) for w, p in CASES for field in PROMISES[p] if (w, field) != ASKS_A_SERVER],
@@ -386,7 +385,6 @@ NO_WAYS = {
 }
 
 
-@pytest.mark.extended
 def test_the_suite_passes_every_entrance_to_the_engine():
     def enters(node):
         name = ast.unparse(node.func).split(".")[-1] if isinstance(node, ast.Call) else ""

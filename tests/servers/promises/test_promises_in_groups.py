@@ -8,6 +8,8 @@ from tests.servers.promises.further_group import GROUP
 from tests.servers.promises.server import running
 from tests.servers.promises.test_promises import CASES, DIRECT, HANDED_OVER, USERS, Check, fill
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 ONLY_OPENED = DIRECT  # ``rayft.open`` has no groups
 
 
@@ -26,7 +28,6 @@ def server(request, tmp_path_factory):
         yield server
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(("way", "promise"), [case for case in CASES if case[0] not in ONLY_OPENED])
 def test_a_statement_in_a_further_group(server, way, promise):
     promise(Check(server, way, promise in HANDED_OVER.get(way, ())))

@@ -8,8 +8,9 @@ import pytest
 
 from tests.servers.simulation.simulation import run_with_meetings
 
+pytestmark = pytest.mark.extended(needs="generated cases")
 
-@pytest.mark.extended
+
 @pytest.mark.parametrize(
     "seeds", [range(3), pytest.param(range(3, 15), marks=pytest.mark.slow)], ids=str
 )

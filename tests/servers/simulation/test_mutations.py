@@ -8,6 +8,8 @@ from tests.servers.simulation import mutations
 from tests.servers.simulation.mutations import MUTATIONS, Mutation, hunt, main
 from tests.servers.simulation.simulation import run_seed
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 QUICK = [mutation for mutation in MUTATIONS.values() if mutation.quick]
 QUICK_SEEDS = 20
 
@@ -20,7 +22,6 @@ def test_a_known_bug_is_found(mutation: Mutation) -> None:
     assert not caught.passed_over, f"the product itself fails seeds {caught.passed_over}"
 
 
-@pytest.mark.extended
 def test_a_mutation_leaves_no_trace() -> None:
     before = run_seed(4).digest
     for mutation in MUTATIONS.values():
@@ -29,7 +30,6 @@ def test_a_mutation_leaves_no_trace() -> None:
     assert run_seed(4).digest == before
 
 
-@pytest.mark.extended
 def test_what_is_no_bug_is_not_found(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -15,7 +15,7 @@ from tests.servers.simulation.simulation import Options, World, _be_silent, _tun
 from tests.servers.simulation.swarm import Swarm
 from tests.servers.simulation.world import US
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.extended(needs="generated cases")
 
 
 @pytest.fixture

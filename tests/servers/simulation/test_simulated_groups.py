@@ -6,7 +6,9 @@ import pytest
 
 from tests.servers.simulation.groups.run import SEEDS, run_with_groups
 
-_MARKS = [pytest.mark.extended if seed < 4 else pytest.mark.slow for seed in range(SEEDS)]
+pytestmark = pytest.mark.extended(needs="generated cases")
+
+_MARKS = [[] if seed < 4 else [pytest.mark.slow] for seed in range(SEEDS)]
 
 
 @pytest.mark.parametrize("seed", [pytest.param(n, marks=mark) for n, mark in enumerate(_MARKS)])

@@ -32,6 +32,8 @@ from tests.servers.simulation.simulation import (
 from tests.servers.simulation.swarm import FAULTS, Swarm
 from tests.servers.simulation.world import SimulationFailure
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 ROOT = Path(__file__).parents[3]
 SEEDS = [*range(20), 42]  # among them every fault is drawn
 WITNESS_SEEDS = 6
@@ -46,16 +48,12 @@ QUIET = replace(
 )
 
 
-@pytest.mark.extended
-@pytest.mark.parametrize(
-    "seed", [pytest.param(seed, marks=[pytest.mark.extended] * (seed >= 5)) for seed in SEEDS]
-)
+@pytest.mark.parametrize("seed", SEEDS)
 def test_seeds(seed: int) -> None:
     result = run_seed(seed)
     assert result.failure is None, report(result)
 
 
-@pytest.mark.extended
 def test_seeds_with_many_checkpoints() -> None:
     results = list(map(run_with_checkpoints, range(4)))
     for result in results:
@@ -63,7 +61,6 @@ def test_seeds_with_many_checkpoints() -> None:
     assert any(result.count.get("checkpoints that merge") for result in results)
 
 
-@pytest.mark.extended
 def test_seeds_with_slow_and_hung_servers():
     results = list(map(run_with_ailments, range(4)))
     for result in results:
@@ -71,13 +68,11 @@ def test_seeds_with_slow_and_hung_servers():
     assert any(result.count.get("stopped as status allows") for result in results)
 
 
-@pytest.mark.extended
 def test_seeds_with_a_faulty_host():
     for result in map(run_with_a_faulty_host, (1, 27)):
         assert result.failure is None, report(result)
 
 
-@pytest.mark.extended
 def test_seeds_at_a_distance() -> None:
     results = list(map(run_with_distance, range(2)))
     for result in results:
@@ -85,13 +80,11 @@ def test_seeds_at_a_distance() -> None:
     assert any(result.count.get("loads") for result in results)
 
 
-@pytest.mark.extended
 def test_seeds_with_a_growing_lease() -> None:
     for result in map(run_with_growing_lease, range(2)):
         assert result.failure is None, report(result)
 
 
-@pytest.mark.extended
 def test_seeds_with_branches() -> None:
     results = list(map(run_with_branches, range(2)))
     for result in results:
@@ -100,7 +93,6 @@ def test_seeds_with_branches() -> None:
     assert any(result.count.get("past states that equal their dumps") for result in results)
 
 
-@pytest.mark.extended
 def test_seeds_with_clock_steps() -> None:
     results = list(map(run_with_clock_steps, range(2)))
     for result in results:
@@ -108,7 +100,6 @@ def test_seeds_with_clock_steps() -> None:
     assert any(result.count.get("states found by their true times") for result in results)
 
 
-@pytest.mark.extended
 def test_seeds_with_readers() -> None:
     results = list(map(run_with_readers, range(4)))
     for result in results:
@@ -117,7 +108,6 @@ def test_seeds_with_readers() -> None:
     assert any(result.count.get("rights revoked") for result in results)
 
 
-@pytest.mark.extended
 def test_seeds_with_damaged_logs() -> None:
     results = list(map(run_with_log_damage, range(6)))
     for result in results:
@@ -125,7 +115,6 @@ def test_seeds_with_damaged_logs() -> None:
     assert any(result.count.get("starts below the floor") for result in results)
 
 
-@pytest.mark.extended
 def test_seeds_with_a_witness() -> None:
     """Run batches of ``WITNESS_SEEDS`` seeds until a witness has led."""
     led = 0
@@ -138,7 +127,6 @@ def test_seeds_with_a_witness() -> None:
     raise AssertionError("no seed needs a witness that leads")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", sorted({found.seed for found in FOUND} - set(SEEDS)))
 def test_seeds_that_failed(seed: int) -> None:
     result = run_seed(seed)
@@ -154,7 +142,6 @@ def test_what_was_found_has_a_test(test: str) -> None:
 # --- Determinism ----------------------------------------------------------------------------------
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", [1, 4, 11])
 def test_the_same_seed_gives_the_same_trace(seed: int) -> None:
     first, second = run_seed(seed), run_seed(seed)
@@ -162,7 +149,6 @@ def test_the_same_seed_gives_the_same_trace(seed: int) -> None:
     assert first.events == second.events
 
 
-@pytest.mark.extended
 def test_the_same_seed_gives_the_same_trace_in_another_process() -> None:
     """Nothing depends on the hashes of strings, on addresses or on the time of day."""
     said = subprocess.check_output(
@@ -175,7 +161,6 @@ def test_the_same_seed_gives_the_same_trace_in_another_process() -> None:
     assert f"trace {run_seed(5).digest}" in said
 
 
-@pytest.mark.extended
 def test_seeds_differ() -> None:
     assert len({run_seed(seed, Options(swarm=QUIET)).digest for seed in range(3)}) == 3
     swarms = {repr(World(seed, Options()).swarm) for seed in range(50)}
@@ -193,7 +178,6 @@ def test_every_fault_is_drawn_by_some_seed() -> None:
 # --- What it says ---------------------------------------------------------------------------------
 
 
-@pytest.mark.extended
 def test_a_run_without_faults_works() -> None:
     result = run_seed(1, Options(swarm=QUIET))
     assert result.failure is None
@@ -201,7 +185,6 @@ def test_a_run_without_faults_works() -> None:
     assert result.count["leaders"] >= 2  # one at first, one after the power cut
 
 
-@pytest.mark.extended
 def test_a_promised_fault_that_does_not_happen_fails_the_run(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -212,7 +195,6 @@ def test_a_promised_fault_that_does_not_happen_fails_the_run(
     assert "kill" in result.failure.text
 
 
-@pytest.mark.extended
 def test_a_cluster_that_does_not_recover_fails_the_run(monkeypatch: pytest.MonkeyPatch) -> None:
     def keep_cut(nemesis: Nemesis) -> None:
         nemesis.world.network.cut([(a, b) for a in (1, 2, 3) for b in (1, 2, 3) if a != b])
@@ -236,7 +218,6 @@ def test_an_exception_is_a_crash(monkeypatch: pytest.MonkeyPatch) -> None:
     assert "a defect" in result.failure.text
 
 
-@pytest.mark.extended
 def test_a_failure_says_how_to_see_it_again(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -254,7 +235,6 @@ def test_a_failure_says_how_to_see_it_again(
     assert output.endswith("0 passed, 1 failed\n")
 
 
-@pytest.mark.extended
 def test_success_is_said_in_the_last_line(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

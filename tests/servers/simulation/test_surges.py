@@ -15,8 +15,9 @@ from tests.servers.simulation.simulation import Options, run_seed, run_with_surg
 from tests.servers.simulation.surges import KINDS
 from tests.servers.simulation.swarm import Swarm
 
+pytestmark = pytest.mark.extended(needs="generated cases")
 
-@pytest.mark.extended
+
 @pytest.mark.parametrize(
     "seeds", [range(1, len(KINDS)), pytest.param(range(4, 24), marks=pytest.mark.slow)], ids=str
 )
@@ -27,7 +28,6 @@ def test_goodput_holds_and_no_tenant_starves(seeds: range) -> None:
         assert result.count[f"surges of {result.swarm.surge}"]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("mix", MIXES)
 @pytest.mark.parametrize(
     "seed", [0, *[pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 6)]]

@@ -14,8 +14,9 @@ import pytest
 from tests.servers.simulation.simulation import Options, run_seed
 from tests.servers.simulation.swarm import Swarm
 
+pytestmark = pytest.mark.extended(needs="generated cases")
 
-@pytest.mark.extended
+
 @pytest.mark.parametrize("seed", range(2))
 def test_an_upgrade_under_faults(seed: int) -> None:
     swarm = replace(Swarm.draw(Random(seed)), upgrades=True)

@@ -17,7 +17,6 @@ from tests.servers.steps import script
 PATHS = sorted((Path(__file__).parent / "testdata").glob("*.txt"))
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("path", PATHS, ids=lambda path: path.stem)
 def test_script(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     expected = path.read_text()

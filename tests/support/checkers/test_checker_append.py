@@ -16,6 +16,8 @@ from tests.support.checkers.history import Operation, precedes
 from tests.support.checkers.making import failed, ok, unknown
 from tests.support.checkers.simulated import HONEST, Clients, Lies, Refused
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 SERIAL, STRICT, SNAPSHOT, STRONG = PROMISES
 ALL = frozenset(PROMISES)
 REAL_TIME = frozenset({STRICT, STRONG})
@@ -432,7 +434,6 @@ def small_history(rng: Random) -> list[Operation]:
     return history
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(3))
 def test_it_agrees_with_trying_every_order(seed: int) -> None:
     rng = Random(seed)
@@ -523,7 +524,6 @@ def history_of(
     return clients.history
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(3))
 def test_correct_stores_pass(seed: int) -> None:
     weak = history_of(seed, 300)
@@ -540,7 +540,6 @@ def test_snapshot_isolation_is_not_serializable() -> None:
     assert all(text.startswith("G2-item") for found in verdicts for text in found.findings[:20])
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.parametrize(
     ("lies", "switches"),
@@ -558,7 +557,6 @@ def test_broken_stores_are_caught(seed: int, lies: Lies, switches: dict[str, Any
     assert check_append(history_of(seed, 300, lies, **switches)).valid is False
 
 
-@pytest.mark.extended
 def test_thousands_of_transactions() -> None:
     history = history_of(1, 3_000)
     assert check_append(history).valid is True

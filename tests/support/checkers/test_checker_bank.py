@@ -15,6 +15,8 @@ from tests.support.checkers.history import Operation
 from tests.support.checkers.making import failed, ok, unknown
 from tests.support.checkers.simulated import HONEST, Clients, Lies, Refused
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 INITIAL = {"a": 10, "b": 10, "c": 10}
 
 
@@ -266,7 +268,6 @@ def test_a_broken_bank_is_caught(seed: int, broken: str) -> None:
     assert check_bank(*bank_of(seed, 400, broken)).valid is False
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.parametrize(
     "lies",

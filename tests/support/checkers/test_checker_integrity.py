@@ -16,6 +16,8 @@ from rayft.graph.storage.writes.index_upkeep import enter_new
 from tests.support.checkers.integrity import check_integrity
 from tests.support.checkers.integrity_queries import Run, check_integrity_by_queries
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 _ENGINE = Engine()
 _NOW = DateTime(2024, 5, 17, 12, 30, 0, 0)
 
@@ -55,7 +57,6 @@ def run_on(root: Root) -> Run:
     return run
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("length", range(len(SCRIPT) + 1))
 def test_whole_graphs_pass(length: int) -> None:
     root = graph(*SCRIPT[:length])
@@ -247,7 +248,6 @@ VISIBLE = [
 ]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("harm", "words"), BREAKS, ids=[f"{harm.__name__}: {words}" for harm, words in BREAKS]
 )
@@ -259,7 +259,6 @@ def test_each_break_is_found(harm: Callable[[Root], None], words: str) -> None:
     assert any(words in finding for finding in found.findings), found.findings
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("harm", VISIBLE)
 def test_what_clients_can_see_is_found_by_queries(harm: Callable[[Root], None]) -> None:
     root = graph(*SCRIPT)

@@ -16,6 +16,8 @@ from tests.support.checkers.making import failed, ok, unknown
 from tests.support.checkers.register import check_register
 from tests.support.checkers.simulated import HONEST, Clients, Lies
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 
 def w(value: Any, at: tuple[int, int], client: int = 1) -> Operation:
     return ok(client, "write", ("x", value), at=at)
@@ -256,7 +258,6 @@ def small_histories(seed: int, values: int, span: int) -> Iterator[list[Operatio
         yield history
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("span", [8, 14])
 @pytest.mark.parametrize("values", [2, 3, 6])
 def test_it_agrees_with_the_naive_search(values: int, span: int) -> None:
@@ -347,7 +348,6 @@ def test_a_broken_store_is_caught(seed: int, stale: float, lies: Lies) -> None:
     assert found.valid is False
 
 
-@pytest.mark.extended
 def test_ten_thousand_operations_on_twenty_keys() -> None:
     history = history_of(7, 10_000, keys=20, clients=10)
     found = check_register(history)

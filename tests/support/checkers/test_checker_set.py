@@ -13,6 +13,8 @@ from tests.support.checkers.making import failed, ok, unknown
 from tests.support.checkers.set import check_set
 from tests.support.checkers.simulated import HONEST, Clients, Lies
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 
 def add(element: int, at: tuple[int, int]) -> Operation:
     return ok(1, "add", element, at=at)
@@ -200,7 +202,6 @@ def set_of(seed: int, lies: Lies = HONEST, *, stale: float = 0.0) -> list[Operat
     return clients.history
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(10))
 def test_a_correct_store_passes(seed: int) -> None:
     found = check_set(set_of(seed))
@@ -208,7 +209,6 @@ def test_a_correct_store_passes(seed: int) -> None:
     assert found.valid is True
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.parametrize(
     ("lies", "stale"),

@@ -13,6 +13,8 @@ from tests.support.checkers.making import failed, ok, unknown
 from tests.support.checkers.simulated import HONEST, Clients, Lies
 from tests.support.checkers.upsert import check_upsert
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 
 def put(
     prop: str, value: int, at: tuple[int, int], node: Any = "n", created: Any = None
@@ -239,7 +241,6 @@ def upserts_of(seed: int, broken: str = "", lies: Lies = HONEST) -> list[Operati
     return clients.history
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(8))
 def test_a_correct_store_passes(seed: int) -> None:
     found = check_upsert(upserts_of(seed))
@@ -247,14 +248,12 @@ def test_a_correct_store_passes(seed: int) -> None:
     assert found.valid is True
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.parametrize("broken", ["stale", "no constraint", "lost properties", "half-written"])
 def test_a_broken_store_is_caught(seed: int, broken: str) -> None:
     assert check_upsert(upserts_of(seed, broken)).valid is False
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.parametrize(
     "lies",

@@ -21,7 +21,7 @@ import rayft
 from rayft.actors.cli.stop_command import stop
 from rayft.actors.launch.in_process.sharing import announcement
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.extended(needs="subprocesses")
 
 
 def servers(root):

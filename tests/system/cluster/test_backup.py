@@ -33,7 +33,7 @@ from rayft.actors.tools.backup.files import (
 from rayft.actors.tools.backup.saved import SavedBackup
 from rayft.actors.tools.backup.upload import Uploader
 
-pytestmark = [pytest.mark.cluster, pytest.mark.extended]
+pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
 
 NODES = 12_000  # several megabytes that do not compress
 SMALL = "RETURN 1"

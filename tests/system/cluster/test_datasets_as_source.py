@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+pytestmark = pytest.mark.slow
+
 PROGRAM = """
 import numpy as np, pyarrow as pa, pytest, ray, rayft
 
@@ -35,7 +37,6 @@ with rayft.open() as opened, rayft.connect(opened.serve()) as db:
 
 
 @pytest.mark.cluster
-@pytest.mark.slow
 def test_datasets_are_imported_refreshed_and_written(tmp_path: Path) -> None:
     # Without this file, Ray asks the metadata services of clouds where it runs.
     (tmp_path / "ray_bootstrap_config.yaml").write_text("provider: {type: local}\n")

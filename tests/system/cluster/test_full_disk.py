@@ -8,7 +8,7 @@ import sys
 import pytest
 from running import Place, free_ports, write_configuration
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
 
 # Runs a program with a full disk at the first argument, which no other process sees.
 ON_A_FULL_DISK = """

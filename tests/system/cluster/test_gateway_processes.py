@@ -16,7 +16,7 @@ from running import Place, Servers, eventually, frozen, new_place, values
 
 from tests.system.cluster.gateways import gateway_pids
 
-pytestmark = [pytest.mark.cluster, pytest.mark.extended]
+pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
 
 ADA, BOB = ("ada", "first-secret-8271"), ("bob", "reader-secret-3390")
 CLIENTS = 12

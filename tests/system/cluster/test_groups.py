@@ -14,7 +14,7 @@ from running import RAY_WORKER_PORTS, Command, connect, eventually, free_ports, 
 from rayft.actors.cli.backup_commands import backup, restore
 from rayft.actors.database.storage.catalog_file import stored_catalog
 
-pytestmark = [pytest.mark.cluster, pytest.mark.extended]
+pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
 
 COUNT = "MATCH (n) RETURN count(n)"
 

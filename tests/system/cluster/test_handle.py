@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from running import Place, free_ports
 
-pytestmark = [pytest.mark.cluster, pytest.mark.extended]
+pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
 
 PROGRAM = Path(__file__).parent / "handle_program.py"
 REPORT = '{"name": '  # how the line of a check begins

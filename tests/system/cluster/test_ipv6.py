@@ -26,13 +26,12 @@ POSSIBLE = (
 )
 
 pytestmark = [
-    pytest.mark.extended,
+    pytest.mark.slow,
     pytest.mark.cluster,
     pytest.mark.skipif(not POSSIBLE, reason="needs root, IPv6 and network namespaces"),
 ]
 
 
-@pytest.mark.slow
 def test_two_hosts_form_a_cluster(place: Place) -> None:
     file = place.path / "coordination.json"
     file.write_text(json.dumps([[n, f"fd00::{n}", 7000 + n] for n in (1, 2, 3)]))

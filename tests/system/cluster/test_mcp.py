@@ -14,7 +14,7 @@ from rayft.actors.cli.mcp.command import mcp as command
 from rayft.actors.cli.mcp.tools import AgentTools
 from rayft.actors.cli.subcommand import PROGRAM
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.extended(needs="other programs")
 
 LIMITS = AnswerLimits(rows_max=3, bytes_max=2_000)
 

@@ -32,7 +32,7 @@ from running import (
 
 from tests.system.cluster.writers import GRAPH, Writers, check
 
-pytestmark = [pytest.mark.cluster, pytest.mark.extended]
+pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
 
 IDS_MAX = 6  # as many servers as one of these clusters ever sees
 HEAD = 1
@@ -329,7 +329,6 @@ def test_a_leader_that_is_stopped_hands_over_and_costs_no_error(own: OwnCommands
     own.compare(writers, (1, 2, 3))
 
 
-@pytest.mark.extended
 def test_a_server_joins_as_a_learner_and_is_promoted(own: OwnCommands) -> None:
     bookmarks = own.write(1, "before")
     command = own.start(4)
@@ -348,7 +347,6 @@ def test_a_server_joins_as_a_learner_and_is_promoted(own: OwnCommands) -> None:
     own.wait_for_voters(1, 2, 3, 4)
 
 
-@pytest.mark.extended
 def test_a_removed_servers_command_ends_and_cannot_be_started_again(own: OwnCommands) -> None:
     assert "removed" in own.do("REMOVE SERVER 3")
     removed = own.running.pop(3)
@@ -361,7 +359,6 @@ def test_a_removed_servers_command_ends_and_cannot_be_started_again(own: OwnComm
     own.wait_for_voters(1, 2, 4)
 
 
-@pytest.mark.extended
 def test_a_server_that_lost_its_directory_is_replaced(own: OwnCommands) -> None:
     own.wait_for_voters(1, 2, 4)
     with Writers(own) as writers:  # type: ignore[arg-type]

@@ -22,7 +22,7 @@ from running import (
 
 from rayft.actors.launch.ray_node import LOOPBACK
 
-pytestmark = [pytest.mark.cluster, pytest.mark.extended]
+pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
 
 HEAD = 1  # server 1's host is the head of the Ray cluster
 

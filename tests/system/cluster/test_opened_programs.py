@@ -13,6 +13,8 @@ import pytest
 
 import rayft
 
+pytestmark = pytest.mark.extended(needs="subprocesses")
+
 
 def run(folder: Path, program: str) -> None:
     """Run a program, which must end well and print nothing."""
@@ -22,7 +24,6 @@ def run(folder: Path, program: str) -> None:
     assert (done.returncode, done.stdout + done.stderr) == (0, ""), done.stderr
 
 
-@pytest.mark.extended
 def test_it_is_a_good_guest(tmp_path: Path) -> None:
     run(
         tmp_path,
@@ -65,7 +66,6 @@ def test_it_is_a_good_guest(tmp_path: Path) -> None:
         assert db.query("MATCH (n) RETURN count(n)").single()[0] == 50_000
 
 
-@pytest.mark.extended
 def test_a_forked_child_cannot_damage_it(tmp_path: Path) -> None:
     run(
         tmp_path,
@@ -133,7 +133,6 @@ threading.Thread(target=outlive).start()
 """
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("start", ["", "import rayft; opened = rayft.open('graph')"])
 def test_it_works_until_the_very_end_of_the_program(tmp_path: Path, start: str) -> None:
     with rayft.open(tmp_path / "graph") as db:
@@ -144,7 +143,6 @@ def test_it_works_until_the_very_end_of_the_program(tmp_path: Path, start: str) 
         assert db.query("MATCH (n:Old) RETURN n.seen").single()[0] == "handler"
 
 
-@pytest.mark.extended
 def test_a_temporary_database_is_removed_after_the_last_exit_handler(tmp_path: Path) -> None:
     run(
         tmp_path,
@@ -183,7 +181,6 @@ sys.modules.update(dict.fromkeys(["fcntl", "resource", "pwd", "grp", "termios", 
 """
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(("start", "word"), [(WITH_GEVENT, "gevent"), (AS_ON_WINDOWS, "WSL")])
 def test_where_no_server_can_run_the_client_does(tmp_path: Path, start: str, word: str) -> None:
     with rayft.open() as db:
@@ -209,9 +206,7 @@ for life in itertools.count():  # so that some kills meet an open, a checkpoint 
 """
 
 
-@pytest.mark.parametrize(
-    "kills", [pytest.param(4, marks=pytest.mark.extended), pytest.param(30, marks=pytest.mark.slow)]
-)
+@pytest.mark.parametrize("kills", [4, pytest.param(30, marks=pytest.mark.slow)])
 def test_a_kill_loses_no_acknowledged_write(tmp_path: Path, kills: int) -> None:
     rng, acknowledged = random.Random(kills), set()
     for number in range(kills):

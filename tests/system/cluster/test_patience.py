@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 from running import Command, Place, eventually, free_ports, frozen, write_configuration
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.slow, pytest.mark.cluster]
 
 # The time of day as the process named WHO reads it: ahead by the seconds in the file AHEAD. What it
 # waits for is not changed.
@@ -45,7 +45,6 @@ MISSED_CHECKS = 1_300
 RAY_WORKER_PORTS = range(10002, 20000)
 
 
-@pytest.mark.slow
 @pytest.mark.skipif(shutil.which("cc") is None, reason="needs a C compiler")
 def test_neither_gives_up() -> None:
     with Place() as place:

@@ -10,6 +10,8 @@ import pytest
 
 from tests.system.cluster.running import ROOT, Place
 
+pytestmark = pytest.mark.extended(needs="subprocesses")
+
 PROGRAM = """
 from tests.system.cluster.running import Place
 place = Place()
@@ -18,7 +20,6 @@ input()
 """
 
 
-@pytest.mark.extended
 def test_the_place_of_a_killed_test_is_removed() -> None:
     with subprocess.Popen(
         [sys.executable, "-c", PROGRAM],

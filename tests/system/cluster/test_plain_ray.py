@@ -7,7 +7,7 @@ import json
 import pytest
 from running import Cluster, Commands, Place, Servers, new_place
 
-pytestmark = [pytest.mark.cluster, pytest.mark.extended]
+pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
 
 
 @pytest.fixture(autouse=True)

@@ -22,7 +22,7 @@ from installed import Installed, install
 from ray.util import get_node_ip_address
 from running import ROOT, SERVERS, Cluster, eventually, free_ports
 
-pytestmark = [pytest.mark.cluster, pytest.mark.extended]
+pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
 
 
 @pytest.fixture(scope="session")

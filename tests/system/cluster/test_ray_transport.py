@@ -7,7 +7,7 @@ import pytest
 from neo4j import Bookmarks
 from running import SERVERS, Cluster, Place, eventually
 
-pytestmark = [pytest.mark.cluster, pytest.mark.extended]
+pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
 
 COUNT = "MATCH (n:Kept) RETURN count(n), sum(size(n.text))"
 

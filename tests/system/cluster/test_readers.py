@@ -18,7 +18,7 @@ import pytest
 from neo4j.exceptions import ClientError, DatabaseError
 from running import PATIENCE_SECONDS, SERVERS, Cluster, eventually, new_place, values
 
-pytestmark = [pytest.mark.cluster, pytest.mark.extended]
+pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
 
 REGISTER = """
 import os, time, rayft
@@ -99,7 +99,6 @@ def test_reads_see_each_write_and_algorithms_run(cluster: Cluster, driver: neo4j
     assert item(driver, "queries_run_by_readers") == before + 1
 
 
-@pytest.mark.extended
 def test_readers_make_backups(cluster: Cluster, driver: neo4j.Driver) -> None:
     command, folder = (
         [sys.executable, "-m", "rayft.actors.cli", "backup"],

@@ -15,7 +15,11 @@ import pytest
 from installed import copy_of_checkout
 from running import ROOT, Command, Place, new_place
 
-pytestmark = [pytest.mark.cluster, pytest.mark.extended, pytest.mark.timeout(1200)]
+pytestmark = [
+    pytest.mark.extended(needs="a real cluster"),
+    pytest.mark.cluster,
+    pytest.mark.timeout(1200),
+]
 
 README = (ROOT / "README.md").read_text("utf-8")
 NOBODY = 65534

@@ -13,7 +13,7 @@ from running import ROOT, free_ports, new_place
 import rayft
 from tests.project.released.record import SEARCHES, answers
 
-pytestmark = [pytest.mark.cluster, pytest.mark.extended]
+pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
 
 # CI tries the oldest and the newest of these archives, and ``make slow`` those in between.
 IN_BETWEEN = ("c253b57c", "71248172")

@@ -24,7 +24,7 @@ from installed import (
 )
 from running import ROOT, SERVERS, Command, Commands, connect, eventually, values
 
-pytestmark = [pytest.mark.cluster, pytest.mark.extended]
+pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
 
 LAST_RELEASE = "b885375a"
 EARLIER_RELEASES = (

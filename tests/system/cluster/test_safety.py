@@ -29,7 +29,7 @@ from running import (
 from rayft.actors.base.limits import DISK_FREE_BYTES_MIN
 from rayft.actors.database.storage.disk import FileDisk
 
-pytestmark = [pytest.mark.cluster, pytest.mark.extended]
+pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
 
 PROGRAM = Path(__file__).parent / "safety_program.py"
 

@@ -32,7 +32,7 @@ from rayft.actors.launch.in_process import sharing
 from rayft.actors.launch.in_process.sharing import announcement
 from rayft.actors.tools.client import bolt_connection, shared
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.extended(needs="subprocesses")
 
 
 @pytest.fixture

@@ -5,7 +5,7 @@ import sys
 import pytest
 from running import free_ports, new_place
 
-pytestmark = [pytest.mark.cluster, pytest.mark.extended]
+pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
 
 # Takes the place of a worker's command. The first $1 workers never register with Ray.
 STALLING = """

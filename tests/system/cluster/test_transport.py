@@ -26,7 +26,7 @@ from streaming import Watched, listeners, read
 from tests.servers.gateway.browser import QUIET, chromium_path
 from tests.servers.gateway.conftest import Pair
 
-pytestmark = [pytest.mark.cluster, pytest.mark.extended]
+pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
 
 PAGE_SECONDS = 120.0
 MEBIBYTES_MAX = 60  # beyond what was held before; the result has 100

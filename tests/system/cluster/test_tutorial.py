@@ -10,7 +10,7 @@ from running import SERVERS, Servers, new_place
 
 from tests.project.manual.examples import examples
 
-pytestmark = [pytest.mark.cluster, pytest.mark.extended]
+pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
 
 
 @pytest.mark.timeout(900)  # each step starts a program

@@ -18,7 +18,7 @@ from running import SERVERS, Cluster, Place, eventually, values, write_configura
 
 from tests.unit.actors.database.gateway.security.token_issuer import AUDIENCE, Issuer
 
-pytestmark = [pytest.mark.cluster, pytest.mark.extended]
+pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
 
 # Long enough to be found, if it stands anywhere.
 FIRST, SECOND, LOST = "first-secret-8271", "second-secret-5519", "lost-secret-6602"

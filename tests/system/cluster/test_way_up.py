@@ -10,7 +10,7 @@ from running import SERVERS, START_SECONDS, Cluster, eventually, free_ports, new
 import rayft
 from rayft.actors.launch.options import parse, plan_launch
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
 
 
 def _share_the_machine(db: rayft.Database) -> bool:
@@ -20,7 +20,6 @@ def _share_the_machine(db: rayft.Database) -> bool:
     return len(limits) == 3 and max(limits) < 1.5 * min(limits)
 
 
-@pytest.mark.extended
 def test_an_opened_directory_becomes_a_cluster_that_survives_its_leader() -> None:
     with new_place() as place:
         folder, file = place.path / "tables", place.path / "backup"

@@ -17,7 +17,7 @@ from tests.system.conformance.scenario import Scenario
 from tests.system.conformance.scenarios import SCENARIOS
 from tests.system.conformance.suite import NotApplicable, Suite
 
-pytestmark = [pytest.mark.cluster, pytest.mark.extended]
+pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
 
 ALL = [scenario for scenarios in SCENARIOS.values() for scenario in scenarios]
 PART = 5

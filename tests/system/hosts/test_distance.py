@@ -19,6 +19,7 @@ from tests.system.nemesis.network import CUT
 from tests.system.nemesis.workloads import Append, clients_of, new_rng
 
 pytestmark = [
+    pytest.mark.extended(needs="a real cluster"),
     pytest.mark.cluster,
     pytest.mark.timeout(900),
     pytest.mark.skipif(bool(why_not()), reason=f"no hosts here: {why_not()}"),
@@ -36,7 +37,6 @@ def database(request):
         yield database
 
 
-@pytest.mark.extended
 def test_a_large_write_on_a_long_and_thin_link_causes_no_election(database):
     """The write occupies the link for more than twice the election timeout."""
     blobs = [os.urandom(10_000) for _ in range(300)]

@@ -15,7 +15,7 @@ from tests.system.hosts.environments import OLDER_RAY
 from tests.system.hosts.upkeep import operated
 
 pytestmark = [
-    pytest.mark.extended,
+    pytest.mark.extended(needs="a real cluster"),
     pytest.mark.cluster,
     pytest.mark.timeout(600),  # five servers are started, each with Ray
     pytest.mark.skipif(bool(why_not()), reason=f"no hosts here: {why_not()}"),

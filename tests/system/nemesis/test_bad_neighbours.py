@@ -8,8 +8,9 @@ import pytest
 
 from tests.system.nemesis.bad_neighbours import Sizes, run
 
+pytestmark = pytest.mark.slow
 
-@pytest.mark.slow
+
 @pytest.mark.cluster
 @pytest.mark.timeout(1800)
 def test_no_server_dies_nobody_is_elected_and_memory_comes_back() -> None:

@@ -13,6 +13,8 @@ from rayft.actors.database.statements.refused_writes import ADDING, refusal_text
 from tests.system.cluster.running import SERVERS, Cluster, eventually, new_place
 from tests.system.nemesis.bad_neighbours import Cap, Neighbours, Sizes, highest_term, memory_mib
 
+pytestmark = pytest.mark.slow
+
 CAP_MIB = 280
 WORDS = 40
 NODES, LARGE_ROWS = 2_000, 500
@@ -83,7 +85,6 @@ def first_line_of_status(neighbours: Neighbours) -> tuple[int, str]:
     return status, said.splitlines()[0]
 
 
-@pytest.mark.slow
 @pytest.mark.cluster
 @pytest.mark.timeout(900)
 def test_full_servers_refuse_writes_say_so_and_do_all_else() -> None:

@@ -24,6 +24,8 @@ import local_cluster  # noqa: E402
 from bolt_client import BoltError, BoltFailure, ClosedLoop, Connection, Statement  # noqa: E402
 from local_cluster import RaftInfo  # noqa: E402
 
+pytestmark = pytest.mark.extended(needs="subprocesses")
+
 SUCCESS = bytes.fromhex("0003 b1 70 a0 0000")
 IGNORED = bytes.fromhex("0003 b1 7e a0 0000")
 
@@ -457,7 +459,6 @@ def test_lost_and_doubled_writes_are_found(found: list[int], problem: str | None
     against(Server(answer), client)
 
 
-@pytest.mark.extended
 def test_load_prints_a_table(capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
     async def client(address: str) -> None:
         options = load.parse(

@@ -14,6 +14,8 @@ from typing import Any
 import pytest
 import structlog
 
+pytestmark = pytest.mark.extended(needs="subprocesses")
+
 BENCHMARKS = Path(__file__).resolve().parents[3] / "benchmarks"
 
 # Arguments, constants that are smaller here, and the least number of figures.
@@ -81,7 +83,6 @@ def test_every_benchmark_is_tried() -> None:
     assert {path.stem for path in BENCHMARKS.glob("*.py")} == known
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("name", TINY)
 def test_benchmark(
     name: str, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]

@@ -8,10 +8,11 @@ from pathlib import Path
 
 import pytest
 
+pytestmark = pytest.mark.extended(needs="subprocesses")
+
 BENCHMARK = Path(__file__).parents[3] / "benchmarks" / "request_path.py"
 
 
-@pytest.mark.extended
 def test_every_measurement_runs() -> None:
     """The benchmark itself asserts that each request is answered."""
     benchmark = runpy.run_path(str(BENCHMARK))

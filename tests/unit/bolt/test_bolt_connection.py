@@ -713,7 +713,6 @@ def test_a_stranger_has_little_room() -> None:
     expect_violation(connection, "64 elements")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("version", [(5, 4), (5, 0), (4, 3)])
 def test_a_friend_has_room(version: tuple[int, int]) -> None:
     connection = ready(version)

@@ -215,7 +215,6 @@ VALUES = {
 }
 
 
-@pytest.mark.extended
 def test_conversation(pair: tuple[neo4j.Driver, Server]) -> None:
     driver, server = pair
     driver.verify_connectivity()
@@ -309,7 +308,6 @@ def test_abandoned_results_are_discarded(newest: tuple[neo4j.Driver, Server]) ->
     assert any(isinstance(event, Discard) for event in server.events)
 
 
-@pytest.mark.extended
 def test_large_parameters_and_records(newest: tuple[neo4j.Driver, Server]) -> None:
     driver, _ = newest
     value = {"text": "x" * 200_000, "list": list(range(50_000))}

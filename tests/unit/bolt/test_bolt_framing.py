@@ -64,7 +64,6 @@ def test_long_messages(size: int) -> None:
     assert deframe(framed) == [body]
 
 
-@pytest.mark.extended
 @given(st.lists(st.binary(min_size=1, max_size=200), max_size=8), st.data())
 def test_any_split(messages: list[bytes], data: st.DataObject) -> None:
     """However the bytes are cut, into chunks or packets, the same messages come out."""

@@ -176,7 +176,6 @@ def test_impossible_paths() -> None:
         structure(Path((a, b), ()))
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("dialect", DIALECTS)
 @given(columns=st.lists(st.lists(VALUES, min_size=3, max_size=3), max_size=4))
 def test_records_there_and_back(dialect: Dialect, columns: list[list[Any]]) -> None:
@@ -205,7 +204,6 @@ def _without_ambiguity(value: Any) -> Any:
     return value
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("dialect", DIALECTS)
 @given(parameters=PARAMETERS)
 def test_parameters_there_and_back(dialect: Dialect, parameters: dict[str, Any]) -> None:
@@ -218,7 +216,6 @@ def test_parameters_there_and_back(dialect: Dialect, parameters: dict[str, Any])
 HANDLERS = {True: v2.HydrationHandler, False: v1.HydrationHandler}
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("utc", [True, False])
 @given(value=TEMPORAL | ZONED_DATETIMES)
 def test_agrees_with_the_driver(utc: bool, value: Any) -> None:
@@ -339,7 +336,6 @@ STRUCTURES = st.recursive(
 )
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("dialect", DIALECTS)
 @given(value=STRUCTURES)
 @example(value=Structure(0x52, (1, 2, 3, "T", {}, 4, 5, 6)))  # element ids that are no strings

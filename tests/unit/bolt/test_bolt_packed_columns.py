@@ -38,7 +38,6 @@ KINDS = (
 COLUMNS = st.one_of(st.lists(kind, min_size=4, max_size=9) for kind in KINDS)
 
 
-@pytest.mark.extended
 @given(COLUMNS, st.sampled_from(DIALECTS))
 @example([{"a": 1, "b": 2}] * 7 + [{"b": 1, "a": 2}], DIALECTS[0])
 @example([{"a": 1}] * 7 + [{"a": 1, "b": 2}], DIALECTS[0])

@@ -13,6 +13,8 @@ from rayft.bolt.limits import AUTHENTICATED
 from rayft.bolt.packer import pack
 from rayft.bolt.packstream import Structure, skip, unpack
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 _SCALARS = [None, True, False, 0, -16, -17, 300, -70_000, -(2**63), 1.0, -0.0, "", "é", "a" * 16]
 _LARGE = ["ü" * 200, [*range(20)], {f"k{i}": i for i in range(17)}, [], {}, [{"a": [{}]}]]
 _UNUSUAL = [b"ab", Structure(0x44, (1,)), [0.5] * 70, [[[[[[1]]]]]]]
@@ -40,7 +42,6 @@ def test_usual_rows_are_decoded_in_bulk():
     assert (repr(found.values), found.stop) == (repr(rows), len(data))
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(3))
 def test_unusual_and_damaged_rows_read_as_they_do_one_by_one(seed, monkeypatch):
     rng = Random(seed)

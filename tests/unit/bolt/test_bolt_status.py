@@ -64,7 +64,6 @@ def written_codes() -> set[str]:
     return {code for path in files for code in pattern.findall(path.read_text("utf-8"))}
 
 
-@pytest.mark.extended
 def test_every_code_has_a_gql_status() -> None:
     unused = {"Neo.TransientError.Transaction.Terminated", status.LOCK_CLIENT_STOPPED}
     codes = written_codes()

@@ -40,7 +40,6 @@ def test_a_cloud_starts_servers_as_own_hosts_do() -> None:
     assert len({subnet for machine in machines for subnet in machine["SubnetIds"]}) == 3
 
 
-@pytest.mark.extended
 @pytest.mark.skipif(shutil.which("systemd-analyze") is None, reason="needs systemd-analyze")
 @pytest.mark.parametrize("unit", ["rayft", "rayft-follow"])
 def test_systemd_takes_the_unit(tmp_path: Path, unit: str) -> None:

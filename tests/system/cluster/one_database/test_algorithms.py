@@ -13,7 +13,7 @@ import pytest
 from neo4j.exceptions import Neo4jError
 from running import Cluster, eventually, values
 
-pytestmark = [pytest.mark.cluster, pytest.mark.extended]
+pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
 
 # A chain: a search has as many levels as there are nodes, and one from each node takes for ever.
 CHAIN = (

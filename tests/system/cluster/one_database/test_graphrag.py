@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from running import ROOT, Cluster
 
-pytestmark = [pytest.mark.cluster, pytest.mark.extended]
+pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
 
 
 def _graphrag(cluster: Cluster, *arguments: str) -> str:

@@ -14,7 +14,7 @@ import pytest
 from neo4j.exceptions import DatabaseError, Neo4jError
 from running import SERVERS, Cluster, eventually, values
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
 
 ROWS = 20_000
 SIZE = 200
@@ -29,7 +29,6 @@ def _count(label: str) -> str:
     return f"MATCH (n:{label}) RETURN count(n)"
 
 
-@pytest.mark.extended
 def test_other_clients_write_between_batches(cluster: Cluster) -> None:
     cluster.wait_until_whole()
     with cluster.driver(1) as driver, driver.session() as session, driver.session() as other:
@@ -60,7 +59,6 @@ def test_other_clients_write_between_batches(cluster: Cluster) -> None:
         assert cluster.read(server, _count("Loaded"), bookmarks) == [[ROWS]]
 
 
-@pytest.mark.extended
 def test_a_killed_leader_leaves_whole_batches_and_its_client_hears_how_many(
     cluster: Cluster,
 ) -> None:

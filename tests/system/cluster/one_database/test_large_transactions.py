@@ -22,7 +22,7 @@ import pytest
 from neo4j.exceptions import DriverError, Neo4jError
 from running import SERVERS, Cluster, eventually, raft_info, values
 
-pytestmark = [pytest.mark.cluster, pytest.mark.extended]
+pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
 
 NODES = 250_000
 RELATIONSHIPS = 1_000_000

@@ -16,7 +16,7 @@ from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.platform.process_memory import machine_bytes
 from tests.system.cluster.gateways import gateway_pids
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
 
 
 def test_a_start_says_where_bolt_listens_who_leads_and_where_the_data_lies(
@@ -57,7 +57,6 @@ def test_servers_and_gateways_are_ended_no_sooner_than_their_command(cluster: Cl
     assert set(scores) == {own}
 
 
-@pytest.mark.extended
 def test_after_a_stop_nothing_runs_and_a_restart_has_the_data(cluster: Cluster) -> None:
     with cluster.driver() as driver, driver.session() as session:
         session.run("CREATE (:Kept {name: 'Ada'})-[:KNOWS {since: 1833}]->(:Kept {name: 'Bob'})")
@@ -74,7 +73,6 @@ def test_after_a_stop_nothing_runs_and_a_restart_has_the_data(cluster: Cluster) 
         assert len(cluster.read(server, "SHOW INDEXES")) == 1
 
 
-@pytest.mark.extended
 def test_a_second_command_on_the_same_directory_is_refused(cluster: Cluster) -> None:
     second = cluster.place.run(f"--port={free_ports(3)}")
 
@@ -86,7 +84,6 @@ def test_a_second_command_on_the_same_directory_is_refused(cluster: Cluster) -> 
     assert cluster.wait_until_whole()
 
 
-@pytest.mark.extended
 def test_a_busy_bolt_port_is_named(cluster: Cluster) -> None:
     other = cluster.place.run(f"--port={cluster.first_port}", data=cluster.place.path / "elsewhere")
 
@@ -97,7 +94,6 @@ def test_a_busy_bolt_port_is_named(cluster: Cluster) -> None:
     assert cluster.wait_until_whole()
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("whole_group", [False, True])
 def test_a_signal_in_the_middle_of_the_start_is_obeyed(place: Place, whole_group: bool) -> None:
     """Also where it ends Ray's processes under the command's feet, as Ctrl-C and timeout(1) do."""
@@ -149,7 +145,6 @@ def _refused(place: Place, message: str) -> None:
     assert sorted(place.data.rglob("*")) == before
 
 
-@pytest.mark.extended
 def test_directories_of_other_servers_are_refused(place: Place) -> None:
     _give_directories(place.data)
     one, two, aside = (place.data / name for name in ("server_1", "server_2", "aside"))
@@ -160,7 +155,6 @@ def test_directories_of_other_servers_are_refused(place: Place) -> None:
     _refused(place, f"{one} belongs to server 2, not to server 1")
 
 
-@pytest.mark.extended
 def test_a_foreign_directory_is_refused(place: Place) -> None:
     _give_directories(place.data)
     foreign = place.data / "server_3"

@@ -193,7 +193,6 @@ def _sorted(value: Any) -> Any:
     return [_sorted(member) for member in value] if isinstance(value, list) else value
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("target", ["graph", "graph.jsonl"])
 def test_the_graph_comes_back_from_files(
     target: str, cluster: Cluster, driver: neo4j.Driver, tmp_path: FilePath

@@ -38,7 +38,7 @@ from tests.system.conformance.steps import (
 )
 from tests.system.conformance.suite import Runner
 
-pytestmark = [pytest.mark.cluster, pytest.mark.extended]
+pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
 
 DRIVERS = ("Python", "JavaScript")
 NUMBERS = count(1)

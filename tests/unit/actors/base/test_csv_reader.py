@@ -13,6 +13,8 @@ import pytest
 from rayft.actors.base import csv_reader
 from rayft.actors.base.csv_reader import BadRecord, read_records
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 BITS = ("a", "é", '"x"', '""', '"a,b"', '"q\nr"', ",", ",", "\n", "\r\n", "\r", '"', " ")
 
 
@@ -36,8 +38,6 @@ def by_pieces(text: str, size: int) -> Iterator[Any]:
         yield "unclosed"
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_as_python_reads() -> None:
     random = Random(1)
     for _ in range(600):

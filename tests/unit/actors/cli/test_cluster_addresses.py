@@ -70,8 +70,6 @@ def run_all(*flags: str) -> list[int]:
     ]
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize("form", ["neo4j://{}", "bolt://{}/", "{}"])
 def test_flags(cluster: BoltCluster, form: str, capsys: pytest.CaptureFixture[str]) -> None:
     address = form.format(cluster.address())
@@ -81,8 +79,6 @@ def test_flags(cluster: BoltCluster, form: str, capsys: pytest.CaptureFixture[st
     rayft.connect(address).close()
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize("first", range(len(ADDRESS_VARIABLES)))
 def test_the_first_variable_that_is_set_counts(
     cluster: BoltCluster, nowhere: str, monkeypatch: pytest.MonkeyPatch, first: int

@@ -14,6 +14,8 @@ from bolt_cluster import BoltCluster
 from rayft.actors.cli import administration_commands
 from rayft.actors.cli.cluster_status import json_of_groups, status_of
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 MEMORY = [[1, "memory_usage", 300 * 2**20], [1, "disk_usage", 2**20], [2, "vertex_count", 5]]
 
 
@@ -127,8 +129,6 @@ def test_an_overloaded_server_is_named_but_counts_as_healthy() -> None:
     assert [server.note for server in status.servers] == ["", "overloaded since noon", ""]
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_without_a_majority_it_says_who_answers(capsys: pytest.CaptureFixture[str]) -> None:
     with BoltCluster(3) as cluster:
         leader = cluster.leader()
@@ -145,8 +145,6 @@ def test_without_a_majority_it_says_who_answers(capsys: pytest.CaptureFixture[st
     }
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_the_command_reports_until_it_is_stopped(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -17,6 +17,8 @@ from rayft.actors.cli.transfer.export_command import export
 from rayft.actors.cli.transfer.import_command import import_files
 from rayft.actors.tools.transfer.exporter import ExportReader
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 IDENTITY = "data/graph/server_1/identity.json"
 
 
@@ -85,8 +87,6 @@ def test_a_backup_replaces_no_part_of_a_database(db: Any, capsys: Any) -> None:
     assert contents() == before
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_output_beside_a_database_is_replaced(db: Any) -> None:
     for form in ("csv", "csv", "jsonl", "jsonl", "csv"):
         db.export("data/graph/out", format=form, replace=True)
@@ -94,8 +94,6 @@ def test_output_beside_a_database_is_replaced(db: Any) -> None:
     assert sorted(os.listdir("data/graph")) == ["out", "rayft.shared", "saved", "server_1"]
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_what_only_looks_unfinished_stays(db: Any) -> None:
     Path("out.part").mkdir()
     for name in ("out.part/thesis", "out.jsonl.part", "a.backup.part", "b.backup.part"):
@@ -139,8 +137,6 @@ def test_a_pipe_and_the_working_directory_stay(db: Any, monkeypatch: pytest.Monk
     assert Path("pipe").is_fifo()
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_a_mapping_replaces_only_a_mapping(db: Any, capsys: Any) -> None:
     for name in ("people.csv", "cities.csv"):
         Path(name).write_text("id,name\n1,x\n")

@@ -29,6 +29,8 @@ from rayft.actors.tools.backup.schedule import BackupSchedule
 from rayft.graph.library.procedures.tool_procedures import TOOL_PROCEDURES
 from tests.servers.life.site import ADMINISTRATOR, PASSWORD, Site
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 DAY = 86_400
 
 
@@ -93,8 +95,6 @@ def test_the_procedure_declares_the_columns() -> None:
     assert tuple(name for name, _ in TOOL_PROCEDURES["rayft.cluster.jobs"].outputs) == JOB_COLUMNS
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_a_cron_entry_that_stops_is_seen_until_it_is_forgotten(site, tmp_path, capsys) -> None:
     assert backup([f"{tmp_path}/by_hand.backup", site.flag]) == 0
     assert backup([f"{tmp_path}/nightly/", "--expect_every=1d", site.flag]) == 0
@@ -136,7 +136,6 @@ def test_a_backup_that_fails_says_why(site, tmp_path, monkeypatch) -> None:
     assert "cannot be used: Not a directory" in job["last_error"]
 
 
-@pytest.mark.extended
 def test_a_tenants_mistakes_raise_no_alarm(site, tmp_path, monkeypatch) -> None:
     def interrupt(_seconds: float) -> None:
         raise KeyboardInterrupt
@@ -164,7 +163,6 @@ def test_a_tenants_mistakes_raise_no_alarm(site, tmp_path, monkeypatch) -> None:
     assert as_tenant("folder/", "--job=nightly", "--users") == status([site.flag]) == 1
 
 
-@pytest.mark.extended
 def test_a_schedule_and_the_archive_of_each_group(tmp_path: Path, monkeypatch) -> None:
     def day(_seconds: float) -> None:
         eventually(lambda: site.states() == [("archive", "running")] * 2 + [("backup", "idle")])
@@ -190,8 +188,6 @@ def test_a_schedule_and_the_archive_of_each_group(tmp_path: Path, monkeypatch) -
         assert (status([site.flag]), site.jobs()) == (0, [])
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_jobs_outlive_leaders_and_restarts() -> None:
     with Operated(3) as site:
         site.report(kind="archive", state="failing", error="sftp://ada:secret@vault is full")
@@ -206,8 +202,6 @@ def test_jobs_outlive_leaders_and_restarts() -> None:
             assert [job | {"lag_seconds": 0} for job in site.jobs()] == before
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_who_may_report_see_and_forget(site) -> None:
     site.run("CREATE DATABASE sales")
     reads = "ACCESS ON DATABASE sales", "MATCH {*} ON GRAPH sales"

@@ -18,6 +18,8 @@ from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.launch.options import LaunchPlan, check, parse
 from tests.system.cluster.running import free_ports
 
+pytestmark = pytest.mark.extended(needs="subprocesses")
+
 ROOT = Path(__file__).resolve().parents[4]
 
 
@@ -92,8 +94,6 @@ while True:
 """
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_a_start_that_does_not_heed_a_signal_is_ended() -> None:
     """Ray goes on waiting for processes that the same signal has ended, and heeds nothing."""
     command = [sys.executable, "-c", BUSY_STARTING]
@@ -146,8 +146,6 @@ def test_ready_is_said_once_queries_are_answered(
     assert said.index("applied") < said.index(ready)
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_a_command_goes_on_when_nobody_reads_it() -> None:
     program = "import sys; from rayft.actors.cli.launch_command import report as r; "
     program += "r(1); sys.stdin.read(); r(2); r(3)"
@@ -170,8 +168,6 @@ def test_help_is_asked_for_in_the_usual_ways(word, capsys) -> None:
     assert len(printed) == 1 and f"rayft {word}" in printed.pop()
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_the_help_has_the_name_that_was_called_and_the_commands_first() -> None:
     text = subprocess.check_output([sys.executable, "-m", "rayft", "-h"], text=True, timeout=60)
     assert text.startswith("Usage: rayft ")

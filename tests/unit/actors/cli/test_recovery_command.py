@@ -26,6 +26,8 @@ from rayft.actors.database.storage.disk import FileDisk
 from rayft.actors.raft.membership import MemberRole
 from rayft.graph.storage.digest import digest
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 SURVIVOR = 2
 
 
@@ -87,8 +89,6 @@ def ground(tmp_path: Path) -> Ground:
     return Ground(tmp_path)
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize("witness", [False, True])
 def test_one_survivor_goes_on_alone_with_all_that_it_had(ground: Ground, witness: bool) -> None:
     """The files of a witness are those of any server: the log, and a snapshot behind it."""
@@ -138,8 +138,6 @@ def test_the_old_files_are_kept(ground: Ground) -> None:
     assert not (ground.path / "recovering").exists()
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_a_snapshot_and_the_log_behind_it_make_the_state(tmp_path: Path) -> None:
     ground = Ground(tmp_path, log_size_snapshot_threshold=16)
     assert any(name.startswith("snapshots/") for name in ground.files())
@@ -177,8 +175,6 @@ def test_what_is_no_directory_of_ours_is_refused(
     assert os.listdir(tmp_path) == ["notes.txt"]
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_a_damaged_log_is_recovered_up_to_the_damage(
     ground: Ground, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -202,8 +198,6 @@ def test_a_state_that_was_found_wrong_is_no_ground_to_build_on(
     assert "has diverged" in capsys.readouterr().err
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_interrupted_anywhere_it_can_be_finished(
     ground: Ground, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -257,8 +251,6 @@ def test_interrupted_anywhere_it_can_be_finished(
     assert fail_at > 10 and refused > 3
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_a_recovery_restores_a_damaged_spot_by_the_parity(tmp_path: Path) -> None:
     ground = Ground(tmp_path, tenant=True, log_size_snapshot_threshold=10)
     file = next(f for f in sorted(ground.path.glob("*/*.blocks")) if b"needle" in f.read_bytes())
@@ -269,8 +261,6 @@ def test_a_recovery_restores_a_damaged_spot_by_the_parity(tmp_path: Path) -> Non
     assert recovered.damaged == []
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_a_damaged_database_does_not_keep_the_others_from_being_recovered(tmp_path: Path) -> None:
     ground = Ground(tmp_path, tenant=True, log_size_snapshot_threshold=10)
     for file in ground.path.glob("snapshots/*.blocks"):

@@ -15,6 +15,8 @@ from rayft.actors.cli.subcommand import run_subcommand
 from rayft.actors.database.gateway.commands import servers
 from rayft.graph.errors import CypherSyntaxError
 
+pytestmark = pytest.mark.extended(needs="subprocesses")
+
 PROGRAM = """
 import sys, click
 from rayft.actors.cli.subcommand import run_subcommand
@@ -28,8 +30,6 @@ sys.exit(run_subcommand(many, "many", []))
 """
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_output_that_nobody_reads_any_more_is_no_error() -> None:
     command = subprocess.Popen(
         [sys.executable, "-c", PROGRAM], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True

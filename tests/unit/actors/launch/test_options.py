@@ -410,7 +410,6 @@ def test_arguments_of_the_process(here: Path, monkeypatch: pytest.MonkeyPatch) -
     assert parse().port == 8000
 
 
-@pytest.mark.extended
 def test_a_mistake_is_answered_before_anything_heavy_is_loaded(here: Path) -> None:
     code = (
         "import sys, rayft.actors.launch.options; "

@@ -97,7 +97,6 @@ def name_server(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     return answers
 
 
-@pytest.mark.extended
 def test_a_new_pod_waits_for_its_name_and_keeps_its_address(name_server: list[str]) -> None:
     name_server += ["", FORMER_ADDRESS, "127.0.0.1"]
     reports: list[str] = []

@@ -99,7 +99,6 @@ def restart(server: Server, disk: Any) -> None:
     server.start()
 
 
-@pytest.mark.extended
 def test_a_whole_server_starts_again_and_again_after_it() -> None:
     cluster = LittleCluster(3, log_size_snapshot_threshold=20)
     cluster.write("CREATE (:N)")

@@ -7,8 +7,9 @@ import sys
 
 import pytest
 
+pytestmark = pytest.mark.extended(needs="subprocesses")
 
-@pytest.mark.extended
+
 @pytest.mark.parametrize(
     "module", ["server.server_process", "server.reader_actor", "gateway.gateway"]
 )

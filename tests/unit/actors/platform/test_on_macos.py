@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+pytestmark = pytest.mark.extended(needs="subprocesses")
+
 IMITATION = Path(__file__).parents[3] / "support/macos"
 PROGRAMS = {
     "a send does not wait for a frozen peer": """
@@ -45,7 +47,6 @@ path.parents[1].rmdir()
 }
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("name", PROGRAMS)
 def test_on_macos(name: str, tmp_path: Path) -> None:
     (temporary := tmp_path / ("T" * 48)).mkdir()

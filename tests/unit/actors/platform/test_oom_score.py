@@ -12,6 +12,8 @@ import pytest
 
 from tests.system.cluster.running import ROOT
 
+pytestmark = pytest.mark.extended(needs="subprocesses")
+
 PARENT = """
 import subprocess, sys
 open("/proc/self/oom_score_adj", "w").write("100")
@@ -28,7 +30,6 @@ print(own.read())
 """
 
 
-@pytest.mark.extended
 @pytest.mark.skipif(not Path("/proc/self/oom_score_adj").exists(), reason="needs Linux")
 @pytest.mark.parametrize("privileged", [True, False])
 def test_a_worker_takes_back_what_ray_has_set(privileged: bool) -> None:

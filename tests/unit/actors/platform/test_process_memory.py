@@ -12,6 +12,8 @@ from ray._private.services import JEMALLOC_SO
 from rayft.actors.platform import process_memory
 from rayft.actors.platform.jemalloc import with_jemalloc
 
+pytestmark = pytest.mark.extended(needs="subprocesses")
+
 PROGRAM = """
 import runpy, sys
 
@@ -25,7 +27,6 @@ print((memory.resident_bytes() - before) / grown)
 """
 
 
-@pytest.mark.extended
 @pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="other C libraries cannot be trimmed")
 @pytest.mark.parametrize("library", [None, JEMALLOC_SO], ids=["glibc", "jemalloc"])
 def test_survivors_hold_on_to_little(library) -> None:
@@ -46,7 +47,6 @@ print(faults * resource.getpagesize() / SIZE)
 """.replace("SIZE", str(16 * 2**20))
 
 
-@pytest.mark.extended
 @pytest.mark.skipif(JEMALLOC_SO is None, reason="this Ray has no jemalloc")
 def test_the_pages_of_a_freed_array_are_used_again() -> None:
     command = [sys.executable, "-I", "-c", ARRAYS, process_memory.__file__]
@@ -89,7 +89,6 @@ print(len(living))
 """
 
 
-@pytest.mark.extended
 def test_passing_objects_cause_no_search_for_cycles_and_cycles_do_not_pile_up():
     command = [sys.executable, "-I", "-c", CYCLES, process_memory.__file__]
     done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=True)

@@ -16,6 +16,8 @@ from rayft.actors.platform.quiet_agent import DASHBOARD_PORTS, ENVIRONMENT_PORTS
 from rayft.actors.platform.ray_patches import with_quiet_agent
 from tests.system.cluster.running import eventually
 
+pytestmark = pytest.mark.extended(needs="subprocesses")
+
 PLATFORM = Path(ray_patches.__file__).parent
 IDLE = ["-I", "-S", str(PLATFORM / "quiet_agent.py"), "--idle", "/tmp/a b", "17"]
 
@@ -93,7 +95,6 @@ def test_the_agent_for_environments_starts_when_somebody_connects(tmp_path: Path
     assert said == f"--runtime-env-agent-port={port}\n"
 
 
-@pytest.mark.extended
 def test_what_starts_servers_does_not_import_them() -> None:
     """It would take a second more, and 60 MB for as long as they run."""
     program = "import sys, rayft.actors.launch.supervisor; print(*sys.modules)"
@@ -102,7 +103,6 @@ def test_what_starts_servers_does_not_import_them() -> None:
     assert not {"neo4j", "numpy", "rayft.graph.engine"} & set(run.stdout.split())
 
 
-@pytest.mark.extended
 def test_the_fork_server_can_be_started_before_ray_is_imported() -> None:
     modules = "rayft.actors.cli.launch_command, rayft.actors.launch.ray_node"
     program = f"import sys, {modules}; print(*sys.modules)"

@@ -16,6 +16,8 @@ from rayft.actors.platform.worker_forks import ForkServer
 from rayft.actors.platform.worker_start import worker_command
 from tests.system.cluster.running import eventually
 
+pytestmark = pytest.mark.extended(needs="subprocesses")
+
 START = Path(rayft.actors.platform.__file__).parent / "worker_start.py"
 STARTS_AND_ENDS = """
 from rayft.actors.platform.worker_forks import ForkServer
@@ -54,7 +56,6 @@ def start_worker(place, *usual, **options):
     )
 
 
-@pytest.mark.extended
 @on_linux
 def test_it_has_its_own_arguments_environment_directory_and_output(forks, tmp_path):
     forks.listen(str(tmp_path / "socket"))
@@ -68,7 +69,6 @@ def test_it_has_its_own_arguments_environment_directory_and_output(forks, tmp_pa
     assert started.stderr == b"an error\n"
 
 
-@pytest.mark.extended
 @on_linux
 def test_it_has_the_limit_on_open_files_of_its_node(forks, tmp_path):
     forks.listen(str(tmp_path / "socket"))
@@ -82,7 +82,6 @@ def test_it_has_the_limit_on_open_files_of_its_node(forks, tmp_path):
     assert start_worker(tmp_path, "absent.py", program, PYTHON, preexec_fn=limit).stdout == b"777\n"
 
 
-@pytest.mark.extended
 @on_linux
 def test_a_version_that_was_installed_meanwhile_is_imported(forks, tmp_path):
     forks.listen(str(tmp_path / "socket"))

@@ -57,7 +57,6 @@ peer_messages = st.one_of(
 )
 
 
-@pytest.mark.extended
 @given(peer_messages)
 @settings(max_examples=300, deadline=None)
 def test_a_message_survives_the_wire(message: PeerMessage) -> None:
@@ -66,7 +65,6 @@ def test_a_message_survives_the_wire(message: PeerMessage) -> None:
     assert type(again) is type(message)
 
 
-@pytest.mark.extended
 @given(peer_messages, st.data())
 @settings(max_examples=200, deadline=None)
 def test_a_message_cut_short_or_too_long_is_refused(
@@ -87,7 +85,6 @@ def is_message_or_error(data: bytes) -> None:
     assert decode(encode(message)) == message
 
 
-@pytest.mark.extended
 @given(st.binary(max_size=120))
 @settings(max_examples=200, deadline=None)
 def test_any_bytes_are_a_message_or_a_codec_error(data: bytes) -> None:
@@ -97,7 +94,6 @@ def test_any_bytes_are_a_message_or_a_codec_error(data: bytes) -> None:
             is_message_or_error(bytes([version, number]) + data)
 
 
-@pytest.mark.extended
 @given(peer_messages, st.data())
 @settings(max_examples=200, deadline=None)
 def test_a_damaged_message_is_a_message_or_a_codec_error(

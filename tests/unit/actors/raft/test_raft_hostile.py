@@ -51,6 +51,8 @@ from rayft.actors.raft.messages import (
 )
 from rayft.actors.raft.ready import HardState, Restored
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 E = Entry
 
 
@@ -189,7 +191,6 @@ requests = st.one_of(
 )
 
 
-@pytest.mark.extended
 @given(st.lists(st.one_of(peer_messages, requests, st.integers(1, 300), st.none()), max_size=30))
 @settings(max_examples=300, deadline=None)
 def test_no_sequence_of_messages_makes_a_core_fail(events: list[Any]) -> None:

@@ -259,7 +259,6 @@ def test_a_voter_that_has_not_answered_for_long_does_not_count_as_live() -> None
     assert change(core, RemoveMember(2)) is RefusalReason.NO_MAJORITY
 
 
-@pytest.mark.extended
 def test_there_are_only_so_many_members_and_voters() -> None:
     core = leader(voters=range(1, VOTERS_MAX + 1))
     new_id = VOTERS_MAX + 1

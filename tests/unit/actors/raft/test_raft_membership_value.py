@@ -34,7 +34,6 @@ def memberships(draw: st.DrawFn) -> Membership:
     return Membership(tuple(members), draw(st.integers(ids[-1], 2**32 - 1)))
 
 
-@pytest.mark.extended
 @given(memberships())
 def test_a_membership_survives_being_stored(membership: Membership) -> None:
     membership.validate()
@@ -43,7 +42,6 @@ def test_a_membership_survives_being_stored(membership: Membership) -> None:
     assert again.voters == membership.voters
 
 
-@pytest.mark.extended
 @given(memberships(), st.data())
 def test_damaged_bytes_are_a_membership_or_an_error(
     membership: Membership, data: st.DataObject

@@ -8,13 +8,14 @@ from collections import Counter
 import pytest
 from harness import Cluster, Faults
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 # More of them, for a night: RAYFT_RAFT_SEEDS=10000.
 SEEDS = int(os.environ.get("RAYFT_RAFT_SEEDS", "130"))
 DURATION_MS = 700
 TOTAL: Counter[str] = Counter()
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("block", range(10))
 def test_safety_under_faults_and_liveness_after_them(block: int) -> None:
     for seed in range(block * SEEDS // 10, (block + 1) * SEEDS // 10):
@@ -42,7 +43,6 @@ def run(seed: int, faults: Faults | None = None, duration_ms: int = DURATION_MS)
     return cluster
 
 
-@pytest.mark.extended
 def test_the_runs_met_every_fault_that_they_are_for() -> None:
     if TOTAL["blocks"] < 10:
         pytest.skip("only a part of the runs was made")

@@ -210,7 +210,6 @@ def test_a_follower_that_skips_is_sent_what_it_wants_at_once() -> None:
     assert sending.step(replied(sending.core, wanted)) == [(wanted, wanted + 256 * KIB)]
 
 
-@pytest.mark.extended
 def test_a_link_that_is_slower_than_the_time_out_is_not_filled_with_copies() -> None:
     sending, copies = Sending(), []
     for _ in range(5):

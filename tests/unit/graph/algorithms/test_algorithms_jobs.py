@@ -16,7 +16,7 @@ from rayft.graph.algorithms.projection import BOTH, IN, OUT, Graph
 from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
 from rayft.graph.errors import GraphError, LimitError
 
-pytestmark = pytest.mark.drawn
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
 
 networkx = pytest.importorskip("networkx")
 
@@ -90,7 +90,6 @@ def of_kind(kind: str) -> Graph:
 
 
 @pytest.mark.undrawn
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("kind", "resolution"),
     [(kind, resolution) for kind in KINDS for resolution in (1.0, 2.5)]
@@ -113,7 +112,6 @@ def test_leiden_is_within_a_percent_of_leidenalg(kind: str, resolution: float) -
 
 
 @pytest.mark.undrawn
-@pytest.mark.extended
 @pytest.mark.parametrize("name", ["leiden", "louvain"])
 @pytest.mark.parametrize("kind", ["grid", "scale-free", "loops and parallels", "scattered"])
 def test_levels_are_nested_and_connected_and_have_their_modularity(name: str, kind: str) -> None:
@@ -134,7 +132,6 @@ def test_levels_are_nested_and_connected_and_have_their_modularity(name: str, ki
     assert summary["converged"] and not first["summary"]["converged"]
 
 
-@pytest.mark.extended
 def test_leiden_depends_on_the_seed_and_not_on_the_unit_of_the_weights() -> None:
     graph = random_graph(1, 100, 400)
     assert graph.weights is not None
@@ -146,7 +143,6 @@ def test_leiden_depends_on_the_seed_and_not_on_the_unit_of_the_weights() -> None
     assert first == again != other
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("resolution", [1.0, 50.0])
 def test_leiden_from_seeds_repeats_its_result(resolution: float) -> None:
     graph, seeds = random_graph(1, 100, 400), np.arange(100) % 9 - 1
@@ -304,7 +300,6 @@ def test_yens_finds_every_simple_path_in_order(seed: int, direction: str) -> Non
     assert len(set(checked_paths(graph, found, direction))) == len(expected)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(3))
 def test_yens_agrees_with_networkx_on_a_grid(seed: int) -> None:
     edges = list(networkx.convert_node_labels_to_integers(networkx.grid_2d_graph(8, 8)).edges)
@@ -402,7 +397,6 @@ def sample(metric: str, count: int) -> tuple[Any, Any]:
     ) / 2
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("count", [2, 60, 700])
 @pytest.mark.parametrize(
     "metrics", ["DEFAULT", "COSINE", "PEARSON", "EUCLIDEAN", "JACCARD", "OVERLAP", "COSINE DEFAULT"]
@@ -427,7 +421,6 @@ def test_knn_finds_the_nearest(metrics: str, count: int, monkeypatch: pytest.Mon
 
 
 @pytest.mark.undrawn
-@pytest.mark.extended
 def test_knn_of_many_nodes_compares_few_pairs_and_repeats_for_a_seed() -> None:
     vectors = np.random.default_rng(1).normal(size=(6_500, 4))
     vectors[:500] = vectors[0]
@@ -484,7 +477,6 @@ HEAVY = {
 }
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("name", HEAVY)
 def test_a_job_keeps_to_its_budget_and_its_estimate(name: str) -> None:
     job = job_of(name, random_graph(1, 300, 2_000), **HEAVY[name])

@@ -16,7 +16,11 @@ from rayft.graph.authorization.restricted.view import restricted
 from rayft.graph.errors import CypherArgumentError, LimitError
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = [pytest.mark.drawn, pytest.mark.fixed_ids]
+pytestmark = [
+    pytest.mark.extended(needs="generated cases"),
+    pytest.mark.drawn,
+    pytest.mark.fixed_ids,
+]
 
 UNLIMITED = SimpleNamespace(check=lambda: None, charge=lambda size: None, expect=lambda size: None)
 NODES, LABELLED = 120, 100
@@ -47,7 +51,6 @@ def choices(node, labels, types, direction):
     return {i: end for i, end in found.items() if not labels or end < LABELLED}
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("direction", ["in", "out", "both"])
 @pytest.mark.parametrize("types", [None, ("R",)])
 @pytest.mark.parametrize("labels", [None, ("A",)])

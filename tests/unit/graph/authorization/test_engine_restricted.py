@@ -114,7 +114,6 @@ def test_a_denied_type_stays_hidden_among_too_many_to_list(policy):
         assert run(graph, given, text, policy=policy) == [(199,)], text
 
 
-@pytest.mark.extended
 def test_only_these_modules_look_behind_a_view():
     folder = Path(rayft.graph.__path__[0])
     users = [path for path in folder.rglob("*.py") if re.search(r"stored_root\(", path.read_text())]

@@ -125,7 +125,6 @@ def expected_merge(base: dict, parent: dict, branch: dict) -> tuple[dict, set[tu
 
 
 @pytest.mark.undrawn
-@pytest.mark.extended
 def test_random_histories_equal_the_model():
     outcomes: Counter[bool] = Counter()
     for seed in range(50):
@@ -164,7 +163,6 @@ def large() -> Root:
     return changed(Root.empty(), "create_nodes", ids, ("A",), {"x": names})
 
 
-@pytest.mark.extended
 @pytest.mark.undrawn
 def test_the_work_follows_the_change_of_the_branch(large):
     store = BlockStore()
@@ -178,7 +176,6 @@ def test_the_work_follows_the_change_of_the_branch(large):
     assert write_set.rows == 1 and len(pieces) < 8  # of 25 chunks
 
 
-@pytest.mark.extended
 @pytest.mark.undrawn
 def test_heaps_that_have_grown_apart_are_compared_from_their_first_difference(large):
     store = BlockStore()
@@ -273,7 +270,6 @@ def contents(root: Root) -> tuple[dict, list[str]]:
     return {fact: value for fact, value in facts(root).items() if fact[0]}, sorted(map(repr, found))
 
 
-@pytest.mark.extended
 def test_a_winner_keeps_its_changes_whether_it_is_the_parent_or_the_branch():
     for seed in range(8):
         ids = IdAllocator(0, 0)
@@ -289,7 +285,6 @@ def test_a_winner_keeps_its_changes_whether_it_is_the_parent_or_the_branch():
 
 
 @pytest.mark.undrawn
-@pytest.mark.extended
 def test_a_merge_without_listed_conflicts_keeps_all_constraints():
     empty, reasons = Root.empty(), Counter()
     for key in "abc":

@@ -17,6 +17,8 @@ from hypothesis import strategies as st
 
 from tests.unit.graph.engine_support import Graph, plain
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 Edges = list[tuple[int, int, str]]
 
 _NODES = 5
@@ -76,7 +78,6 @@ def _sorted_lists(row: Any) -> Any:
     return [sorted(v, key=repr) if isinstance(v, list) else v for v in row]
 
 
-@pytest.mark.extended
 @given(_edges, st.integers(0, _NODES), st.integers(0, _NODES))
 def test_indexes_and_chunks_change_nothing(edges: Edges, x: int, y: int) -> None:
     graphs = [
@@ -98,7 +99,6 @@ _FORWARD_BACKWARD = [
 ]
 
 
-@pytest.mark.extended
 @given(_edges, st.integers(0, _NODES), st.sampled_from(_FORWARD_BACKWARD))
 def test_patterns_read_alike_from_either_end(
     edges: Edges, x: int, patterns: tuple[str, str]
@@ -141,7 +141,6 @@ def _trails(edges: Edges, direction: str, low: int, high: int) -> Iterator[tuple
 _WAYS = {"->": ("-", "->"), "<-": ("<-", "-"), "-": ("-", "-")}
 
 
-@pytest.mark.extended
 @given(_edges, st.sampled_from(["->", "<-", "-"]), st.integers(0, 2), st.integers(0, 3))
 def test_trails_and_reachability(edges: Edges, direction: str, low: int, more: int) -> None:
     graph = _graph(edges)
@@ -159,7 +158,6 @@ def test_trails_and_reachability(edges: Edges, direction: str, low: int, more: i
     assert set(graph.run(exists)) == pairs
 
 
-@pytest.mark.extended
 @given(_edges, st.sampled_from(["->", "<-", "-"]), st.integers(1, 4))
 def test_shortest_paths(edges: Edges, direction: str, high: int) -> None:
     graph = _graph(edges)

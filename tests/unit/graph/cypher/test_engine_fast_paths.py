@@ -7,6 +7,8 @@ import pytest
 
 from tests.unit.graph.engine_support import Graph
 
+pytestmark = pytest.mark.extended(needs="large data")
+
 _ROWS = 3_000
 _PROBES = [0, 1, 1.0, -0.0, "1", "2", "no such text", True, None, [1], 2**62, -1]
 
@@ -52,7 +54,6 @@ def test_aggregates_share_a_property(people: Graph) -> None:
     assert people.run(text) == [(min(ages), max(ages), sum(ages), len(ages))]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("test", ["STARTS WITH 'a'", "ENDS WITH 'b'", "CONTAINS 'l'"])
 def test_strings_that_repeat_are_tested_alike(people: Graph, test: str) -> None:
     many = people.column(f"MATCH (n:P) RETURN n.name {test}")
@@ -62,7 +63,6 @@ def test_strings_that_repeat_are_tested_alike(people: Graph, test: str) -> None:
     assert None in many and True in many and False in many
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "pattern", ["(a:P)", "(a:P)-->(b)", "(a:P)-->(b)<--(c)", "(a:P)-->(b) WHERE a.age = 3"]
 )
@@ -117,7 +117,6 @@ def test_relationships_between_are_found_from_either_end() -> None:
         assert sorted(graph.run(text, last=last)) == sorted(p for p in pairs if p[0] <= last)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "values",
     [

@@ -7,8 +7,9 @@ from tests.queries.fuzz.check import Fuzzer, fuzz
 from tests.queries.fuzz.seeds import SEEDS
 from tests.unit.graph.engine_support import Graph
 
+pytestmark = pytest.mark.extended(needs="generated cases")
 
-@pytest.mark.extended
+
 def test_nothing_but_our_errors_comes_out():
     fuzzer = Fuzzer()
     assert fuzz(7, 1_200, fuzzer) == []
@@ -16,7 +17,6 @@ def test_nothing_but_our_errors_comes_out():
     assert min(fuzzer.outcomes.values()) > 100
 
 
-@pytest.mark.extended
 def test_the_queries_to_spoil_are_good():
     fuzzer = Fuzzer()
     for text in SEEDS:
@@ -24,7 +24,6 @@ def test_the_queries_to_spoil_are_good():
     assert fuzzer.outcomes["refused"] == 0
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("opening", "closing"),
     [("(1 < ", " < 3)"), ("CASE 1 WHEN > ", " THEN 1 END"), ("CASE WHEN true THEN ", " END")],

@@ -13,6 +13,8 @@ from rayft.graph.errors import GraphError, LimitError
 from rayft.graph.limits import PLAN_STEPS_MAX
 from tests.unit.graph.engine_support import Graph
 
+pytestmark = pytest.mark.extended(needs="large data")
+
 _UNIQUE = "CREATE CONSTRAINT FOR (n:E) REQUIRE n.id IS UNIQUE"
 _CHAIN = "MATCH (a:E)-[r:R]->(b:E) WHERE b.id = a.id + 1 RETURN count(*), sum(r.w), sum(b.seen)"
 
@@ -37,7 +39,6 @@ def _operators(plan: Any) -> list[dict[str, Any]]:
     return found
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("form", "runs"),
     [
@@ -52,13 +53,11 @@ def test_many_merges(form: str, runs: int) -> None:
     assert graph.run(_CHAIN) == [(89, 178, 89 * runs)]
 
 
-@pytest.mark.extended
 def test_a_failure_in_a_late_clause_is_reported() -> None:
     with pytest.raises(GraphError, match="zero"):
         Graph(_UNIQUE).run(_merges(60) + " SET n0.x = 1 / (n59.id - 59)")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("text", "expected"),
     [
@@ -85,7 +84,6 @@ def test_long_reads(text: str, expected: list[tuple[Any, ...]]) -> None:
     assert Graph(_UNIQUE, _merges(5)).run(text) == expected
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("nodes", [20, 90])
 @pytest.mark.parametrize("mode", ["EXPLAIN", "PROFILE"])
 def test_the_plan_can_be_sent_and_has_every_clause(mode: str, nodes: int) -> None:
@@ -99,13 +97,11 @@ def test_the_plan_can_be_sent_and_has_every_clause(mode: str, nodes: int) -> Non
     assert all(each.get("rows", 1) == 1 for each in merges)
 
 
-@pytest.mark.extended
 def test_a_plan_with_too_many_steps_is_refused() -> None:
     with pytest.raises(LimitError, match="Split"):
         Graph().run("WITH 1 AS x " * PLAN_STEPS_MAX + "RETURN x")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("question", "expected"),
     [
@@ -128,7 +124,6 @@ def test_a_stage_does_not_end_between_paths_and_what_spares_their_listing(questi
         assert graph.value(text, one=[1]) == expected
 
 
-@pytest.mark.extended
 def test_stages_stay_short_if_long_ones_would_make_the_plan_too_deep():
     text = "RETURN 1 AS x"
     for _ in range(5):

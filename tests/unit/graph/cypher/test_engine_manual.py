@@ -92,7 +92,6 @@ def test_a_function_of_a_whole_node_sees_what_the_row_before_has_written(express
     assert graph.column(text) == seen
 
 
-@pytest.mark.extended
 def test_a_users_function_keeps_a_name_that_a_built_in_one_has_taken_since():
     names = {*known_names(), "allreduce", "project", "property_exists"} - RESERVED_NAMES
     assert names >= {"format", "collect_list", "coll.distinct"}
@@ -132,7 +131,6 @@ def test_what_is_looked_for_in_no_elements_is_not_computed():
         Graph().run(text, rows=[*rows, [0, [1]]])
 
 
-@pytest.mark.extended
 def test_procedures_for_administrators_are_marked():
     text = "SHOW PROCEDURES EXECUTABLE BY somebody YIELD name, admin WHERE admin RETURN name"
     marked = [name for name in Graph().column(text) if not name.startswith("apoc.trigger.")]

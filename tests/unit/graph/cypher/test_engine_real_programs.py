@@ -112,7 +112,6 @@ _WITH_MAPS = [
 ]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("entity", ["n", "r", "apoc.create.vNode([], {a: 1})"])
 def test_an_entity_in_place_of_a_map_stands_for_its_properties(entity: str) -> None:
     graph = Graph("CREATE ({a: 1, `b.c`: 'x'})-[:T {a: 2}]->()")

@@ -331,7 +331,6 @@ def test_what_is_refused(projected, call, message):
         projected.run(f"CALL gds.{call}")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("algorithm", GDS_ALGORITHMS, ids=lambda each: each.name)
 def test_any_value_of_any_option_gives_a_result_or_an_error_for_the_client(algorithm):
     database = Database("CREATE (n:N {v: 1})-[:R {v: 1}]->(n), (:E {v: 1}), (:F {v: 1})")

@@ -14,7 +14,11 @@ from rayft.graph.errors import GraphError
 from rayft.graph.gds.adapters import GDS_ALGORITHMS
 from rayft.graph.gds.results import NodeResult, PairResult, PathResult
 
-pytestmark = [pytest.mark.drawn, pytest.mark.fixed_ids]
+pytestmark = [
+    pytest.mark.extended(needs="generated cases"),
+    pytest.mark.drawn,
+    pytest.mark.fixed_ids,
+]
 
 nx = pytest.importorskip("networkx")
 NODES = 40
@@ -63,7 +67,6 @@ def groups(values: dict[int, int]) -> set[frozenset[int]]:
     return set(map(frozenset, found.values()))
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("weight", [None, "weight"])
 def test_centralities(both, weight):
     database, graph = both
@@ -128,7 +131,6 @@ def test_triangles_and_cores(undirected):
     assert 3 * total == sum(nx.triangles(graph).values()) > 0
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("name", ["louvain", "leiden"])
 def test_modularity(undirected, name):
     database, graph = undirected
@@ -256,7 +258,6 @@ NEEDED = {
 WRITING = [each for each in GDS_ALGORITHMS if "write" in each.form.MODES]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("algorithm", WRITING, ids=lambda each: each.name)
 def test_write_and_mutate_store_what_stream_gives(undirected, algorithm):
     database, _ = undirected

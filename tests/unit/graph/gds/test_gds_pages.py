@@ -14,7 +14,7 @@ from rayft.graph.errors import LimitError
 from rayft.graph.gds import packed_projection
 from tests.unit.graph.gds.gds_support import Database
 
-pytestmark = pytest.mark.drawn
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
 
 PROJECT = (
     "CALL gds.graph.project($name, ['A', 'B'], "
@@ -38,7 +38,6 @@ def use_pages_of(rows, monkeypatch):
 
 
 @pytest.mark.undrawn
-@pytest.mark.extended
 def test_a_limit_below_the_size_of_the_relationships_changes_no_result(monkeypatch, tmp_path):
     database = Database(
         "UNWIND range(1, 200) AS i CREATE (:A {i: i}), (:B {i: 2 * i})",

@@ -6,11 +6,10 @@ import pytest
 
 from tests.unit.graph.engine_support import Graph, answer_to
 
-pytestmark = pytest.mark.drawn
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
 
 
 @pytest.mark.undrawn
-@pytest.mark.extended
 def test_cognee() -> None:
     graph = Graph("CREATE CONSTRAINT FOR (n:`__Node__`) REQUIRE n.id IS UNIQUE")
     nodes = [
@@ -77,7 +76,6 @@ def test_spring_ai() -> None:
     assert graph.run(search, **given, ks=[1, 2]) == [("y",)]
 
 
-@pytest.mark.extended
 def test_what_the_jdbc_driver_relies_on() -> None:
     """It filters SHOW by the names of columns that it has renamed, and asks for capabilities."""
     graph = Graph()

@@ -11,6 +11,8 @@ from tests.queries.drawn.settings import FIRST_ID, applied
 from tests.unit.graph.algorithms.test_sampling import UNLIMITED
 from tests.unit.graph.engine_support import Graph
 
+pytestmark = pytest.mark.extended(needs="large data")
+
 SCRIPT = (
     *(
         f"UNWIND range({k}0, {k}9) AS i CREATE (:N {{i: i, v: [1.0, i / 9.0]}})"
@@ -48,7 +50,6 @@ def answers(graph):
     return [*found, root.node_property(walks.ravel(), "i").to_list(), len(sample)]
 
 
-@pytest.mark.extended
 def test_an_aged_graph_answers_like_a_young_one():
     expected = answers(Graph(*SCRIPT))
     with applied({"aged": True, "storage.writes.repacking._RUN_CHUNKS_MIN": 2}):

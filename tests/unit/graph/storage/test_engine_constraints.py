@@ -180,7 +180,6 @@ TYPES = [
 ]
 
 
-@pytest.mark.extended
 def test_types() -> None:
     for name, _ in TYPES:
         graph = Graph(f"CREATE CONSTRAINT FOR (n:N) REQUIRE n.p IS :: {name}")

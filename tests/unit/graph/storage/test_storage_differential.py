@@ -39,6 +39,8 @@ from tests.queries.drawn.thresholds import change, drawn
 from tests.support.block_store import BlockStore
 from tests.unit.graph.storage.storage_model import Model, assert_same
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 VALUES = st.one_of(
     st.none(),
     st.integers(-3, 6),
@@ -370,6 +372,6 @@ def _differs(old, new):
 StorageMachine.TestCase.settings = settings(
     stateful_step_count=30, suppress_health_check=list(HealthCheck)
 )
-TestStorage = pytest.mark.extended(StorageMachine.TestCase)
+TestStorage = StorageMachine.TestCase
 AgedStorageMachine.TestCase.settings = settings(TestStorage.settings, max_examples=12)
-TestAgedStorage = pytest.mark.extended(AgedStorageMachine.TestCase)
+TestAgedStorage = AgedStorageMachine.TestCase

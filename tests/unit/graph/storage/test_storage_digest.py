@@ -56,7 +56,6 @@ CHANGES: dict[str, Callable[[WriteSet], None]] = {
 }
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("what", CHANGES)
 def test_every_change_shows(what: str) -> None:
     root = sample()
@@ -78,7 +77,6 @@ def test_text_cannot_move_from_one_row_to_the_next() -> None:
     assert digest(left) != digest(right)
 
 
-@pytest.mark.extended
 def test_a_write_in_place_is_noticed() -> None:
     """The same root, no fork between: chunks are written where they are."""
     root = sample()

@@ -16,6 +16,8 @@ from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet, checked_values
 from rayft.graph.storage.write_set_codec import decode, encode
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 VALUES = [None, 0, 1, 2, 1.0, 2.5, True, False, "", "a", "\N{SNOWMAN}", [1, 2], b"x"]
 
 
@@ -79,7 +81,6 @@ def outcome_of(root: Root, write_set: WriteSet, partial: bool) -> Any:
     return counters
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(2))
 def test_entity_changes_do_what_operations_of_one_row_do(seed: int, monkeypatch) -> None:
     if seed % 2:

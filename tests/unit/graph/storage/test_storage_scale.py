@@ -18,6 +18,8 @@ from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.values.vector import Kind, Vector
 
+pytestmark = pytest.mark.extended(needs="large data")
+
 NODES = 40_000
 EDGES = 120_000
 
@@ -67,7 +69,6 @@ def triples(found: tuple[np.ndarray, ...]) -> list[tuple[int, ...]]:
     return list(zip(*(part.tolist() for part in found), strict=True))
 
 
-@pytest.mark.extended
 def test_expand_stays_right_while_flat_forms_come_and_go(loaded: Root, edges: np.ndarray) -> None:
     random = np.random.default_rng(6)
     root = loaded.fork()
@@ -99,7 +100,6 @@ def test_expand_stays_right_while_flat_forms_come_and_go(loaded: Root, edges: np
     assert len(flats) > 2, "no flat form was made, or only one"
 
 
-@pytest.mark.extended
 def test_properties_stay_right_while_flat_forms_come_and_go(loaded: Root) -> None:
     random = np.random.default_rng(7)
     root = loaded.fork()
@@ -155,7 +155,6 @@ def test_a_hub_is_not_rewritten_for_each_new_relationship() -> None:
     assert root.degree(np.array([0, 5]), "both").tolist() == [count // 2, count // 10]
 
 
-@pytest.mark.extended
 def test_a_queue_leaves_no_garbage_behind() -> None:
     """Create and delete without end on the same nodes: memory stays that of a few."""
     root = Root.empty()
@@ -307,7 +306,6 @@ def test_thresholds_are_what_the_texts_say() -> None:
     assert groups._TAIL_MAX < chunked.CHUNK_IDS == 4_096
 
 
-@pytest.mark.extended
 def test_digest_is_blind_to_how_contents_are_kept(loaded: Root) -> None:
     """Merges, flat forms, heaps and the order of reads leave no trace in it."""
     before = digest(loaded)

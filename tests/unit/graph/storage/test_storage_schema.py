@@ -13,6 +13,8 @@ from rayft.graph.storage.schema import ConstraintSpec, IndexSpec, Schema
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 
 def _tables(schema: Schema) -> list[Any]:
     subjects = [(entity, label) for entity in ("node", "relationship") for label in "AB"]
@@ -24,7 +26,6 @@ def _tables(schema: Schema) -> list[Any]:
     ]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("few", [1, 6])
 def test_indexes_and_constraints_come_and_go(monkeypatch: pytest.MonkeyPatch, few: int) -> None:
     monkeypatch.setattr("rayft.graph.storage.schema._FEW_RULES", few)

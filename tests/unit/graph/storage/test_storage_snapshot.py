@@ -65,8 +65,6 @@ def sections(image: bytes) -> Iterator[tuple[int, int]]:
         position = end
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_all_of_a_root_comes_back() -> None:
     root = sample()
     restored = read_snapshot(write_snapshot(root))
@@ -133,8 +131,6 @@ def test_a_fork_is_written_while_its_parent_goes_on() -> None:
     assert digest(read_snapshot(image)) == before != digest(root)
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_damage_names_its_section() -> None:
     image = b"".join(write_snapshot(sample(300)))
     frames = list(sections(image))
@@ -209,7 +205,6 @@ def test_compressed_bytes_that_are_none() -> None:
             read_snapshot([header, framed(1, flags, 100, b"x" * 20)])
 
 
-@pytest.mark.extended
 def test_damage_under_a_good_checksum_is_corruption_too() -> None:
     """A writer with a bug, not a disk: what a section says is checked, not only its sum."""
     frames = list(write_snapshot(sample(60)))

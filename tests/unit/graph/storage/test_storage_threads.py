@@ -18,6 +18,8 @@ from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.values.vector import Kind, Vector
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 NODES = 20_000
 
 
@@ -64,7 +66,6 @@ def loaded() -> Root:
     return root
 
 
-@pytest.mark.extended
 def test_readers_of_old_roots_while_the_head_is_written() -> None:
     head = loaded()
     ids = IdAllocator(head.next_node_id, head.next_relationship_id)
@@ -110,7 +111,6 @@ def test_readers_of_old_roots_while_the_head_is_written() -> None:
     assert len(set(digests)) == len(digests)
 
 
-@pytest.mark.extended
 def test_private_roots_written_at_once() -> None:
     """Explicit transactions in threads of their own share heaps and indexes with the head."""
     head = loaded()
@@ -154,7 +154,6 @@ def test_private_roots_written_at_once() -> None:
     assert head.node_count == NODES + 3 * 40 * 5
 
 
-@pytest.mark.extended
 def test_readers_that_build_flat_forms_at_once() -> None:
     root = loaded()
     before = digest(root)

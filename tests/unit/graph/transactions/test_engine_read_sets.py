@@ -13,7 +13,11 @@ from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.transactions.read_set import read_set_of
 from tests.unit.graph.engine_support import all_ids
 
-pytestmark = [pytest.mark.drawn, pytest.mark.fixed_ids]
+pytestmark = [
+    pytest.mark.extended(needs="generated cases"),
+    pytest.mark.drawn,
+    pytest.mark.fixed_ids,
+]
 
 ENGINE = Engine()
 GRAPH = """
@@ -63,7 +67,6 @@ def contents(root: Root) -> list[Any]:
     return [(sorted(n.labels), n.properties) for n in nodes] + [k.properties for k in links]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("statement", STATEMENTS)
 def test_writes_that_pass_leave_the_outcome_as_it_was(statement: str) -> None:
     rng, text = Random(statement), "UNWIND $rows AS r " + statement

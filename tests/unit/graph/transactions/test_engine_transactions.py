@@ -174,7 +174,6 @@ def test_texts_that_differ_in_literals_share_a_plan() -> None:
 
 
 @pytest.mark.undrawn
-@pytest.mark.extended
 def test_caches_are_bounded() -> None:
     engine = Engine()
     for i in range(1_050):

@@ -12,6 +12,8 @@ from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
 from rayft.graph.traversal import components, network, stored, subgraph
 from tests.unit.graph.traversal.test_traversal_statements import SEARCHES, ask, chain
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 TEXTS = [
     *[text for text in SEARCHES if "algo.bfs" not in text],  # a large job has its own process
     "MATCH p = (a)-[:R*]->() RETURN min(reduce(s = 0, r IN relationships(p) | s + r.w))",
@@ -23,7 +25,6 @@ TEXTS = [
 ]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("size_max", [100, 400])  # the chain has 121 nodes and steps
 def test_no_call_exceeds_the_size_limit(monkeypatch, size_max):
     sizes = {"breadth_first_order": [], "connected_components": [], "dijkstra": []}

@@ -22,6 +22,8 @@ from rayft.graph.traversal.stored import StepRules, StoredNetwork
 from tests.unit.graph.engine_support import Graph
 from tests.unit.graph.traversal.search_methods import METHODS, forced
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 WAYS = [
     (Way("out", None),),
     (Way("in", ("B", "A")),),
@@ -113,7 +115,6 @@ def test_nodes_keep_their_numbers_whenever_they_move_to_a_table(bound):
         assert numbers.find(np.array([100, *expected])).tolist() == [*range(-1, len(expected))]
 
 
-@pytest.mark.extended
 def test_breadth_first_search_has_the_order_and_the_paths_of_a_queue(cases):
     for rng, network, steps in cases:
         for count, depth_max in (1, None), (1, 2), (3, None), (30, 1), (2, 0):
@@ -129,7 +130,6 @@ def test_breadth_first_search_has_the_order_and_the_paths_of_a_queue(cases):
             assert part.relationships.tolist() == [id for node in inner for id in steps[node]]
 
 
-@pytest.mark.extended
 def test_a_search_from_both_ends_finds_a_shortest_path(cases):
     for rng, network, steps in cases:
         length_max = rng.choice([None, None, 3])
@@ -166,7 +166,6 @@ def test_a_search_that_has_reached_its_length_limit_does_not_copy_the_graph(monk
     assert PairSearch(network, network.reversed(), 6).path(source, target) is None
 
 
-@pytest.mark.extended
 def test_cheapest_paths_cost_what_networkx_says(cases):
     for rng, network, steps in cases:
         peer = nx.empty_graph(steps, nx.MultiDiGraph)

@@ -32,7 +32,7 @@ from rayft.graph.traversal.limits import HeldMemory
 from tests.unit.graph.engine_support import Graph, plain
 from tests.unit.graph.traversal.search_methods import METHODS, forced
 
-pytestmark = pytest.mark.drawn
+pytestmark = [pytest.mark.extended(needs="large data"), pytest.mark.drawn]
 
 ENDS = "MATCH (a:N {i: 0}), (b:N {i: $last}) "
 LINK = "UNWIND $links AS e MATCH (a:N {i: e[0]}), (b:N {i: e[1]}) CREATE (a)-[:R {w: e[2]}]->(b)"
@@ -96,14 +96,12 @@ def method(request):
         yield
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("first_id", [0, 2**47])
 def test_each_syntax_follows_a_chain(method, first_id):
     assert ask(chain(12, first_id), SEARCHES) == [[[12]]] * len(SEARCHES)
 
 
 @pytest.mark.undrawn
-@pytest.mark.extended
 def test_a_method_changes_no_answer():
     texts = [
         *SEARCHES,
@@ -126,7 +124,6 @@ def test_a_method_changes_no_answer():
 
 
 @pytest.mark.undrawn
-@pytest.mark.extended
 def test_apoc_searches_as_it_would_list(method):
     rng = Random(1)
     text = "CALL apoc.path.expandConfig($starts, $config) YIELD path RETURN path"
@@ -152,7 +149,6 @@ def test_apoc_searches_as_it_would_list(method):
         assert plain(graph.run(text, **given)) == expected, given
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "write",
     [
@@ -190,7 +186,6 @@ def test_a_cached_filter_belongs_to_its_parameters(method):
 
 
 @pytest.mark.undrawn
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("denial", "removal"),
     [
@@ -241,7 +236,6 @@ def test_a_cached_subgraph_follows_the_values_that_a_rule_tests(of_nodes):
             assert layout("ann") is layout("ann") is not layout("ben")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("weight", ["'heavy'", "-1"])
 def test_only_a_step_that_a_search_takes_can_make_it_fail(method, weight):
     write = [f"MATCH (:N {{i: 10}})-[r]->() SET r.w = {weight}"]
@@ -278,7 +272,6 @@ def test_apoc_needs_no_cost_for_a_step_back():
 
 
 @pytest.mark.undrawn
-@pytest.mark.extended
 @pytest.mark.parametrize("name", ["python", "arrays", "python in a subgraph"])
 def test_a_search_ends_at_its_deadline(name):
     for text in SEARCHES:
@@ -287,7 +280,6 @@ def test_a_search_ends_at_its_deadline(name):
 
 
 @pytest.mark.undrawn
-@pytest.mark.extended
 def test_a_search_keeps_to_its_budget_and_leaves_no_memory_to_the_collector():
     for text in SEARCHES:
         with pytest.raises(LimitError, match="memory budget"):
@@ -302,7 +294,6 @@ def test_a_search_keeps_to_its_budget_and_leaves_no_memory_to_the_collector():
         gc.enable()
 
 
-@pytest.mark.extended
 @pytest.mark.undrawn
 def test_a_local_search_does_not_read_a_large_graph():
     graph = graph_of(20_000, [[i, i + 1, 1] for i in range(19_999) if i != 5])
@@ -312,7 +303,6 @@ def test_a_local_search_does_not_read_a_large_graph():
 
 
 @pytest.mark.undrawn
-@pytest.mark.extended
 def test_a_large_search_goes_to_scipy_unless_the_call_would_be_too_long(monkeypatch):
     for text in SEARCHES[0], SEARCHES[3], SEARCHES[7], *SEARCHES[10:13]:
         for size_max in 20_000, 5_000:
@@ -336,7 +326,6 @@ def ask_each_node(graph, text):
     return [sorted([row for rows in found for row in rows], key=repr)]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("option", ["maxCost: 4", "target: a", "direction: 'BOTH'"])
 def test_sources_in_blocks_find_what_each_finds_alone(option):
     call = f"CALL algo.shortestPaths({{sources: l, weight: 'w', {option}}}) {ROUTES}"
@@ -345,7 +334,6 @@ def test_sources_in_blocks_find_what_each_finds_alone(option):
         assert ask(tangle(1), [f"MATCH (n:N) WITH a, collect(n) AS l {call}"]) == expected
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("method", ["python in a subgraph", "scipy"])
 @pytest.mark.parametrize(
     "call",
@@ -362,7 +350,6 @@ def test_rows_of_one_call_find_what_each_finds_alone(call, method):
         assert ask(tangle(1), [f"MATCH (n:N) CALL {call}"]) == expected
 
 
-@pytest.mark.extended
 @pytest.mark.undrawn
 def test_an_unbounded_search_of_a_large_graph_becomes_a_job():
     call = f"CALL algo.shortestPaths({{source: n, weight: 'w', direction: 'IN'}}) {ROUTES}"

@@ -17,7 +17,10 @@ from rayft.graph.storage.cells.stored_values import StoredValues
 from tests.support.block_store import BlockStore
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = pytest.mark.usefixtures("operators_only", "lone_surrogates")
+pytestmark = [
+    pytest.mark.extended(needs="generated cases"),
+    pytest.mark.usefixtures("operators_only", "lone_surrogates"),
+]
 
 
 @pytest.fixture(autouse=True)
@@ -97,7 +100,6 @@ PARTS = [
 ]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("form", FORMS)
 @pytest.mark.parametrize("subject", ["n.t", "toLower(n.t)", "toUpper(n.t)", "trim(n.t)"])
 def test_tests_of_strings(form, subject, monkeypatch):
@@ -116,7 +118,6 @@ def test_tests_of_strings(form, subject, monkeypatch):
         assert graph(form).fork(128).run(statement, p=part) == expected, part
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("form", FORMS)
 @pytest.mark.parametrize(
     "text",
@@ -146,7 +147,6 @@ def test_chunks_give_what_single_rows_give(form, text):
     assert answer(graph(form), text, 70) == answer(graph(form), text, 1)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "order",
     [
@@ -197,7 +197,6 @@ def test_stored_strings_are_not_decoded(text, decoded_max, monkeypatch):
     assert len(decoded) <= decoded_max
 
 
-@pytest.mark.extended
 def test_keys_of_a_node_are_read_once(monkeypatch):
     shop = Graph("CREATE (a:A {v: 1}), (b:A {v: 1.0}), (c:A {v: 2})", chunk_rows=100)
     shop.run("MATCH (a:A) UNWIND range(1, 200) AS i CREATE (:B)-[:R]->(a)")

@@ -211,7 +211,6 @@ values = st.recursive(
 )
 
 
-@pytest.mark.extended
 @given(values, values)
 def test_the_four_relations_agree(a, b):
     equal = equals(a, b)

@@ -14,6 +14,8 @@ import pytest
 from rayft.actors.cli.deployment import daemon
 from rayft.actors.cli.deployment.daemon import DaemonFiles, is_ray_stop
 
+pytestmark = pytest.mark.extended(needs="subprocesses")
+
 ROOT = Path(__file__).resolve().parents[5]
 RAFT = str(ROOT / "raft.json")
 
@@ -95,8 +97,6 @@ print(_next_signal(60, wanted)[0] == signal.SIGTERM)
 """
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize("system", ["this", "macos"])
 def test_a_wait_for_signals_ends(system: str) -> None:
     """Also where ``sigtimedwait`` is missing."""
@@ -116,7 +116,6 @@ while pause.poll() is None:
 """
 
 
-@pytest.mark.extended
 def test_a_pause_beyond_the_wait_is_no_signal_to_stop() -> None:
     subprocess.run([sys.executable, "-c", PAUSED], check=True, timeout=60)
 

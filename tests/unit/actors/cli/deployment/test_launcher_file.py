@@ -15,6 +15,8 @@ from rayft.actors.cli.deployment.host_check import compare_files, schema_problem
 from rayft.actors.cli.deployment.hosts import Launch
 from rayft.actors.cli.deployment.launcher_file import cluster_yaml, config
 
+pytestmark = pytest.mark.extended(needs="other programs")
+
 ROOT = Path(__file__).resolve().parents[5]
 HOSTS = [[n, f"10.0.0.{n}", 7001] for n in (1, 2, 3)]
 THREE = Coordination(tuple(Member(n, f"10.0.0.{n}", 7001) for n in (1, 2, 3)))
@@ -24,8 +26,6 @@ def test_the_repositorys_own_file_is_what_comes_out() -> None:
     assert (ROOT / "cluster.yaml").read_text("utf-8") == cluster_yaml(THREE)
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize("installed", [False, True])
 @pytest.mark.parametrize("key", ["", "~/.ssh/key"])
 def test_ray_takes_it(installed: bool, key: str, tmp_path: Path) -> None:
@@ -44,8 +44,6 @@ def test_ray_takes_it(installed: bool, key: str, tmp_path: Path) -> None:
     assert "\n" not in start  # one command for the shell
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_schema_problems_are_seen(tmp_path: Path) -> None:
     file = tmp_path / "cluster.yaml"
     file.write_text(cluster_yaml(THREE).replace("cluster_name: rayft", "cluster_nam: rayft"))

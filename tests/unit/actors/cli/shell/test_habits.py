@@ -10,6 +10,8 @@ from rayft.actors.cli.shell.command import _run_script
 from rayft.actors.cli.shell.prompt import _run, is_complete
 from rayft.actors.cli.shell.session import ShellSession
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 
 @pytest.fixture(scope="module")
 def session():
@@ -21,7 +23,6 @@ def session():
         shell.close()
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("typed", "parts"),
     [
@@ -40,7 +41,6 @@ def test_what_is_typed(session, capsys, typed, parts) -> None:
     assert [part for part in parts if part not in said] == [], said
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("before", ["\n\n", "RETURN 1;\n\n", ":begin\n:commit\n"])
 def test_an_open_transaction_is_reported_at_its_begin(session, capsys, before) -> None:
     assert _run_script(session, "script", [f"{before}:begin\nRETURN 2;\n"], False)

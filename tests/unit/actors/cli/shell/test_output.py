@@ -78,8 +78,6 @@ def test_a_table_without_rows_has_its_heading() -> None:
     assert list(table_lines(("name", "type", "state"), [], 12)) == ["name, type,", "state"]
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize("form", [plain_lines, csv_lines, json_lines, table_lines])
 def test_rows_are_printed_as_they_arrive(form: object) -> None:
     endless = ([number, "x"] for number in count())

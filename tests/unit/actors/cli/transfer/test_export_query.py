@@ -9,6 +9,8 @@ import rayft
 from rayft.actors.cli.transfer.export_command import export
 from rayft.actors.tools.transfer.row_files import write_rows
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 QUERY = """
 MATCH p = (a)<-[r]-(b) RETURN p, a, r, [b] AS list, {x: 0.0 / 0} AS map, '=1' AS text, true, null,
   -1, 1e20, date('2020-01-02'), datetime('2020-07-01T12:00[Europe/Berlin]'), duration('P1D'),
@@ -16,8 +18,6 @@ MATCH p = (a)<-[r]-(b) RETURN p, a, r, [b] AS list, {x: 0.0 / 0} AS map, '=1' AS
 """
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize("form", ["csv", "jsonl", "parquet"])
 def test_values_of_all_kinds(tmp_path, form) -> None:
     ours, expected = tmp_path / f"ours.{form}", tmp_path / "expected"
@@ -61,8 +61,6 @@ VALUES = [
 ]
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize("form", ["csv", "jsonl", "parquet", "cypher", "graphml"])
 def test_the_command_and_the_handle_write_the_same_graph(tmp_path, form) -> None:
     one, other = tmp_path / f"command.{form}", tmp_path / f"handle.{form}"

@@ -17,7 +17,6 @@ from rayft.actors.database.gateway.security.authentication import (
 REAL_COST = passwords._LOG_N  # before ``cheap_passwords`` lowers it
 
 
-@pytest.mark.extended
 def test_a_hash_knows_its_password_alone(monkeypatch: pytest.MonkeyPatch) -> None:
     """Also after the parameters have changed."""
     monkeypatch.setattr(passwords, "_LOG_N", REAL_COST)
@@ -69,7 +68,6 @@ def test_who_tries_many_names_waits_as_well() -> None:
     assert failures.wait("ada", "2001:db8:0:1::1") == 0.0
 
 
-@pytest.mark.extended
 def test_the_table_is_bounded() -> None:
     failures = LoginFailures(lambda: 0.0)
     for number in range(ENTRIES_MAX + 100):

@@ -232,7 +232,6 @@ def test_what_is_refused_says_why(statement: str, said: str) -> None:
         State(statement)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(2))
 def test_memgraphs_statements_never_show_more_than_its_rules_do(seed: int) -> None:
     rng, state = random.Random(seed), State("GRANT DATABASE shop TO r", "GRANT MATCH TO r")

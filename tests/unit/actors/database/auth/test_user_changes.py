@@ -141,7 +141,6 @@ def names(cluster: LittleCluster) -> dict[int, list[tuple[str, tuple[str, ...]]]
     }
 
 
-@pytest.mark.extended
 def test_users_are_the_same_on_all_servers_and_after_a_restart() -> None:
     """Two changes that come together are decided one after the other."""
     cluster = LittleCluster(log_size_snapshot_threshold=12)

@@ -32,7 +32,6 @@ def random_change(rng: Random) -> c.Change:
     )
 
 
-@pytest.mark.extended
 def test_names_stay_unique_numbers_are_never_used_again_and_old_values_stay() -> None:
     rng, directory, gone = Random(0), DatabaseDirectory(), set()
     for _ in range(2_000):

@@ -133,7 +133,6 @@ def test_small_transactions_copy_no_chunk_and_commit_as_one_entry(
 # --- Locks ----------------------------------------------------------------------------------------
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("way", [policy.ALWAYS, policy.NEVER])
 def test_clients_on_one_counter_queue_and_none_fails(machines: Machines, way: Any) -> None:
     machines.leader.engine.code_generation = way
@@ -230,7 +229,6 @@ def test_a_gateway_hears_that_it_must_not_commit(machines: Machines, cause: str)
     assert transaction_of(machines, request) is None
 
 
-@pytest.mark.extended
 def test_ended_transactions_are_freed_without_the_collector(machines: Machines) -> None:
     """A cycle would keep an old root, with all its chunks, until the next full collection."""
     gc.collect()

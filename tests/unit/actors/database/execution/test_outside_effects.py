@@ -9,6 +9,8 @@ import pytest
 
 import rayft
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 ADD = "MATCH (c:Counter) SET c.n = c.n + 1 RETURN c.n"
 
 
@@ -27,7 +29,6 @@ def db(tmp_path: Path) -> Iterator[rayft.Database]:
         yield db
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("first", "second", "calls"),
     [
@@ -56,7 +57,6 @@ def test_such_an_autocommit_write_goes_ahead_of_a_lock(db: rayft.Database, tmp_p
     assert [row[0] for row in db.query(ADD)] == [12]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("rows", "last", "error"),
     [(900, "0", ""), (900, "c.n", "different rows"), (11_000, "0", "large")],

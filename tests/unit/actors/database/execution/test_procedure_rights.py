@@ -36,6 +36,8 @@ from rayft.graph.library.procedures.load_csv import LOAD_CSV
 from rayft.graph.library.triggers.procedures import APOC_TRIGGERS
 from rayft.graph.storage.store import IdAllocator, Root
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 # All others require the right to read, and the right to write if they write.
 RESTRICTED = {
     "db.cdc.query": Right.ADMINISTER,
@@ -211,14 +213,12 @@ def test_every_procedure_that_takes_a_statement_is_among_the_ways() -> None:
             assert name in RUNNERS or name.startswith("apoc.trigger.")  # which only store it
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("way", WAYS)
 def test_restricted_procedures_in_every_way(server: Server, way: str) -> None:
     for name in (*RESTRICTED, "db.labels", "apoc.create.node"):
         server.check(name, way)
 
 
-@pytest.mark.extended
 def test_every_procedure_directly_and_in_one_other_way(server: Server) -> None:
     # One function declares all algorithms of gds, so one of them stands for the others here.
     others = tuple(f"gds.{each.name}." for each in GDS_ALGORITHMS[1:])

@@ -14,6 +14,8 @@ from rayft.actors.database.execution.memory_pool import MemoryPool
 from rayft.actors.database.execution.spill_files import SpillFiles
 from rayft.graph.errors import LimitError
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 DISTINCT = "UNWIND range(1, 200000) AS i RETURN count(DISTINCT i)"
 
 
@@ -62,7 +64,6 @@ def test_files_leave_most_descriptors_to_the_log_and_to_clients(tmp_path, monkey
     files.create()
 
 
-@pytest.mark.extended
 def test_a_limit_on_memory_alone_keeps_the_refusal(tmp_path):
     with (
         rayft.open(tmp_path, query_memory_limit_mib=8) as db,
@@ -75,7 +76,6 @@ def test_a_limit_on_memory_alone_keeps_the_refusal(tmp_path):
         assert db.query(DISTINCT).all()[0][0] == 200_000
 
 
-@pytest.mark.extended
 def test_a_server_spills_when_it_is_short_of_memory_and_watches_its_disk(monkeypatch):
     has_looked = Event()
     monkeypatch.setattr(SpillFiles, "give_way", lambda _: has_looked.set())

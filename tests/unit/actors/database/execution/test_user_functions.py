@@ -47,6 +47,8 @@ from rayft.graph.library.procedures.user_functions import user_procedure
 from rayft.graph.storage.store import Root
 from tests.support.make_request import Autocommit
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 FACTOR = 3
 
 
@@ -394,8 +396,6 @@ def test_nothing_that_users_code_raises_leaves_the_engine(kind: type[BaseExcepti
         assert "`f`" in str(raised.value)
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_the_queries_of_a_procedure_share_its_limit_on_memory() -> None:
     def sorts(graph: GraphReader, rows: int, queries: int, keep: bool) -> Iterator[int]:
         results = []
@@ -501,8 +501,6 @@ def test_a_failed_write_fails_the_statement_although_it_is_caught(db):
     assert column(db, "MATCH (n) RETURN count(n)") == [3]
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize(
     ("right", "text", "read"),
     [
@@ -538,8 +536,6 @@ def test_a_function_may_still_take_a_value_that_is_called_graph(db):
     assert column(db, "RETURN [nodeCount({a: []}), nodeCount({a: []}, 1)]") == [[1, 2]]
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize(
     ("value", "literal"),
     [

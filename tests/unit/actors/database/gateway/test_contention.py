@@ -17,6 +17,8 @@ from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.isolation import turns
 from rayft.actors.database.execution.isolation.recording import Recording
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 CLIENTS = 60
 
 
@@ -53,7 +55,6 @@ def wait_until_blocked(driver: neo4j.Driver, query: str) -> None:
             assert time.monotonic() < deadline, rows
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("ending", ["", " RETURN c.x AS x"])
 def test_many_clients_increment_one_counter(driver: neo4j.Driver, ending: str) -> None:
     driver.execute_query("CREATE (:Counter {x: 0})")
@@ -68,7 +69,6 @@ def test_many_clients_increment_one_counter(driver: neo4j.Driver, ending: str) -
     assert driver.execute_query("MATCH (c:Counter) RETURN c.x").records[0][0] == CLIENTS
 
 
-@pytest.mark.extended
 def test_overlapping_batches_take_turns_instead_of_running_twice(driver, monkeypatch) -> None:
     runs, run, batches = [], Recording.run, 24
     monkeypatch.setattr(turns, "PAUSE_SECONDS_MAX", 60.0)  # a busy machine is no pause
@@ -124,7 +124,6 @@ def test_two_open_transactions_attach_nodes_to_one_hub(driver: neo4j.Driver) -> 
     assert driver.execute_query("MATCH (:Hub)<-[:OF]-(s) RETURN count(s)").records[0][0] == 2
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("mine", "theirs", "counts"),
     [

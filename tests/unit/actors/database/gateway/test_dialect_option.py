@@ -16,6 +16,8 @@ from rayft.actors.tools.backup.standby.cluster import StandbyCluster
 from tests.servers.life.site import PASSWORD, Site
 from tests.support.make_request import Autocommit, make_request
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 TIE = "RETURN round(-1.5)"
 MEANINGS = {-1.0: "neo4j", -2.0: "memgraph"}
 
@@ -55,7 +57,6 @@ def test_the_flag_is_the_default_and_the_option_outlasts_a_restart(tmp_path):
         assert (dialect(db), dialect(db, "kept")) == ("neo4j", "memgraph")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("by_flag", [False, True])
 def test_triggers_branches_the_past_and_backups_have_it(tmp_path, by_flag):
     with rayft.open(dialect="memgraph" if by_flag else None) as db:
@@ -77,7 +78,6 @@ def test_triggers_branches_the_past_and_backups_have_it(tmp_path, by_flag):
         assert dialect(other) == dialect(other, "neo4j@work") == "memgraph"
 
 
-@pytest.mark.extended
 def test_a_standby_takes_it_from_its_source(monkeypatch):
     monkeypatch.setattr(standby_cluster, "POLL_SECONDS", 0.0)
     monkeypatch.setattr(standby_cluster, "DIRECTORY_SECONDS", 0.0)
@@ -120,7 +120,6 @@ def test_username_and_roles():
         ("ALTER DATABASE neo4j SET OPTION dialect 'memgraph'", [-2.0, "A"]),
     ],
 )
-@pytest.mark.extended
 def test_a_read_has_the_context_of_the_state_that_it_has_waited_for(change, expected):
     with Site(3) as site:
         site.run("CREATE ({v: -1.5})", "neo4j")

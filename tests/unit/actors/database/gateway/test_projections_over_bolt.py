@@ -11,6 +11,8 @@ import rayft
 from rayft.actors.base import limits
 from rayft.actors.database.execution import statement_context
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 GRAPH = "CREATE (a:P {n: 1})-[:R]->(b:P {n: 2}), (a)-[:R]->(:P {n: 3})"
 PROJECT = "MATCH (a)-->(b) RETURN gds.graph.project($name, a, b).nodeCount"
 DEGREES = "CALL gds.graph.nodeProperty.stream('g', 'd') YIELD propertyValue RETURN propertyValue"
@@ -52,7 +54,6 @@ def test_a_projection_is_made_in_read_mode_and_survives_its_leader() -> None:
             assert read(driver, NAMES) == []
 
 
-@pytest.mark.extended
 def test_projections_count_against_a_limit_on_memory() -> None:
     noise = (
         "UNWIND range(1, 25000) AS i WITH i, {a: rand(), b: rand(), c: rand(), d: rand()} AS v "
@@ -88,7 +89,6 @@ def small_transactions(monkeypatch):
         yield driver, cluster.address()
 
 
-@pytest.mark.extended
 def test_a_large_result_is_written_in_several_transactions(small_transactions) -> None:
     driver, address = small_transactions
     with rayft.connect(f"bolt://{address}") as db:
@@ -115,7 +115,6 @@ def test_a_large_result_is_written_in_several_transactions(small_transactions) -
                 refused()
 
 
-@pytest.mark.extended
 def test_a_failed_write_says_how_far_it_got_and_a_small_one_is_atomic(small_transactions) -> None:
     driver, _ = small_transactions
     driver.execute_query("MATCH (n:P {i: 900}) SET n:Last")

@@ -12,6 +12,8 @@ from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.graph.cypher.codegen import ALWAYS, NEVER
 from rayft.graph.engine import Engine
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 SERIALIZABLE = {"rayft.isolation": "serializable"}
 SNAPSHOT = {"rayft.isolation": "snapshot"}
 ON_CALL = "MATCH (d:Doctor {onCall: true}) RETURN count(d)"
@@ -59,7 +61,6 @@ def both_leave(driver, metadata):
         return True
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("default", "metadata", "skewed"),
     [
@@ -78,7 +79,6 @@ def test_write_skew(cluster, driver, monkeypatch, default, metadata, skewed):
     assert value(driver, ON_CALL) == (0 if skewed else 1)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("seen", "meanwhile", "commits"),
     [
@@ -150,7 +150,6 @@ def test_a_statement_that_changes_ways_before_commit_is_no_conflict(
     assert value(driver, "MATCH (n:New) RETURN collect(elementId(n))") == seen
 
 
-@pytest.mark.extended
 def test_results_that_are_read_by_turns_or_in_part_are_no_conflict(driver):
     many = "UNWIND range(1, 100000) AS x RETURN rand()"
     with (
@@ -175,7 +174,6 @@ def test_a_transaction_that_wrote_nothing_always_commits(driver):
         tx.commit()
 
 
-@pytest.mark.extended
 def test_a_limit_holds_for_clients_that_race_and_retry(driver):
     @unit_of_work(metadata=SERIALIZABLE)
     def book(tx):

@@ -21,7 +21,7 @@ from rayft.actors.tools.backup.standby.cluster import StandbyCluster
 from rayft.actors.tools.backup.standby.database import Standby
 from tests.servers.life.site import PASSWORD, Site
 
-pytestmark = pytest.mark.drawn
+pytestmark = [pytest.mark.extended(needs="whole servers"), pytest.mark.drawn]
 
 AUDIT = "COMMIT EXECUTE UNWIND createdVertices AS v CREATE (:Audit {of: v.id})"
 BEFORE = f"CREATE TRIGGER before ON () CREATE BEFORE {AUDIT}"
@@ -78,7 +78,6 @@ MAY = "GRANT TRIGGER ON DATABASE *"
 HIDDEN = "DENY TRAVERSE ON GRAPH * NODES Secret", "DENY READ {pin} ON GRAPH *"
 
 
-@pytest.mark.extended
 def test_triggers_need_their_privilege_and_a_view_of_everything(db: Tenant) -> None:
     editor, manager, blinkered = db.user(), db.user(MAY), db.user(MAY, *HIDDEN)
     assert db.run("SHOW TRIGGERS", user=editor) == []
@@ -102,7 +101,6 @@ def test_triggers_need_their_privilege_and_a_view_of_everything(db: Tenant) -> N
     assert db.run(NAMES) == ["before"]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("phase", ["BEFORE", "AFTER"])
 def test_a_trigger_sees_what_its_user_sees(db: Tenant, phase: str) -> None:
     seen = (
@@ -117,7 +115,6 @@ def test_a_trigger_sees_what_its_user_sees(db: Tenant, phase: str) -> None:
     assert db.run("MATCH (l:Log) RETURN l.seen ORDER BY l.by") == [[2, 2], [1, 1]]
 
 
-@pytest.mark.extended
 def test_an_owner_hears_nothing_of_what_has_been_hidden_since(db: Tenant) -> None:
     owner = db.user(MAY)
     log = "UNWIND updatedObjects AS o CREATE (:Log {key: o.key, old: o.old})"
@@ -147,7 +144,6 @@ def test_a_trigger_without_its_owner_refuses_only_what_would_fire_it(db: Tenant)
     db.run("DROP TRIGGER t")
 
 
-@pytest.mark.extended
 @pytest.mark.undrawn
 def test_runs_wait_while_their_owner_lacks_the_rights(db: Tenant) -> None:
     owner = db.user(MAY)
@@ -189,7 +185,6 @@ def test_the_run_of_a_dropped_invoker_holds_up_no_other(
     assert (db.run(AUDITED), db.run("SHOW TRIGGERS YIELD failures")) == ([2], [1])
 
 
-@pytest.mark.extended
 def test_runs_without_an_owner_leave_the_quota_to_the_writes(db: Tenant) -> None:
     owner, text = db.user(MAY), "x" * 100_000
     db.site.run(f"ALTER DATABASE {db.name} SET OPTION memoryLimit '1MB'")
@@ -331,7 +326,6 @@ def test_the_older_procedures_of_apoc(db: Tenant) -> None:
     assert (db.run(AUDITED), db.run(NAMES)) == ([12], [])
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("phase", ["before", "afterAsync"])
 @pytest.mark.parametrize(
     "statement",
@@ -427,7 +421,6 @@ def test_a_read_only_database_keeps_its_backlog(
     assert db.run(AUDITED) == [1]
 
 
-@pytest.mark.extended
 def test_a_standby_runs_no_trigger_until_it_takes_over(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(standby_cluster, "POLL_SECONDS", 0.0)
     with Site(1) as first, Site(1) as second:  # each has its own administrator of the same name
@@ -461,7 +454,6 @@ def worked_off(opened: rayft.Database) -> list[int]:
     return [row["a.of"] for row in opened.run(AUDITED)]
 
 
-@pytest.mark.extended
 def test_a_backup_and_a_directory_keep_triggers_and_backlogs(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -477,7 +469,6 @@ def test_a_backup_and_a_directory_keep_triggers_and_backlogs(
         assert (worked_off(opened), worked_off(other)) == ([1, 1], [1, 1, 2, 2])
 
 
-@pytest.mark.extended
 def test_an_import_fires_triggers_and_a_dump_brings_its_own_last(tmp_path: Path) -> None:
     (tmp_path / "P.csv").write_text("id\n1\n2\n")
     (tmp_path / "memgraph.cypherl").write_text(
@@ -500,7 +491,6 @@ def test_an_import_fires_triggers_and_a_dump_brings_its_own_last(tmp_path: Path)
         assert list(other.run("SHOW TRIGGERS")) == list(opened.run("SHOW TRIGGERS"))
 
 
-@pytest.mark.extended
 def test_no_note_of_an_import_fires_a_trigger(tmp_path: Path) -> None:
     (tmp_path / "P.csv").write_text("id,name\n1,a\n2,a\n")
     (tmp_path / "script.cypher").write_text("CREATE (:Q);\n")

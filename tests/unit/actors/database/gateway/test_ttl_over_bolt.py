@@ -17,6 +17,8 @@ from tests.unit.actors.database.gateway.commands.test_roles_over_bolt import (
     started_site,
 )
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 COMMANDS = ("ENABLE TTL EVERY '1h'", "SHOW TTL", "STOP TTL", "DISABLE TTL")
 COUNT = "MATCH (n:TTL) RETURN count(n) AS count"
 
@@ -49,7 +51,6 @@ def test_the_leader_counts_what_it_deletes(site: Site) -> None:
         assert f'rayft_ttl_{name}{{server="{leader}"}} {value}.0' in text
 
 
-@pytest.mark.extended
 def test_an_opened_database_catches_up_with_the_guides_example(tmp_path: Path) -> None:
     page = (Path(__file__).parents[5] / "docs/reference/time-to-live.md").read_text()
     with rayft.open(tmp_path) as db:
@@ -64,7 +65,6 @@ def test_an_opened_database_catches_up_with_the_guides_example(tmp_path: Path) -
         ]
 
 
-@pytest.mark.extended
 def test_a_script_with_memgraphs_statements_is_imported(tmp_path: Path) -> None:
     script = tmp_path / "graph.cypherl"
     script.write_text(

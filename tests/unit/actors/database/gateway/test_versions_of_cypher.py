@@ -109,7 +109,6 @@ def test_comments_and_versions_may_stand_around_any_statement(cluster, database,
         )
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("query", "rows"),
     [
@@ -205,7 +204,6 @@ def test_a_transaction_reads_its_metadata(session):
         assert tx.run("CALL tx.getMetaData()").value() == [{"step": 2}]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("timeout", "ending"),
     [(0.05, "TimedOutClientConfiguration"), (60, "TimedOut"), (None, "TimedOut")],

@@ -12,7 +12,7 @@ from rayft.actors.database.auth.authentication_settings import AuthenticationSet
 from rayft.actors.database.gateway.cluster import publishing
 from tests.system.cluster.running import eventually
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.extended(needs="whole servers")
 
 PASSWORD = "a long password"
 

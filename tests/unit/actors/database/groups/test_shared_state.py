@@ -112,7 +112,6 @@ def random_change(rng):
     )
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(3))
 def test_late_and_repeated_copies_leave_a_state_that_the_first_group_had(seed):
     rng, first, further = Random(seed), Group(CREATE, CREATE), Group()

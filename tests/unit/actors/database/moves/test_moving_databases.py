@@ -23,7 +23,7 @@ from rayft.actors.database.state_machine.trigger_backlogs import TriggerBacklogs
 from rayft.graph.storage.stored import roots
 from rayft.graph.storage.writes.repacking import Repacker
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.extended(needs="whole servers")
 
 VALUES = "MATCH (n:N) RETURN n.i ORDER BY n.i"
 NUMBERS = itertools.count()

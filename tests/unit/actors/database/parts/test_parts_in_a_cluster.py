@@ -23,6 +23,8 @@ from rayft.bolt.packstream import unpack
 from rayft.graph.cypher.statements import division
 from tests.support.make_request import Autocommit
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 NODES = 600
 ALL = "CYPHER runtime=parallel "
 # Every write changes all nodes, so parts on different states would give several rows.
@@ -132,7 +134,6 @@ def _others(cluster, server):
     return {f"server {other}" for other in cluster.servers if other != server.id}
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("role", ["leader", "follower"])
 def test_each_server_runs_a_third_of_the_parts(cluster, role):
     server = getattr(cluster, role)()
@@ -147,7 +148,6 @@ def test_other_servers_are_not_asked_without_the_option(cluster, always_long):
     assert not any(server.assembly.parts.helper.parts_count for server in cluster.servers.values())
 
 
-@pytest.mark.extended
 def test_a_follower_that_is_behind_moves_to_a_state_that_all_have(cluster):
     leader, behind = cluster.leader(), cluster.follower()
     behind.cut = True
@@ -163,7 +163,6 @@ def test_a_follower_that_is_behind_moves_to_a_state_that_all_have(cluster):
     assert rows_of(cluster.read(leader, READ))[0][0] > version
 
 
-@pytest.mark.extended
 def test_a_later_statement_keeps_its_state_though_no_other_server_has_it(cluster):
     leader = cluster.leader()
     began = cluster.send(leader, requests.Begin, "RETURN 1", read_only=True)
@@ -174,7 +173,6 @@ def test_a_later_statement_keeps_its_state_though_no_other_server_has_it(cluster
     assert rows_of(reply) == [[0, TOTAL]]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("fault", ["cut", "restart"])
 def test_the_parts_of_a_lost_server_run_elsewhere(cluster, fault):
     leader, lost = cluster.leader(), cluster.follower()
@@ -193,7 +191,6 @@ def test_the_parts_of_a_lost_server_run_elsewhere(cluster, fault):
     assert fault == "restart" or parts[f"server {lost.id}"] < parts["here"] / 4
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(3))
 def test_notes_may_be_lost_and_doubled(cluster, monkeypatch, seed):
     random, deliver = Random(seed), relay.Relay.deliver
@@ -234,7 +231,6 @@ def test_a_terminated_statement_stops_its_parts_everywhere(cluster):
     assert counts == [each.assembly.parts.helper.parts_count for each in cluster.servers.values()]
 
 
-@pytest.mark.extended
 def test_a_helper_drops_the_state_of_a_silent_coordinator(cluster, monkeypatch):
     monkeypatch.setattr(helper, "SILENT_SECONDS", 1.0)
     server = cluster.follower()
@@ -249,7 +245,6 @@ def _parts_of_readers(cluster):
     return [one.reader.parts.helper.parts_count for one in readers]
 
 
-@pytest.mark.extended
 def test_the_readers_of_all_servers_take_the_parts_while_others_write(monkeypatch):
     cluster = PartsCluster(monkeypatch, readers=2)
     leader = cluster.leader()
@@ -259,7 +254,6 @@ def test_the_readers_of_all_servers_take_the_parts_while_others_write(monkeypatc
     assert total == TOTAL and set(parts) == names and max(parts.values()) - min(parts.values()) < 3
 
 
-@pytest.mark.extended
 def test_the_parts_of_a_reader_that_dies_run_elsewhere(monkeypatch):
     cluster = PartsCluster(monkeypatch, size=1, readers=3)
     server = cluster.leader()
@@ -269,7 +263,6 @@ def test_the_parts_of_a_reader_that_dies_run_elsewhere(monkeypatch):
     assert rows == [[0, TOTAL]] and 0 < parts["server 1 reader 1"] < 6
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("read_only", [True, False])
 def test_a_long_read_in_a_reader_is_shared_by_the_readers_of_its_server(
     monkeypatch, always_long, read_only
@@ -282,7 +275,6 @@ def test_a_long_read_in_a_reader_is_shared_by_the_readers_of_its_server(
     assert sum(own) == sum(helping) == 2
 
 
-@pytest.mark.extended
 def test_a_reader_that_is_ahead_takes_no_parts(monkeypatch, always_long):
     cluster = PartsCluster(monkeypatch, size=1, readers=2)
     transaction = cluster.begin(cluster.leader(), read_only=True)
@@ -292,7 +284,6 @@ def test_a_reader_that_is_ahead_takes_no_parts(monkeypatch, always_long):
     assert transaction.run(READ) == [[0, TOTAL]] and _parts_of_readers(cluster) == [0, 0]
 
 
-@pytest.mark.extended
 def test_a_transaction_in_write_mode_is_divided_until_it_writes(cluster):
     leader = cluster.leader()
     helpers = [server.assembly.parts.helper for server in cluster.servers.values()]
@@ -306,7 +297,6 @@ def test_a_transaction_in_write_mode_is_divided_until_it_writes(cluster):
     assert counts == [each.parts_count for each in helpers]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("cores", "free_mib", "started"), [(2, 9_000, 0), (8, 9_000, 5), (64, 1_200, 3)]
 )
@@ -321,7 +311,6 @@ def test_a_read_of_over_a_second_has_readers_started(monkeypatch, cores, free_mi
     assert len(cluster.readers(server)) == started
 
 
-@pytest.mark.extended
 def test_no_further_readers_are_started_once_a_read_has_ended(monkeypatch):
     monkeypatch.setattr(relay, "LONG_SECONDS", 0.1)
     monkeypatch.setattr(fleet, "STARTED_AT_ONCE_MAX", 1)

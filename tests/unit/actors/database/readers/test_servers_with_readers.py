@@ -44,6 +44,8 @@ from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 from tests.servers.life.disks import damaged_places
 from tests.support.make_request import Autocommit, make_request
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 MIB = 2**20
 COUNT = "MATCH (n:N) RETURN count(n)"
 NUMBERS = "MATCH (n:N) RETURN n.i"
@@ -125,7 +127,6 @@ def shown(cluster: ReaderCluster) -> list[dict[str, Any]]:
 # --- What a read sees -----------------------------------------------------------------------------
 
 
-@pytest.mark.extended
 @MODES
 @pytest.mark.parametrize("size", [1, 3])
 def test_reads_under_a_lease_send_their_server_nothing(mode: dict[str, Any], size: int) -> None:
@@ -150,7 +151,6 @@ def test_one_read_index_serves_the_reads_that_wait_on_a_follower() -> None:
     assert reader.told.count(messages.encode(messages.IndexWanted(1))) == 1
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("has_board", [True, False])
 def test_reads_are_linearizable_under_writes_and_checkpoints(has_board: bool) -> None:
     cluster, leader = filled(3, has_board=has_board)
@@ -171,7 +171,6 @@ def test_reads_are_linearizable_under_writes_and_checkpoints(has_board: bool) ->
     assert all(transaction.is_in_reader for transaction, _, _ in reads)
 
 
-@pytest.mark.extended
 def test_a_reader_waits_for_a_bookmark_and_refuses_what_is_too_stale() -> None:
     cluster, _ = filled(3)
     server = follower_of(cluster)
@@ -186,7 +185,6 @@ def test_a_reader_waits_for_a_bookmark_and_refuses_what_is_too_stale() -> None:
     assert in_reader(cluster, server, COUNT, read_only=True, bookmark=index) == [[301]]
 
 
-@pytest.mark.extended
 @MODES
 def test_a_transaction_keeps_its_state_and_its_time(mode: dict[str, Any]) -> None:
     cluster, server = filled()
@@ -255,7 +253,6 @@ def test_a_backup_is_made_by_a_reader() -> None:
     assert load_backup([part for (part,) in rows]).node_count == 300 and transaction.is_in_reader
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("checkpointed", [False, True])
 def test_a_reader_searches_all_kinds_of_indexes(checkpointed: bool) -> None:
     cluster, server = filled()
@@ -305,7 +302,6 @@ def test_a_write_without_a_keyword_is_seldom_offered_and_is_done_once() -> None:
 # --- Transactions that go on at the leader --------------------------------------------------------
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seconds", [0.0, 2.0], ids=["at once", "later"])
 @pytest.mark.parametrize("home", [ReaderCluster.leader, follower_of], ids=["leader", "follower"])
 def test_a_transaction_writes_on_the_snapshot_that_it_has_read(home: Any, seconds: float) -> None:
@@ -323,7 +319,6 @@ def test_a_transaction_writes_on_the_snapshot_that_it_has_read(home: Any, second
     assert not cluster.readers(home(cluster))[0].reader.executor.transactions.all()
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("read", "is_true"),
     [(COUNT, True), ("RETURN rand(), randomUUID(), datetime()", True), (SEVEN, False)],
@@ -340,7 +335,6 @@ def test_an_overtaken_transaction_goes_on_if_what_a_reader_has_told_it_holds(
         assert code_of(transaction.run, RAISE) == codes.OUTDATED
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(("read", "is_true"), [(SEVEN, True), (COUNT, False)])
 def test_a_new_leader_takes_a_transaction_if_its_rows_are_the_same(
     read: str, is_true: bool
@@ -471,7 +465,6 @@ def test_a_terminated_transaction_neither_moves_nor_commits() -> None:
 # --- Checkpoints ----------------------------------------------------------------------------------
 
 
-@pytest.mark.extended
 @pytest.mark.usefixtures("every_read_is_long")
 def test_a_result_outlives_the_merge_of_its_files_which_are_then_let_go() -> None:
     cluster, server = filled()
@@ -495,7 +488,6 @@ def test_a_result_outlives_the_merge_of_its_files_which_are_then_let_go() -> Non
     assert file() is None
 
 
-@pytest.mark.extended
 def test_an_open_result_keeps_only_its_own_checkpoint(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ProcessMemory, "collect", lambda _: gc.collect())
     cluster, server = filled()
@@ -512,7 +504,6 @@ def test_an_open_result_keeps_only_its_own_checkpoint(monkeypatch: pytest.Monkey
     assert seen[0]() is None
 
 
-@pytest.mark.extended
 def test_a_reader_follows_a_server_that_gets_a_snapshot() -> None:
     cluster, leader = filled(3, log_size_snapshot_threshold=10)
     behind = follower_of(cluster)
@@ -594,7 +585,6 @@ def paused_under(step: str, **fields: Any) -> tuple[ReaderCluster, Pending, str]
     return cluster, pending, row["transaction"]
 
 
-@pytest.mark.extended
 @pytest.mark.usefixtures("every_read_is_long")
 @pytest.mark.parametrize("step", ["first statement", "later statement", "next rows", "late commit"])
 def test_a_timeout_does_not_wait_for_a_paused_reader(step: str) -> None:
@@ -643,7 +633,6 @@ def test_a_silent_reader_is_replaced(monkeypatch: pytest.MonkeyPatch) -> None:
     assert in_reader(cluster, server, COUNT) == [[300]]
 
 
-@pytest.mark.extended
 @MODES
 def test_the_readers_of_a_deposed_leader_show_nothing_stale(mode: dict[str, Any]) -> None:
     cluster, old = filled(3)
@@ -672,7 +661,6 @@ def test_a_leader_takes_its_lease_off_the_board_before_it_hands_over() -> None:
     assert leases and not any(leases)
 
 
-@pytest.mark.extended
 def test_damage_that_a_reader_finds_is_repaired_by_its_server() -> None:
     cluster, _ = filled(3)
     server = follower_of(cluster)
@@ -698,7 +686,6 @@ def test_two_cores_get_no_reader_no_board_and_no_kept_views() -> None:
     assert server.assembly.fleet._board is server.machine.replica.databases.replaced_views is None
 
 
-@pytest.mark.extended
 def test_small_reads_fill_one_reader_before_the_next_and_avoid_a_long_one() -> None:
     cluster, server = filled(readers=3)
 
@@ -817,7 +804,6 @@ def _part_of(whole: ClientTransaction, cluster: ReaderCluster, server: Server, n
     return rows_of(result.reply) + task.fetch(result), task.is_in_reader
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("size", [1, 3])
 def test_readers_run_the_parts_of_a_dataset_while_they_have_its_state(size: int) -> None:
     cluster, server = filled(size)
@@ -855,7 +841,6 @@ def test_a_first_read_does_not_go_on_in_the_database_that_replaces_its_own() -> 
     assert code_of(pending.result) == codes.DATABASE_UNAVAILABLE
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("leads", [False, True])
 @pytest.mark.parametrize("is_written", [False, True])
 def test_a_local_transaction_searches_without_a_majority(leads: bool, is_written: bool) -> None:
@@ -875,7 +860,6 @@ def test_a_local_transaction_searches_without_a_majority(leads: bool, is_written
     assert transaction.steps.server == server.id and transaction.commit()
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("has_leader", [False, True])
 def test_a_state_that_its_own_server_has_passed_is_only_at_the_leader(has_leader: bool) -> None:
     cluster, leader = filled(3)
@@ -898,7 +882,6 @@ def die(cluster: ReaderCluster, server: Server) -> None:
         router.lose(router.view.servers[server.id].introduction)
 
 
-@pytest.mark.extended
 @pytest.mark.usefixtures("every_read_is_long")
 @pytest.mark.parametrize("readers", [0, 4])
 def test_one_death_under_a_read_in_both_modes_counts_once(readers: int) -> None:

@@ -29,6 +29,8 @@ from rayft.actors.database.rpc.frames import (
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.traffic import Traffic
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 GATEWAY = 77
 
 
@@ -116,8 +118,6 @@ def _answers(server: Server) -> bool:
     return opened is not None
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_servers_send_one_way_each_and_find_each_other_again(server: Server) -> None:
     other = Server(2)
     other.channels.connect(1, server.channels.endpoints[-1:], server.channels.secret)
@@ -250,8 +250,6 @@ def _rest(stranger: socket.socket) -> bytes:
     return data[:2]
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_who_says_nothing_is_turned_out(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(channels, "STRANGERS_MAX", 4)
     strangers = [connection.open_socket(server.channels.endpoints[-1]) for _ in range(5)]
@@ -266,8 +264,6 @@ def test_who_says_nothing_is_turned_out(server: Server, monkeypatch: pytest.Monk
         assert stranger.recv(1) == b""
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_threads_that_send_at_once_do_not_mix_their_messages(server: Server) -> None:
     other = Server(2)
     other.channels.connect(1, server.channels.endpoints[-1:], server.channels.secret)

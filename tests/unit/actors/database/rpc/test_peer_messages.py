@@ -47,8 +47,6 @@ def test_there_and_back(note: Note) -> None:
     assert decode_note(data) == note
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @given(NOTES)
 @settings(max_examples=100)
 def test_cut_short_is_refused(note: Note) -> None:

@@ -376,7 +376,6 @@ def test_adding_waits_for_the_server_to_come(cluster: Cluster) -> None:
     assert cluster.leader.administrator.wanted == {}
 
 
-@pytest.mark.extended
 def test_a_server_that_does_not_come_is_not_added(cluster: Cluster) -> None:
     number = cluster.send(cluster.leader, "ADD SERVER 4 AT '10.0.0.4:7001'")
     cluster.run(int(START_PATIENCE_SECONDS * 1000) + 200)
@@ -525,7 +524,6 @@ def test_the_next_leader_does_what_the_last_one_did_not(cluster: Cluster) -> Non
     assert cluster.leader.core.membership.ids == (1, 2)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("first", "again"),
     [

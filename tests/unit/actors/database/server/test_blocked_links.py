@@ -16,6 +16,8 @@ from rayft.actors.raft.messages import PeerBusy, Stalled
 from rayft.bolt.packstream import unpack
 from tests.support.make_request import Autocommit
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 
 def write_of(size):
     return f"CREATE ({{text: '{Random(0).randbytes(size // 2).hex()}'}})"
@@ -70,7 +72,6 @@ def test_a_leader_whose_large_messages_are_lost_goes_and_is_named():
     assert "Check its network: the MTU" in status.servers[first.id - 1].note
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(("size", "bytes_max"), [(5, 1_400), (3, 50_000)])
 def test_a_preferred_leader_returns_only_once_it_is_repaired(size, bytes_max):
     cluster = Cluster(size, preferred_leaders=(1,))
@@ -86,7 +87,6 @@ def test_a_preferred_leader_returns_only_once_it_is_repaired(size, bytes_max):
     assert not cluster.status().problems
 
 
-@pytest.mark.extended
 def test_a_leader_that_gets_no_large_messages_goes_even_if_leaders_are_kept():
     """Its entries arrive, but the requests of the other hosts' gateways would not."""
     cluster = Cluster(keeps_leader=True)
@@ -94,7 +94,6 @@ def test_a_leader_that_gets_no_large_messages_goes_even_if_leaders_are_kept():
     assert cluster.pass_time(8, cluster.is_replaced)
 
 
-@pytest.mark.extended
 def test_a_leader_is_not_blocked_while_it_is_stalled_again_and_again():
     cluster = Cluster()
     first, term = cluster.first, cluster.first.core.term
@@ -107,7 +106,6 @@ def test_a_leader_is_not_blocked_while_it_is_stalled_again_and_again():
     assert first.leads and not first.assembly.health.verdict
 
 
-@pytest.mark.extended
 def test_one_blocked_link_calls_nobody_hung_but_changes_the_advice():
     cluster = Cluster()
     behind = cluster.others[0]
@@ -120,7 +118,6 @@ def test_one_blocked_link_calls_nobody_hung_but_changes_the_advice():
     assert f"between it and server {cluster.first.id} have" in status.servers[behind - 1].note
 
 
-@pytest.mark.extended
 def test_the_leadership_rests_if_all_links_are_alike():
     cluster = Cluster()
     cluster.wire.faulty = set(permutations(cluster.servers, 2))
@@ -131,7 +128,6 @@ def test_the_leadership_rests_if_all_links_are_alike():
     assert cluster.status().can_lose == 0
 
 
-@pytest.mark.extended
 def test_a_blocked_server_leads_if_no_other_can():
     cluster = Cluster()
     blocked, behind = (cluster.servers[other] for other in cluster.others)

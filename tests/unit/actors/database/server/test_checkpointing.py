@@ -25,6 +25,8 @@ from rayft.actors.database.storage.snapshots import mark_of
 from rayft.actors.platform.process_memory import ProcessMemory
 from rayft.graph.storage.digest import digest
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 MIB = 2**20
 TEXTS = "UNWIND range(1, 300) AS i CREATE (:N {text: 'needle ' + toString(i)})"
 
@@ -79,7 +81,6 @@ def test_a_checkpoint_is_due_when_the_log_would_take_long_to_apply() -> None:
     assert cluster.pass_time(compaction.IDLE_SECONDS + 0.2, lambda: is_up_to_date(server))
 
 
-@pytest.mark.extended
 def test_a_burst_of_heavy_writes_takes_few_checkpoints() -> None:
     cluster = new_cluster(1)
     server = slow_leader(cluster, "processor_seconds")
@@ -133,7 +134,6 @@ def test_a_graph_that_has_not_changed_is_not_visited(monkeypatch: pytest.MonkeyP
     assert len(visited) == 3
 
 
-@pytest.mark.extended
 def test_damage_that_nobody_reads_is_found_and_repaired(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(scrubber, "FIRST_SECONDS", 1.0)
     cluster = new_cluster()
@@ -162,7 +162,6 @@ def test_a_server_alone_fails_only_the_statements_that_need_a_damaged_block() ->
     assert cluster.write(copy).status is Status.DONE
 
 
-@pytest.mark.extended
 def test_idle_databases_are_closed_once_a_checkpoint_has_them(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -204,7 +203,6 @@ def test_the_files_of_a_dropped_database_are_freed_without_further_writes() -> N
     assert cluster.pass_time(compaction.IDLE_SECONDS + 2, lambda: block_bytes() < before - 500_000)
 
 
-@pytest.mark.extended
 def test_branches_share_their_parents_blocks_and_chunks_across_restarts() -> None:
     def block_bytes() -> int:
         cluster.ask(requests.FreeMemory)

@@ -19,6 +19,8 @@ from rayft.actors.raft.messages import EntryKind
 from rayft.actors.raft.ready import RefusalReason, Role, SoftState
 from tests.support.make_request import Autocommit, make_request
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 LAST = formats.OLDEST_PEER
 
 
@@ -41,7 +43,6 @@ def saved_formats(server):
     return [store.meta(name).log_format for name in store.names()]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("log_format", [2, LAST - 1])
 @pytest.mark.parametrize(("running", "raised_to"), [(3, formats.NEWEST), (2, LAST)])
 def test_a_stopped_cluster_goes_on(log_format, running, raised_to):
@@ -60,7 +61,6 @@ def test_a_stopped_cluster_goes_on(log_format, running, raised_to):
     assert cluster.leader().view().node_count == 21
 
 
-@pytest.mark.extended
 def test_a_server_without_a_leader_leaves_an_old_directory_without_a_snapshot():
     cluster = stopped_cluster(LAST - 1)
     server = cluster.servers[1].start()

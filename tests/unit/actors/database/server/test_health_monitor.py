@@ -13,7 +13,7 @@ from rayft.actors.database.server import health_monitor
 from rayft.actors.database.storage import disk_probe
 from rayft.bolt.packstream import unpack
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.extended(needs="whole servers")
 
 
 class Cluster(LittleCluster):

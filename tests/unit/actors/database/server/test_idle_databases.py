@@ -19,6 +19,8 @@ from rayft.actors.database.storage.snapshots import mark_of
 from rayft.graph.cypher.codegen import ALWAYS
 from rayft.graph.storage.store import Root
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 FEW, MANY = 130, 650  # both fill the page of the default database
 
 
@@ -76,7 +78,6 @@ def work_beside(count: int) -> tuple[int, int, int]:
     return lines_run(lambda: cluster.pass_time(0.1)), lines, written
 
 
-@pytest.mark.extended
 def test_sweeps_and_checkpoints_do_no_work_for_idle_databases(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

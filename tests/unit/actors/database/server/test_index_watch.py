@@ -12,6 +12,8 @@ from rayft.graph.storage.digest import digest
 from rayft.graph.storage.index.sort_keys import sort_key
 from tests.unit.actors.little_cluster import LittleCluster, Server
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 REBUILT = "the index `k` disagreed with the graph, and was built again"
 
 
@@ -48,7 +50,6 @@ def test_followers_apply_the_deletion_of_a_node_that_their_index_lacks(monkeypat
     assert cluster.pass_time(2, lambda: not cluster.leader().machine.unhealthy())
 
 
-@pytest.mark.extended
 def test_the_check_mends_an_index_and_reports_duplicates_until_they_are_gone(monkeypatch):
     monkeypatch.setattr(index_watch, "LOOK_SECONDS", 5.0)
     cluster = cluster_with_index()
@@ -65,7 +66,6 @@ def test_the_check_mends_an_index_and_reports_duplicates_until_they_are_gone(mon
     assert cluster.pass_time(2, lambda: duplicates not in notes(cluster, leader))
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("write", "wrong"),
     [

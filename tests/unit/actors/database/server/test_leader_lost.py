@@ -41,7 +41,6 @@ def test_rows_of_a_committed_write_are_no_reason_to_repeat_it(cluster: BoltClust
         assert session.run("MATCH (n:W) RETURN count(n)").single(strict=True)[0] == 100
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("scheme", "mode", "code"),
     [
@@ -97,7 +96,6 @@ def test_what_waited_has_the_rest_of_its_time() -> None:
     run(test)
 
 
-@pytest.mark.extended
 def test_a_summary_says_how_long_it_took() -> None:
     cluster = LittleCluster()
     leader = cluster.leader()

@@ -19,6 +19,8 @@ from rayft.bolt.messages import Record
 from rayft.bolt.records import decode_messages
 from tests.support.make_request import Autocommit, make_request
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 
 def local_read(cluster: LittleCluster, server: Server) -> Reply:
     cluster._ids += 1
@@ -45,7 +47,6 @@ def stop_all_and_start(cluster: LittleCluster, server: Server, *, power_fails: b
     cluster.settle()
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("server_id", [1, 2, 3])
 def test_it_shows_all_that_was_committed(server_id: int) -> None:
     cluster = LittleCluster()
@@ -78,7 +79,6 @@ def test_it_does_not_show_what_may_not_be_committed() -> None:
     assert count(local_read(cluster, leader)) == 2
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("uncommitted", [False, True])
 def test_a_driver_reads_from_it(uncommitted: bool) -> None:
     with BoltCluster() as cluster:

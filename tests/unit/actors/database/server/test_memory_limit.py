@@ -38,6 +38,8 @@ from rayft.graph.storage.cells.stored_values import DECODED
 from tests.support.checkers.integrity import check_integrity
 from tests.support.make_request import Autocommit
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 MIB = 2**20
 LIMIT = 100 * MIB
 LARGE = "UNWIND range(1, 2000) AS i CREATE (:N {name: 'name' + i})"
@@ -89,7 +91,6 @@ def storage(cluster: LittleCluster) -> dict[str, Any]:
 # --- Writes ---------------------------------------------------------------------------------------
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("of_leader", [True, False])
 @pytest.mark.parametrize(
     ("used_mib", "refused", "large", "small"),
@@ -119,7 +120,6 @@ def use_up_reserve(cluster: LittleCluster) -> int:
     return next(count for count in range(200) if is_refused(cluster.write(write)))
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("of_leader", [True, False])
 def test_small_writes_have_a_reserve_each_time_that_memory_is_full(of_leader: bool) -> None:
     cluster = limited_cluster()
@@ -136,7 +136,6 @@ def test_small_writes_have_a_reserve_each_time_that_memory_is_full(of_leader: bo
         cluster.pass_time(0.2)
 
 
-@pytest.mark.extended
 def test_what_frees_memory_works_when_it_is_full_and_then_writes_do() -> None:
     cluster = limited_cluster()
     cluster.write("CREATE INDEX by_i FOR (n:N) ON (n.i)")
@@ -171,7 +170,6 @@ def test_what_frees_memory_works_when_it_is_full_and_then_writes_do() -> None:
     assert leader.machine.unhealthy() == {} and "refused_writes" not in storage(cluster)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("index", "used_mib", "at_once", "refused"),
     [
@@ -209,7 +207,6 @@ def test_a_refused_long_write_keeps_no_index_alive() -> None:
         gc.enable()
 
 
-@pytest.mark.extended
 def test_garbage_is_collected_after_a_write_while_memory_is_short() -> None:
     cluster = limited_cluster()
     memory = cluster.leader().memory
@@ -220,7 +217,6 @@ def test_garbage_is_collected_after_a_write_while_memory_is_short() -> None:
     assert cluster.pass_time(6.0, lambda: memory.used_mib == 10)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(("peak_mib", "left_mib"), [(20, 12), (40, 10)])
 def test_garbage_is_collected_once_large_work_has_ended(peak_mib: int, left_mib: int) -> None:
     cluster = limited_cluster()
@@ -254,7 +250,6 @@ def test_writes_count_until_the_servers_have_measured_them() -> None:
     assert not is_refused(cluster.write(LARGE))
 
 
-@pytest.mark.extended
 def test_a_server_that_is_gone_holds_up_no_writes() -> None:
     cluster = limited_cluster()
     server = follower(cluster)
@@ -302,7 +297,6 @@ def test_freed_memory_is_returned_before_anybody_is_stopped() -> None:
     assert cluster.ask(Autocommit, sorted_rows(50_000), rows=1).status is Status.MORE
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(("freed_mib", "kept_mib"), [(20, 20), (40, 0)])
 def test_a_program_keeps_its_freed_pages_until_it_grows(freed_mib: int, kept_mib: int) -> None:
     cluster = limited_cluster()
@@ -318,7 +312,6 @@ def test_a_program_keeps_its_freed_pages_until_it_grows(freed_mib: int, kept_mib
     assert memory.freed_mib == kept_mib
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("written_bytes", "freed_mib", "kept_mib"), [(MIB, 2, 2), (1_000, 2, 0), (MIB, 5, 0)]
 )
@@ -338,7 +331,6 @@ def test_a_program_keeps_the_buffers_of_a_load_while_memory_is_ample(
     assert memory.freed_mib == 0
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(("freed_mib", "kept_mib"), [(2, 2), (5, 0)])
 def test_freed_pages_stay_during_work_while_memory_is_ample(freed_mib: int, kept_mib: int) -> None:
     cluster = limited_cluster()
@@ -352,7 +344,6 @@ def test_freed_pages_stay_during_work_while_memory_is_ample(freed_mib: int, kept
     assert leader.memory.freed_mib == 0
 
 
-@pytest.mark.extended
 def test_the_memory_of_queries_is_not_taken_for_data() -> None:
     cluster = limited_cluster()
     cluster.pass_time(0.2)
@@ -372,7 +363,6 @@ def test_loans_that_are_not_yet_resident_count() -> None:
     second.resize(50 * MIB)
 
 
-@pytest.mark.extended
 def test_an_idle_transaction_is_closed_when_memory_runs_out_and_told_why() -> None:
     cluster = limited_cluster()
     begun = cluster.submit(Begin)
@@ -416,7 +406,6 @@ def test_the_cache_of_decoded_values_gives_way_when_memory_is_short() -> None:
         assert (DECODED.size_bytes > MIB) == is_cached
 
 
-@pytest.mark.extended
 def test_the_log_stays_within_its_part_of_the_limit() -> None:
     cluster = limited_cluster(log_size_snapshot_threshold=100_000)
     leader = cluster.leader()
@@ -429,7 +418,6 @@ def test_the_log_stays_within_its_part_of_the_limit() -> None:
     assert kept_bytes < 10 * MIB
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("on_a_fork", [False, True])
 def test_free_memory_answers_when_even_a_little_garbage_is_gone(
     monkeypatch: pytest.MonkeyPatch, on_a_fork: bool
@@ -453,7 +441,6 @@ def names_in_memory(server: Server) -> int:
     return int(heap.count - heap.adopted.count)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("by_command", [False, True])
 def test_what_is_compacted_after_the_last_write_goes_to_files(by_command: bool) -> None:
     cluster = limited_cluster(log_size_snapshot_threshold=100_000)
@@ -478,7 +465,6 @@ def test_what_is_compacted_after_the_last_write_goes_to_files(by_command: bool) 
     assert server.core.commit_index == last_index, "an idle cluster goes on writing"
 
 
-@pytest.mark.extended
 def test_a_new_graph_is_reopened_after_large_work_while_small_writes_go_on(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -502,7 +488,6 @@ def test_a_new_graph_is_reopened_after_large_work_while_small_writes_go_on(
         assert all(root.node_properties(node) for node in root.scan_nodes(None, 0, 30_000)[0])
 
 
-@pytest.mark.extended
 def test_a_checkpoint_is_installed_beside_a_large_graph() -> None:
     cluster = limited_cluster(log_size_snapshot_threshold=10)
     server = follower(cluster)

@@ -18,6 +18,8 @@ from rayft.graph.storage.digest import quick_digest
 from rayft.graph.storage.store import Root
 from tests.servers.simulation.disk import SimulatedDisk
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 ARCHIVE = Path(__file__).parents[4] / "project/released/4560a8f/tenants.tar.xz"
 # For each state: the number of relationship ends, a hash of its adjacency lists, and its digest.
 Contents = dict[str, tuple[int, int, bytes]]
@@ -62,7 +64,6 @@ def start(disk: SimulatedDisk, threshold: int = 1_000) -> LittleCluster:
     return LittleCluster(1, {1: disk}, log_size_snapshot_threshold=threshold)
 
 
-@pytest.mark.extended
 def test_the_conversion_survives_a_kill_at_each_step() -> None:
     disk, ends = released()
     states = list(ends)

@@ -20,6 +20,8 @@ from rayft.bolt.status import MEMORY_POOL_OUT_OF_MEMORY
 from rayft.graph.storage.digest import digest
 from tests.support.make_request import Autocommit, make_request
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 FULL = 1 << 20
 
 
@@ -52,7 +54,6 @@ def statuses(server: Server, identities: list[int]) -> dict[Status, int]:
 # --- Too much at once -----------------------------------------------------------------------------
 
 
-@pytest.mark.extended
 def test_a_flood_is_refused_beyond_its_bound_and_the_term_stays(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -72,7 +73,6 @@ def test_a_flood_is_refused_beyond_its_bound_and_the_term_stays(
     assert leader.machine.writer.waiting == leader.machine.writer.waiting_bytes == 0
 
 
-@pytest.mark.extended
 def test_a_flood_that_cannot_be_replicated_is_bounded_too(monkeypatch: pytest.MonkeyPatch) -> None:
     """The majority is silent: nothing piles up, everybody is answered or not called undone."""
     monkeypatch.setattr(limits, "WAITING_WRITES_BYTES_MAX", 300 * len("CREATE (:N)"))
@@ -127,7 +127,6 @@ def test_a_commit_gets_into_a_full_queue(monkeypatch: pytest.MonkeyPatch) -> Non
 # --- A disk that fills up -------------------------------------------------------------------------
 
 
-@pytest.mark.extended
 def test_a_nearly_full_disk_refuses_writes_and_serves_reads() -> None:
     cluster = LittleCluster()
     cluster.write("CREATE (:N)")
@@ -155,7 +154,6 @@ def test_a_nearly_full_disk_refuses_writes_and_serves_reads() -> None:
     assert leader.machine.health == ""
 
 
-@pytest.mark.extended
 def test_a_leader_whose_disk_is_nearly_full_hands_over() -> None:
     """One full disk must not stop the writes of all."""
     cluster = LittleCluster()
@@ -170,7 +168,6 @@ def test_a_leader_whose_disk_is_nearly_full_hands_over() -> None:
     assert cluster.leader().core.term == term  # and it stays so
 
 
-@pytest.mark.extended
 def test_servers_that_share_a_full_disk_hand_over_to_nobody() -> None:
     cluster = LittleCluster()
     cluster.write("CREATE (:N)")
@@ -194,7 +191,6 @@ def test_a_transaction_that_finds_the_disk_full_is_gone_and_its_outcome_can_be_a
     assert cluster.ask(Settle, idempotency_key=b"t").status is Status.ABSENT
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(("full", "refused"), [(1, False), (2, True)])
 def test_full_disks_of_others_count_when_they_are_a_majority(full: int, refused: bool) -> None:
     cluster = LittleCluster()
@@ -212,7 +208,6 @@ def test_full_disks_of_others_count_when_they_are_a_majority(full: int, refused:
     assert cluster.write("CREATE (:N)").status is Status.DONE
 
 
-@pytest.mark.extended
 def test_a_log_that_cannot_be_written_ends_the_process_and_loses_nothing() -> None:
     cluster = LittleCluster()
     done = 0
@@ -234,7 +229,6 @@ def test_a_log_that_cannot_be_written_ends_the_process_and_loses_nothing() -> No
     assert cluster.leader().view().node_count >= done
 
 
-@pytest.mark.extended
 def test_every_write_of_the_log_may_be_the_one_that_fails() -> None:
     for fail_at in range(0, 24, 2):
         cluster = LittleCluster()
@@ -263,7 +257,6 @@ def test_free_bytes_of_a_real_disk(tmp_path: Any) -> None:
 # --- A disk that stalls ---------------------------------------------------------------------------
 
 
-@pytest.mark.extended
 def test_a_leader_whose_disk_stalls_steps_down_and_comes_back_as_a_follower() -> None:
     cluster = LittleCluster()
     cluster.write("CREATE (:N)")
@@ -287,7 +280,6 @@ def test_a_leader_whose_disk_stalls_steps_down_and_comes_back_as_a_follower() ->
 # --- Replication that takes too long --------------------------------------------------------------
 
 
-@pytest.mark.extended
 def test_when_replication_timeout_passes_the_waiting_go_on_waiting_and_new_writes_are_refused() -> (
     None
 ):
@@ -315,7 +307,6 @@ def test_when_replication_timeout_passes_the_waiting_go_on_waiting_and_new_write
     assert leader.view().node_count == 3
 
 
-@pytest.mark.extended
 def test_a_majority_that_is_lost_leaves_the_outcome_open() -> None:
     """The leader steps down and says nothing of what it had proposed; the next leader knows."""
     cluster = LittleCluster(replication_timeout_ms=2_000)

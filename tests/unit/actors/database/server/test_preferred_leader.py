@@ -13,6 +13,8 @@ from little_cluster import LittleCluster
 from rayft.actors.base.server_notes import NoteKind, ServerNote
 from rayft.actors.database.health.thresholds import THRESHOLDS
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 
 def leader(cluster: LittleCluster) -> int:
     found = [server.id for server in cluster.servers.values() if server.leads and not server.cut]
@@ -34,7 +36,6 @@ def prefer(server, *order):
     health.settings = replace(health.settings, preferred=order)
 
 
-@pytest.mark.extended
 def test_it_goes_back_each_time_and_down_the_list() -> None:
     cluster = LittleCluster(preferred_leaders=(2, 3))
     assert waits_for(cluster, 2)
@@ -50,7 +51,6 @@ def test_it_goes_back_each_time_and_down_the_list() -> None:
     assert not cluster.pass_time(10, lambda: leader(cluster) != 2)
 
 
-@pytest.mark.extended
 def test_any_server_of_a_preferred_zone_leads() -> None:
     cluster = LittleCluster(preferred_leaders=("west",))
     assert cluster.pass_time(10, lambda: leader(cluster) != 0)
@@ -63,7 +63,6 @@ def test_any_server_of_a_preferred_zone_leads() -> None:
     assert not cluster.pass_time(10, lambda: leader(cluster) != chosen)
 
 
-@pytest.mark.extended
 def test_nobody_is_preferred_who_could_not_lead(monkeypatch: pytest.MonkeyPatch) -> None:
     cluster = LittleCluster(preferred_leaders=(2,))
     assert waits_for(cluster, 2)
@@ -79,7 +78,6 @@ def test_nobody_is_preferred_who_could_not_lead(monkeypatch: pytest.MonkeyPatch)
     assert waits_for(cluster, 2, 60)
 
 
-@pytest.mark.extended
 def test_servers_that_disagree_do_not_go_on_for_ever() -> None:
     cluster = LittleCluster()
     for server in cluster.servers.values():
@@ -93,7 +91,6 @@ def test_servers_that_disagree_do_not_go_on_for_ever() -> None:
     assert 2 <= changes <= 16  # without longer and longer waits there would be 66
 
 
-@pytest.mark.extended
 def test_clients_notice_nothing() -> None:
     """Writes go on, and a transaction that is open when the time has come is committed."""
     with BoltCluster() as cluster:

@@ -25,6 +25,8 @@ from rayft.bolt.packstream import unpack
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import Root
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 
 @pytest.fixture(scope="module")
 def graph() -> Root:
@@ -73,7 +75,6 @@ def states(cluster: LittleCluster) -> set[tuple[bytes, str]]:
     return {(digest(one.view()), one.view().database) for one in cluster.servers.values()}
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("has_room", [True, False])
 def test_parts_are_joined_for_a_distant_cluster(
     cluster: LittleCluster, graph: Root, monkeypatch: pytest.MonkeyPatch, has_room: bool
@@ -93,7 +94,6 @@ def test_parts_are_joined_for_a_distant_cluster(
     assert max(sizes) > 60_000 and {one for one, _ in states(cluster)} == {digest(graph)}
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(("dies", "starts"), [(4, 4), (1, 6), (3, -1)])
 def test_a_follower_that_starts_half_way(
     cluster: LittleCluster, graph: Root, dies: int, starts: int
@@ -121,7 +121,6 @@ def test_a_follower_that_starts_half_way(
     assert len(states(cluster)) == 1 and follower.view().node_count == graph.node_count - 1
 
 
-@pytest.mark.extended
 def test_the_files_of_a_lost_restore_are_freed(cluster: LittleCluster, graph: Root) -> None:
     cluster.write("CREATE (:Mine)")
     leader, mine = cluster.leader(), states(cluster)
@@ -138,7 +137,6 @@ def test_the_files_of_a_lost_restore_are_freed(cluster: LittleCluster, graph: Ro
     assert all(one.assembly.snapshots.blocks.base.size < 50_000 for one in cluster.servers.values())
 
 
-@pytest.mark.extended
 def test_the_client_waits_for_checkpoints(
     cluster: LittleCluster, graph: Root, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -159,7 +157,6 @@ def test_the_client_waits_for_checkpoints(
     assert states(cluster) == {(digest(graph), graph.database)}
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("harm", "said"),
     [

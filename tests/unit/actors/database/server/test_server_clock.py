@@ -7,6 +7,8 @@ import sys
 
 import pytest
 
+pytestmark = pytest.mark.extended(needs="subprocesses")
+
 SLEPT_SECONDS = 10**6
 # A namespace in which the host has been suspended for that long.
 AFTER_SLEEP = ["unshare", "--time", f"--boottime={SLEPT_SECONDS}", "--fork"]
@@ -19,7 +21,6 @@ for clock in ServerEnvironment(run_reads=print, fail=print).clock, Mailbox(print
 """
 
 
-@pytest.mark.extended
 def test_the_time_of_a_sleep_is_counted() -> None:
     if sys.platform != "linux" or subprocess.run([*AFTER_SLEEP, "true"]).returncode:
         pytest.skip("needs the right to make a time namespace")

@@ -20,6 +20,8 @@ from rayft.bolt.packstream import unpack
 from rayft.bolt.records import decode_messages
 from tests.support.make_request import Autocommit, make_request
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 
 def add_witness(cluster: LittleCluster) -> Server:
     """Server 3 comes as any server does, and learns from the leader that it is to be a witness."""
@@ -58,7 +60,6 @@ def administer(cluster: LittleCluster, statement: str) -> Reply:
     return cluster.ask(Administer, statement, seconds=60)
 
 
-@pytest.mark.extended
 def test_a_distant_witness_asks_for_several_chunks_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(threads, "IMAGE_CHUNK_BYTES", 500)
     monkeypatch.setattr(Pace, "note", lambda pace, _: setattr(pace, "scale", 4))
@@ -94,7 +95,6 @@ def test_it_votes_and_has_no_graph() -> None:
     assert cluster.answer(request.id).status is Status.NOT_LEADER
 
 
-@pytest.mark.extended
 def test_each_server_is_lost_in_turn() -> None:
     """The next one dies as soon as the one before has returned: who returns may lack entries that
     were committed without it. Some are only in the witness's snapshot."""
@@ -129,7 +129,6 @@ def test_it_brings_a_server_up_to_date_and_hands_over(monkeypatch: pytest.Monkey
     assert count(cluster) == 2
 
 
-@pytest.mark.extended
 def test_its_log_does_not_grow_for_ever() -> None:
     cluster = two_and_a_witness(log_size_snapshot_threshold=20)
     witness = cluster.servers[3]

@@ -17,6 +17,8 @@ from rayft.graph.engine import Engine
 from rayft.graph.storage.digest import digest
 from tests.support.make_request import Autocommit, make_request
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 _SCHEMA = (
     "CREATE CONSTRAINT FOR (n:User) REQUIRE n.id IS UNIQUE",
     "CREATE INDEX FOR (n:Tag) ON (n.name)",
@@ -101,7 +103,6 @@ def outcomes(schema, batches):
     return found, [sorted(rows_of(cluster.write(text)), key=repr) for text in _CONTENTS]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("schema", [_SCHEMA, (*_SCHEMA, _REQUIRED)], ids=["plain", "required"])
 def test_a_chain_equals_its_statements_one_by_one(monkeypatch, schema):
     lengths, chain, rng = [], intake.Intake._chain, Random(2)

@@ -31,6 +31,8 @@ from rayft.graph.values.nested.float_lists import FloatLists
 from rayft.graph.values.vector import Vector
 from tests.support.make_request import Autocommit, make_request
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 SETTINGS = {"digest_entries": 10, "digest_seconds": 1.0}
 
 
@@ -87,14 +89,12 @@ def assert_equal(cluster: LittleCluster) -> None:
 # --- Finding out ----------------------------------------------------------------------------------
 
 
-@pytest.mark.extended
 def test_equal_servers_agree_again_and_again() -> None:
     cluster = cluster_with_data()
     assert write_until(cluster, lambda: min(compared(cluster)) >= 3)
     assert all(s.alive and s.machine.health == "" for s in cluster.servers.values())
 
 
-@pytest.mark.extended
 def test_an_idle_cluster_compares_nothing() -> None:
     cluster = cluster_with_data()
     cluster.pass_time(5.0)
@@ -104,7 +104,6 @@ def test_an_idle_cluster_compares_nothing() -> None:
     assert compared(cluster) == before
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("which", ["follower", "leader"])
 def test_the_one_that_differs_stops_and_comes_back_with_the_others_state(which: str) -> None:
     cluster = cluster_with_data()
@@ -137,7 +136,6 @@ def test_the_one_that_differs_stops_and_comes_back_with_the_others_state(which: 
     assert cluster.write("CREATE (:Two)").status is Status.DONE
 
 
-@pytest.mark.extended
 def test_a_difference_in_an_idle_database_is_found_and_repaired() -> None:
     cluster = cluster_with_data()
     cluster.ask(ChangeDatabases, change=encode_change(CreateDatabase("other")))
@@ -152,7 +150,6 @@ def test_a_difference_in_an_idle_database_is_found_and_repaired() -> None:
     assert len(set(map(digest, roots))) == 1
 
 
-@pytest.mark.extended
 def test_snapshots_are_set_aside_and_nothing_is_deleted() -> None:
     cluster = cluster_with_data(log_size_snapshot_threshold=20)
     assert write_until(
@@ -173,7 +170,6 @@ def test_snapshots_are_set_aside_and_nothing_is_deleted() -> None:
     assert_equal(cluster)
 
 
-@pytest.mark.extended
 def test_what_cannot_be_applied_is_divergence_too() -> None:
     cluster = cluster_with_data()
     leader = cluster.leader()
@@ -190,7 +186,6 @@ def test_what_cannot_be_applied_is_divergence_too() -> None:
     assert_equal(cluster)
 
 
-@pytest.mark.extended
 def test_a_server_that_was_away_compares_when_it_gets_there() -> None:
     cluster = cluster_with_data()
     leader = cluster.leader()
@@ -204,7 +199,6 @@ def test_a_server_that_was_away_compares_when_it_gets_there() -> None:
     assert isinstance(victim.ended, Diverged)
 
 
-@pytest.mark.extended
 def test_without_a_majority_nobody_stops_and_it_is_said() -> None:
     cluster = cluster_with_data()
     for server in cluster.servers.values():
@@ -223,7 +217,6 @@ def test_two_servers_that_differ_go_on() -> None:
     assert all(s.alive for s in cluster.servers.values())
 
 
-@pytest.mark.extended
 def test_one_server_alone_has_nothing_to_compare() -> None:
     cluster = cluster_with_data(1)
     for _ in range(30):
@@ -244,7 +237,6 @@ def quarantined() -> tuple[LittleCluster, Server]:
     return cluster, victim
 
 
-@pytest.mark.extended
 def test_apart_it_serves_nobody_votes_and_does_not_stand() -> None:
     cluster, victim = quarantined()
     cluster.leader().cut = True
@@ -268,7 +260,6 @@ def _local_read(cluster: LittleCluster, server: Server) -> Any:
     return server.replies[9_999]
 
 
-@pytest.mark.extended
 def test_its_acknowledgements_still_count() -> None:
     cluster, victim = quarantined()
     victim.start()
@@ -279,7 +270,6 @@ def test_its_acknowledgements_still_count() -> None:
     assert cluster.write("CREATE (:ByTwo)").status is Status.DONE
 
 
-@pytest.mark.extended
 def test_a_crash_at_any_moment_of_the_way_back_only_repeats_it() -> None:
     cluster, victim = quarantined()
     for crash_at in range(0, 40, 3):
@@ -303,7 +293,6 @@ def test_a_crash_at_any_moment_of_the_way_back_only_repeats_it() -> None:
     assert_equal(cluster)
 
 
-@pytest.mark.extended
 def test_a_damaged_image_is_asked_for_again(monkeypatch: pytest.MonkeyPatch) -> None:
     cluster, victim = quarantined()
     send = Server.send
@@ -323,7 +312,6 @@ def test_a_damaged_image_is_asked_for_again(monkeypatch: pytest.MonkeyPatch) -> 
     assert_equal(cluster)
 
 
-@pytest.mark.extended
 def test_what_diverges_again_and_again_stays_down(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(quarantine, "CASES_MAX", 1)
     cluster, victim = quarantined()
@@ -350,7 +338,6 @@ def with_snapshots(size: int = 3) -> tuple[LittleCluster, Server, str]:
     return cluster, victim, f"snapshots/{victim.assembly.snapshots.newest()}"
 
 
-@pytest.mark.extended
 def test_a_snapshot_with_a_damaged_body_is_replaced_by_another_servers() -> None:
     cluster, victim, path = with_snapshots()
     data = victim.disk.files[path]
@@ -416,7 +403,6 @@ def test_a_costly_digest_is_taken_less_often(
     assert bench.watch.due(100)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("tick", "is_urgent", "slept", "pause_counts"),
     [
@@ -539,7 +525,6 @@ def test_restart_is_not_divergence() -> None:
     assert not issubclass(Restart, Diverged)
 
 
-@pytest.mark.extended
 def test_show_servers_notes_a_silent_gateway_for_a_while() -> None:
     def notes() -> list[str]:
         (fields, rows), _ = unpack(cluster.ask(Administer, "SHOW SERVERS").body, 0, RESULTS)
@@ -556,7 +541,6 @@ def test_show_servers_notes_a_silent_gateway_for_a_while() -> None:
     assert notes() == ["", "", ""]
 
 
-@pytest.mark.extended
 def test_show_servers_tells_what_is_the_matter() -> None:
     cluster, victim = quarantined()
     leader = cluster.leader()
@@ -578,7 +562,6 @@ def test_show_servers_tells_what_is_the_matter() -> None:
     assert leader.machine.unhealthy() == {}
 
 
-@pytest.mark.extended
 def test_a_snapshot_that_raft_sends_meanwhile_does_as_well() -> None:
     """While it was away the others have cut their logs: it is behind like any other server."""
     cluster = cluster_with_data(log_size_snapshot_threshold=20)
@@ -594,7 +577,6 @@ def test_a_snapshot_that_raft_sends_meanwhile_does_as_well() -> None:
     assert_equal(cluster)
 
 
-@pytest.mark.extended
 def test_an_image_must_reach_the_log_that_is_there() -> None:
     """The own digest came late: a snapshot was taken, and the log cut, past the verdict."""
     cluster = cluster_with_data(log_size_snapshot_threshold=20)

@@ -148,7 +148,6 @@ def test_a_write_that_is_ahead_in_the_queue_prolongs_in_time(bench: Expiring, da
     assert bench.counts() == before
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("data", [OLD, HUB])
 @pytest.mark.parametrize("end", [requests.Commit, requests.Rollback])
 def test_an_open_transaction_that_prolongs_is_waited_for(
@@ -234,7 +233,6 @@ def test_a_branch_begins_stopped_and_a_merge_leaves_the_parent_running(bench: Ex
     assert not bench.names(TRIAL)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(("commands", "left"), [((), []), (("ENABLE TTL", "STOP TTL"), ["old"])])
 def test_a_restored_database_goes_on_unless_it_was_stopped(
     bench: Expiring, commands: tuple[str, ...], left: list[str]
@@ -260,7 +258,6 @@ def test_it_frees_a_full_quota_and_a_full_disk(bench: Expiring) -> None:
     assert bench.counts() == [0, 0]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("phase", ["BEFORE", "AFTER"])
 def test_a_trigger_sees_each_expiry_once(bench: Expiring, phase: str) -> None:
     bench.do(

@@ -17,7 +17,7 @@ from rayft.actors.database.storage.disk import FileDisk
 from rayft.graph.errors import CorruptionError, GraphError
 from tests.unit.actors.tools.backup.test_wrong_clocks import Host
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.extended(needs="whole servers")
 
 
 def add_bug(monkeypatch, error=AssertionError, write_sets_min=1):

@@ -15,6 +15,8 @@ from rayft.actors.database.moves.protocol import Fetch, MoveStage
 from rayft.actors.database.state_machine.moving.export import Export
 from rayft.graph.errors import GraphError
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 CREATE = """
 CREATE FULLTEXT INDEX names FOR (s:S) ON EACH [s.name]
 OPTIONS {indexConfig: {`fulltext.analyzer`: 'code'}}
@@ -30,7 +32,6 @@ def run(cluster: BoltGroups, query: str, **parameters: str) -> list[object]:
         return session.run(query, parameters).value()
 
 
-@pytest.mark.extended
 def test_it_is_neither_created_nor_restored_nor_moved(tmp_path: Path, capsys) -> None:
     file = str(tmp_path / "names.backup")
     with BoltGroups(1) as cluster:

@@ -67,7 +67,6 @@ def test_cluster_there_and_back() -> None:
     ) == ClusterNamed(CLUSTER)
 
 
-@pytest.mark.extended
 @given(
     st.binary(max_size=80)
     | st.builds(

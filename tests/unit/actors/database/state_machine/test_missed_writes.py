@@ -11,6 +11,8 @@ from rayft.actors.database.rpc.requests import Commit, Run
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import Root
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 _BATCH = "MATCH (h:Hub) UNWIND range(100, 199) AS i CREATE (h)-[:R]->(:N {id: i, name: 'a', k: i})"
 
 
@@ -54,7 +56,6 @@ def _commit(machines, transaction, monkeypatch):
     return machines.leader.take()[request.id].status, sum(size >= 100 for size in sizes)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("meanwhile", "applications"),
     [
@@ -86,7 +87,6 @@ def test_the_checks_at_the_end_of_a_batch_are_made(machines, monkeypatch, rest):
     assert machines.nodes() == 52
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "meanwhile", ["CREATE (:N {id: 100, name: 'c'})", "MATCH (h:Hub) DETACH DELETE h"]
 )

@@ -126,7 +126,6 @@ def test_ids_of_all_gateways_together_are_bounded() -> None:
     assert table.find(1, 7) == 99
 
 
-@pytest.mark.extended
 @pytest.mark.usefixtures("small")
 @settings(max_examples=200, deadline=None)
 @given(st.lists(st.tuples(st.integers(1, 6), st.integers(1, 3), st.integers(1, 12)), max_size=60))
@@ -146,7 +145,6 @@ def test_bounds_hold_and_no_committed_id_is_called_absent(log: list[tuple[int, i
             assert found is FORGOTTEN or found == committed_at
 
 
-@pytest.mark.extended
 @pytest.mark.usefixtures("small")
 @settings(max_examples=200, deadline=None)
 @given(TRANSACTIONS, st.integers(0, 60))

@@ -20,6 +20,8 @@ from rayft.graph.errors import CorruptionError
 from tests.unit.actors.database.state_machine.forks.test_branches import Branches
 from tests.unit.actors.database.state_machine.test_many_databases import code, values
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 LIMIT = 2**18
 WORDS = "CREATE FULLTEXT INDEX words FOR (n:P) ON EACH [n.text]"
 
@@ -64,7 +66,6 @@ def test_names_have_the_limit_to_themselves(bench: Branches, write: str) -> None
     bench.do("one", writes[2], texts(1, ""))
 
 
-@pytest.mark.extended
 def test_projections_leave_room_for_writes() -> None:
     project = (
         "UNWIND range(1, 8000) AS i WITH i, rand() AS a "
@@ -79,7 +80,6 @@ def test_projections_leave_room_for_writes() -> None:
         session.run(texts(200, "")).consume()
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("index", "write"),
     [
@@ -131,7 +131,6 @@ def test_a_limit_that_comes_back_counts_what_was_written_without_it(bench: Branc
     assert code(bench.query("one", "CREATE (:P {text: ''})")) == "LimitReached"
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("text", ["CREATE (:P {v: $v})", "MATCH (n:P) SET n.v = n.v + $v"])
 def test_writes_on_overlays_end_at_the_limit(bench: Branches, text: str) -> None:
     bench.change(c.AlterDatabase("one", memory_bytes_max=100_000))
@@ -142,7 +141,6 @@ def test_writes_on_overlays_end_at_the_limit(bench: Branches, text: str) -> None
     assert measured_bytes(bench.leader.machine.replica.databases.named("one").head) <= 101_000
 
 
-@pytest.mark.extended
 def test_branches_from_the_past_search_their_indexes_and_free_them() -> None:
     bench = Branches()
     bench.do("one", WORDS, texts(2_500, "old", 1))

@@ -427,7 +427,6 @@ STEPS = st.lists(
 )
 
 
-@pytest.mark.extended
 @given(STEPS)
 def test_whatever_happens_all_replicas_agree(steps: list[str]) -> None:
     with pytest.MonkeyPatch.context() as patch:

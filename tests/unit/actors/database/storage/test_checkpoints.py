@@ -124,7 +124,6 @@ def assert_counts_are_exact(checkpoint: Checkpoint) -> None:
     assert checkpoint.manifest.used == used
 
 
-@pytest.mark.extended
 def test_the_table_has_exactly_the_blocks_in_use(monkeypatch: pytest.MonkeyPatch) -> None:
     """Graphs come, go and are shared at random, and the store is opened again or sent."""
     monkeypatch.setattr(merging, "SMALL_FILES_MAX", 2)
@@ -182,7 +181,6 @@ def test_a_reader_changes_no_file_and_lets_go_of_earlier_checkpoints() -> None:
     assert first() is None and "snapshots/incoming.part" in disk.files
 
 
-@pytest.mark.extended
 def test_a_power_cut_at_any_step_leaves_one_checkpoint_or_the_other(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -230,7 +228,6 @@ def test_a_checkpoint_that_does_not_fit_leaves_nothing_and_waits_for_room() -> N
 # --- Merging --------------------------------------------------------------------------------------
 
 
-@pytest.mark.extended
 def test_files_and_their_garbage_and_the_work_stay_bounded() -> None:
     """Blocks are replaced at random, a few of them much more often than the others."""
     random, block = Random(1), 2**20
@@ -292,7 +289,6 @@ def test_a_manifest_that_does_not_add_up_is_refused() -> None:
 # --- Sending --------------------------------------------------------------------------------------
 
 
-@pytest.mark.extended
 def test_a_server_is_sent_only_what_it_lacks() -> None:
     source, disk = SnapshotStore(MemoryDisk()), MemoryDisk()
     target = SnapshotStore(disk)
@@ -333,7 +329,6 @@ def test_a_transfer_keeps_the_files_that_it_builds_on() -> None:
     assert digests(newest(disk)[1]) == digests(roots)
 
 
-@pytest.mark.extended
 def test_a_server_that_only_receives_merges_its_files(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(merging, "SMALL_FILES_MAX", 1)
     source, disk = SnapshotStore(MemoryDisk()), MemoryDisk()

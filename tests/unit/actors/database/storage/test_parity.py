@@ -12,10 +12,11 @@ from rayft.actors.database.storage.block_files import BlockFile, BlockWriter, fi
 from rayft.actors.database.storage.disk import FileDisk
 from rayft.graph.storage.base.blocks import block_name
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 PAGE = 4096
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("sizes", "spots", "is_restored"),
     [

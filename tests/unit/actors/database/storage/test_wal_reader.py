@@ -13,6 +13,8 @@ from rayft.actors.database.storage.wal import WriteAheadLog
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.raft.ready import NO_END, HardState, LogEnd, SnapshotMark
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 FIRST, SPARE = "raft/0000000000000001.wal", "raft/spare"
 NOTHING = SnapshotMark(0, 0)
 ENTRIES = [Entry(i, 1 if i < 5 else 2, EntryKind.COMMAND, b"entry %d" % i) for i in range(1, 8)]
@@ -69,7 +71,6 @@ def check_promises(recovered, snapshot=NOTHING):
         assert recovered.hard_state.term > VOTE.term
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("snapshot", [NOTHING, SnapshotMark(3, 1)])
 def test_no_flipped_bit_loses_a_promise_at_this_start_or_the_next(snapshot):
     for damaged in flips(written(compact_at=4)[0]):

@@ -8,7 +8,7 @@ import rayft
 from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.server.reclaimer import Reclaimer
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.extended(needs="whole servers")
 
 CONTENTS = "MATCH (a)-[r]->(b) RETURN id(a), a.i, id(r), r.text, id(b) ORDER BY id(r)"
 ARRIVE = "UNWIND range(0, 19999) AS i CREATE (:N {i: i})-[:R {text: 't' + i % 7}]->(:N {i: i})"

@@ -11,7 +11,7 @@ import rayft
 from rayft.actors.cli.recovery_command import recover
 from rayft.actors.database.storage.wal import WriteAheadLog
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.extended(needs="whole servers")
 
 
 def flip(root, needle, distance=0):

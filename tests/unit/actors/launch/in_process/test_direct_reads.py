@@ -19,6 +19,8 @@ from rayft.actors.tools.client.bolt_connection import BoltConnection
 from rayft.graph.cypher.codegen import NEVER
 from rayft.graph.engine import Engine
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 LOOKUP = "MATCH (p:Person {id: $id}) RETURN p.name"
 FRIENDS = "MATCH (p:Person {id: $id})-[k:KNOWS]->(f) RETURN p, k, f, f.name"
 FILL = """
@@ -208,9 +210,7 @@ def is_interrupted(read, point):
     return False
 
 
-@pytest.mark.parametrize(
-    "step", [pytest.param(23, marks=pytest.mark.extended), pytest.param(1, marks=pytest.mark.slow)]
-)
+@pytest.mark.parametrize("step", [23, pytest.param(1, marks=pytest.mark.slow)])
 def test_an_interrupt_anywhere_in_a_first_read_of_the_files_spoils_nothing(tmp_path, sent, step):
     with rayft.open(tmp_path) as db:
         fill(db)
@@ -241,8 +241,6 @@ def test_the_request_metrics_count_a_direct_read(db, sent):
     assert not sent and runs() == before + 1
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize(
     "search",
     [

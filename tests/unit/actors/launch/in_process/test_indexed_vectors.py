@@ -9,6 +9,8 @@ import pytest
 
 import rayft
 
+pytestmark = pytest.mark.extended(needs="subprocesses")
+
 # Release 0.6.0 aborts at the end of this program, while a thread builds its HNSW graph.
 PROGRAM = """
 import numpy, rayft
@@ -24,7 +26,6 @@ db.query("CREATE VECTOR INDEX unfinished FOR (n:B) ON n.e")
 """
 
 
-@pytest.mark.extended
 def test_a_program_with_many_indexed_vectors_ends_quietly_without_close():
     command = [sys.executable, "-c", PROGRAM]
     done = subprocess.run(command, capture_output=True, text=True, timeout=300, check=False)

@@ -60,8 +60,6 @@ def test_a_dropped_handle_of_a_coroutine_closes_its_connection(tmp_path: Path) -
         eventually(is_alone, "the other handle's connection is closed", 20)
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_a_temporary_database_leaves_nothing_behind() -> None:
     def life() -> Path:
         with rayft.open() as db:
@@ -80,8 +78,6 @@ def test_a_temporary_database_leaves_nothing_behind() -> None:
     assert len(os.listdir("/dev/fd")) <= descriptors
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize("shared", [False, True])
 def test_a_closed_handle_keeps_no_graph(tmp_path: Path, shared: bool) -> None:
     def is_freed() -> bool:
@@ -195,8 +191,6 @@ def test_connect_gives_its_arguments_to_the_servers(
         rayft.connect(directory=tmp_path, port=7700)
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_the_program_s_own_data_fills_the_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(MeasuredMemory, "resident_bytes", lambda self: 900 << 20)
     with rayft.open(memory_limit_mib=1_000) as db:
@@ -273,8 +267,6 @@ def test_serving() -> None:
         assert db.serve(port) == address
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_threads_lose_no_update() -> None:
     def add(tx: rayft.Transaction) -> None:
         value = tx.query("MATCH (c:Counter) RETURN c.value").single()[0]
@@ -286,8 +278,6 @@ def test_threads_lose_no_update() -> None:
         assert db.query("MATCH (c:Counter) RETURN c.value").single()[0] == 40
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_search_algorithms_and_backups(tmp_path: Path) -> None:
     def check(db: rayft.Database) -> None:
         for call in (
@@ -360,7 +350,6 @@ def test_the_command_never_founds_a_second_cluster(
     assert [server.member.server_id for server in plan.servers if server.joins] == joining
 
 
-@pytest.mark.extended
 def test_small_writes_after_a_load_get_into_the_last_checkpoint(tmp_path: Path) -> None:
     """Otherwise they keep the load's segment of the log, which each start reads."""
     with rayft.open(tmp_path) as db:

@@ -15,6 +15,8 @@ from rayft.actors.database.storage.backup_file import load_backup
 from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.graph.storage.digest import digest
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 RELEASED = Path(__file__).parents[4] / "project/released"
 
 
@@ -47,8 +49,6 @@ def killed(tmp_path_factory):
     return root
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_it_reads_everything_and_changes_nothing(killed, tmp_path):
     before = files(killed)
     with rayft.open(killed, read_only=True) as db:
@@ -128,8 +128,6 @@ def test_wrong_arguments_make_nothing(tmp_path, monkeypatch, arguments, words):
     assert not list(tmp_path.iterdir())
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize("release", [path.parent.name for path in RELEASED.glob("*/server_1")])
 def test_the_directory_of_a_release_is_read_whole(release, tmp_path):
     shutil.copytree(RELEASED / release / "server_1", tmp_path / "old/server_1")

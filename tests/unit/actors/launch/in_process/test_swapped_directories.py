@@ -12,13 +12,13 @@ import rayft
 from rayft.actors.base import logs
 from rayft.actors.launch.in_process.database import InProcessDatabase
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 
 def contents(root: Path) -> dict[Path, bytes]:
     return {path: path.read_bytes() for path in root.rglob("*") if path.is_file()}
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize("shared", [False, True])
 def test_writes_go_to_the_directory_that_was_opened(
     shared: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

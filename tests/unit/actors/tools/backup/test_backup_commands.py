@@ -15,6 +15,8 @@ from bolt_cluster import BoltCluster
 import rayft
 from rayft.actors.cli.backup_commands import backup, restore
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 Capture = pytest.CaptureFixture[str]
 
 
@@ -27,7 +29,6 @@ def address() -> Iterator[str]:
         yield cluster.address()
 
 
-@pytest.mark.extended
 def test_a_folder_with_several_clusters(address: str, tmp_path: Path, capsys: Capture) -> None:
     folder = str(tmp_path)
     assert restore([folder, "-a", address]) == 1
@@ -81,7 +82,6 @@ for line in sys.stdin:
 """
 
 
-@pytest.mark.extended
 def test_a_full_disk_prints_no_traceback(address: str, tmp_path: Path) -> None:
     query = ["--query", "MATCH (a) RETURN a"]
     commands = [

@@ -27,6 +27,8 @@ from rayft.actors.tools.backup.restoring import PartlyRestored, RestoreChoice, r
 from rayft.actors.tools.backup.saved import SavedBackup
 from rayft.actors.tools.backup.schedule import BackupSchedule
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 Capture = pytest.CaptureFixture[str]
 RELEASED = Path(__file__).parents[4] / "project/released"
 DROP = "DROP DATABASE $name CASCADE ALIASES"
@@ -87,7 +89,6 @@ def shown(db: rayft.Database) -> list[Any]:
     return [row.values() for row in db.query(SHOWN)]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("kept", ["in a file", "in a folder", "in a copy from a folder"])
 def test_all_databases_come_back_with_their_settings(
     source: str, whole: str, db: Any, address: str, capsys: Capture, tmp_path: Path, kept: str
@@ -106,7 +107,6 @@ def test_all_databases_come_back_with_their_settings(
     assert values(db, "neo4j", "this year", "archive") == ["neo4j", "sales", "archive"]
 
 
-@pytest.mark.extended
 def test_nothing_is_restored_unless_all_can_be(
     whole: str, db: rayft.Database, address: str, capsys: Capture
 ) -> None:
@@ -124,7 +124,6 @@ def test_nothing_is_restored_unless_all_can_be(
     assert "left as they are: own" in capsys.readouterr().out
 
 
-@pytest.mark.extended
 def test_a_restore_that_breaks_off_says_how_far_it_came(whole: str, db: rayft.Database) -> None:
     def run(database: str, statement: str, parameters: dict[str, Any]) -> list[Any]:
         if (database, statement) == ("archive", "RESTORE DATABASE PART"):
@@ -137,7 +136,6 @@ def test_a_restore_that_breaks_off_says_how_far_it_came(whole: str, db: rayft.Da
     assert values(db, "archive") == ["archive"]
 
 
-@pytest.mark.extended
 def test_one_database_under_another_name(
     source: str, whole: str, db: rayft.Database, address: str, tmp_path: Path
 ) -> None:
@@ -171,7 +169,6 @@ def test_a_branch_is_saved_only_if_it_is_named(
     assert values(db, "copy") == ["tried"]
 
 
-@pytest.mark.extended
 def test_backups_of_one_database_do_not_push_out_those_of_all(
     source: str, tmp_path: Path, capsys: Capture
 ) -> None:
@@ -182,7 +179,6 @@ def test_backups_of_one_database_do_not_push_out_those_of_all(
     assert backup([str(tmp_path), "--verify"]) == 0
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "file", sorted(RELEASED.glob("*/graph.backup")), ids=lambda f: f.parent.name
 )
@@ -197,7 +193,6 @@ def test_a_backup_of_a_release(file: Path, db: rayft.Database) -> None:
         db.query("CREATE DATABASE `chunk-entity-relation` IF NOT EXISTS")
 
 
-@pytest.mark.extended
 def test_export_and_import_have_one_database(
     source: str, db: rayft.Database, address: str, tmp_path: Path, capsys: Capture
 ) -> None:
@@ -210,7 +205,6 @@ def test_export_and_import_have_one_database(
     assert values(db, "copy", "neo4j") == ["sales", "archive"]
 
 
-@pytest.mark.extended
 def test_a_moment_of_all_databases(
     db: rayft.Database, address: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -72,7 +72,6 @@ def test_where_nothing_can_be_written(tmp_path: Path) -> None:
         receive_backup(tmp_path / "missing" / "b", rows())
 
 
-@pytest.mark.extended
 def test_every_flipped_bit_is_noticed(tmp_path: Path) -> None:
     path = tmp_path / "b"
     data = b"".join(rows())

@@ -71,8 +71,6 @@ def run(
     return said, schedule, [(moment - START) / HOUR for moment in attempts]
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize("place", ["{}/new/folder", "memory://{}/bucket"])
 def test_a_day(tmp_path: Path, place: str) -> None:
     place = place.format(tmp_path)
@@ -121,8 +119,6 @@ def test_a_backup_for_the_log_moves_no_scheduled_one(tmp_path: Path) -> None:
     assert [name[15:17] for name in place.names()] == ["12", "13", "18"]
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_failures_are_said_and_tried_again(tmp_path: Path) -> None:
     said, schedule, attempts = run(str(tmp_path), 7, keep=1, failing=(2, 3))
     assert attempts == pytest.approx([0, 6, 6 + 1 / 12, 6 + 2 / 12])

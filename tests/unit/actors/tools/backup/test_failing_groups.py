@@ -33,7 +33,7 @@ from rayft.graph.cypher.syntax.commands import TransferTo
 from tests.system.cluster.running import eventually
 
 # ruff: noqa: F811  # the fixtures
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.extended(needs="whole servers")
 
 GUIDE = Path(__file__).parents[5] / "docs" / "guides" / "groups.md"
 FIFTY = ["of one", *map(str, range(50))]

@@ -28,6 +28,8 @@ from rayft.actors.tools.backup.scratch import Scratch
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import Root
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 MOMENT = datetime(2026, 12, 24, 6, tzinfo=UTC)
 PLACE = LogPlace(9, 2, "ab" * 16)
 
@@ -133,7 +135,6 @@ def crashes(folder: Folder, work: Callable[[], Any]) -> Iterator[None]:
             return
 
 
-@pytest.mark.extended
 def test_only_what_has_changed_is_sent_and_stored(folder: Folder, graphs: list[Root]) -> None:
     first = folder.back_up(graphs[0])
     size = folder.size()
@@ -146,7 +147,6 @@ def test_only_what_has_changed_is_sent_and_stored(folder: Folder, graphs: list[R
     assert sorted(folder.path.iterdir()) == [folder.path / "blocks", same, changed]
 
 
-@pytest.mark.extended
 def test_blocks_that_only_another_folder_has(folder: Folder, tmp_path: Path) -> None:
     machines = Machines(1)
     machines.lead(1)
@@ -157,7 +157,6 @@ def test_blocks_that_only_another_folder_has(folder: Folder, tmp_path: Path) -> 
     assert holds(folder.back_up(root), root)
 
 
-@pytest.mark.extended
 def test_space_comes_back_but_not_that_of_a_renamed_backup(
     folder: Folder, graphs: list[Root], tmp_path: Path
 ) -> None:
@@ -174,7 +173,6 @@ def test_space_comes_back_but_not_that_of_a_renamed_backup(
     assert (folder.path / "blocks" / "notes.txt").exists()
 
 
-@pytest.mark.extended
 def test_small_packs_are_merged(
     folder: Folder, graphs: list[Root], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -186,7 +184,6 @@ def test_small_packs_are_merged(
     assert len(folder.packs()) <= before - pruning.SMALL_PACKS_MAX
 
 
-@pytest.mark.extended
 def test_a_crash_at_any_step_of_a_backup(folder: Folder, graphs: list[Root]) -> None:
     old = folder.back_up(graphs[2])
     for _ in crashes(folder, lambda: folder.back_up(graphs[0])):
@@ -197,7 +194,6 @@ def test_a_crash_at_any_step_of_a_backup(folder: Folder, graphs: list[Root]) -> 
         assert not list(folder.path.glob("*.lease")) and not folder.said
 
 
-@pytest.mark.extended
 def test_a_crash_at_any_step_of_pruning(folder: Folder, graphs: list[Root]) -> None:
     old, new = folder.back_up(graphs[0]), folder.back_up(graphs[2])
     old.unlink()
@@ -217,7 +213,6 @@ def test_nothing_is_pruned_under_a_backup(folder: Folder, graphs: list[Root]) ->
     assert pruned == [False]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("hours", [-100_000, 2])
 def test_a_wrong_clock_leaves_no_backup_without_its_blocks(
     folder: Folder, graphs: list[Root], hours: int
@@ -229,7 +224,6 @@ def test_a_wrong_clock_leaves_no_backup_without_its_blocks(
     assert holds(folder.back_up(graphs[0]), graphs[0])
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("step", range(1, 5))
 def test_a_backup_amid_pruning(folder: Folder, graphs: list[Root], step: int) -> None:
     folder.back_up(graphs[0]).unlink()
@@ -239,7 +233,6 @@ def test_a_backup_amid_pruning(folder: Folder, graphs: list[Root], step: int) ->
     assert holds(made[0], graphs[0])
 
 
-@pytest.mark.extended
 def test_two_backups_of_one_second(folder: Folder, graphs: list[Root]) -> None:
     made: list[Path] = []
     first = folder.back_up(graphs[0], lambda: made.append(folder.back_up(graphs[1])))
@@ -278,7 +271,6 @@ def cut(path: Path) -> None:
     path.write_bytes(path.read_bytes()[:-1])
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("harm", [flip, cut, Path.unlink])
 def test_a_harmed_pack_is_named_and_replaced(folder: Folder, graphs: list[Root], harm: Any) -> None:
     old = folder.back_up(graphs[0])
@@ -292,7 +284,6 @@ def test_a_harmed_pack_is_named_and_replaced(folder: Folder, graphs: list[Root],
     assert not list(pack.parent.glob(f"{pack.stem}.*"))
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("harm", [flip, Path.unlink])
 def test_an_index_can_be_done_without(folder: Folder, graphs: list[Root], harm: Any) -> None:
     file = folder.back_up(graphs[0])
@@ -300,7 +291,6 @@ def test_an_index_can_be_done_without(folder: Folder, graphs: list[Root], harm: 
     assert folder.prune() and holds(file, graphs[0])
 
 
-@pytest.mark.extended
 def test_a_damaged_copy_does_not_replace_a_sound_one(folder: Folder, graphs: list[Root]) -> None:
     file = folder.back_up(graphs[0], lambda: folder.back_up(graphs[0]))
     flip(folder.packs()[-1])
@@ -321,7 +311,6 @@ def test_a_file_without_its_blocks(folder: Folder, graphs: list[Root], tmp_path:
         SavedBackup(copy).graphs()
 
 
-@pytest.mark.extended
 def test_graphs_that_are_loaded_through_the_disk(
     folder: Folder, graphs: list[Root], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -335,7 +324,6 @@ def test_graphs_that_are_loaded_through_the_disk(
             assert digest(root) == digest(graphs[1])
 
 
-@pytest.mark.extended
 def test_blocks_are_packed_between_writes_and_checkpoints() -> None:
     cluster = LittleCluster(1, log_size_snapshot_threshold=4)
     server, expected = cluster.leader(), 5000

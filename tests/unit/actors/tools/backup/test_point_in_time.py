@@ -67,6 +67,8 @@ from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
 from rayft.graph.storage.digest import digest
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 START = datetime(2026, 12, 24, 6, tzinfo=UTC)
 
 
@@ -166,7 +168,6 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[World]:
     time.tzset()
 
 
-@pytest.mark.extended
 def test_any_moment_with_a_change_of_leader(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(log_archive, "FILE_BYTES", 500)
     states: list[tuple[datetime, bytes]] = []
@@ -330,7 +331,6 @@ def test_a_place_that_is_away_too_long(world: World, monkeypatch: pytest.MonkeyP
     assert spans_text(read_chains(world.place), []).startswith("There is no archived log")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("graph_id", ["cd" * 16, "ab" * 16], ids=["empty", "restored"])
 @pytest.mark.parametrize("restarted", [False, True])
 def test_another_cluster_at_the_address(world: World, graph_id: str, restarted: bool) -> None:
@@ -462,7 +462,6 @@ def test_no_password_is_archived(world: World) -> None:
     assert len(entries) >= 2 and not any(b"scrypt" in entry.data for entry in entries)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("piece_bytes", [1, log_archiving.PIECE_BYTES])
 def test_an_old_archiver_gets_no_hash_of_a_long_change(
     world: World, monkeypatch: pytest.MonkeyPatch, piece_bytes: int
@@ -498,7 +497,6 @@ def test_users_are_archived_without_their_hashes(world: World) -> None:
     assert world.restored(world.time)[1].node_count == 1
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("harm", ["flip", "empty", "delete", "reset"])
 def test_exactly_the_verified_moments_can_be_restored(
     world: World, monkeypatch: pytest.MonkeyPatch, tmp_path: Path, harm: str

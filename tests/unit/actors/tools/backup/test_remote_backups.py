@@ -23,6 +23,8 @@ from rayft.actors.tools.backup.listing import log_heads
 from rayft.actors.tools.backup.locations import location_of
 from rayft.actors.tools.backup.point_in_time import chains_of
 
+pytestmark = pytest.mark.extended(needs="other programs")
+
 Capture = pytest.CaptureFixture[str]
 LOG = log_name_at(datetime(2026, 12, 24, tzinfo=UTC), 1)
 
@@ -78,7 +80,6 @@ def s3(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
     moto.stop()
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("storage", ["sftp", "s3"])
 def test_what_is_written_at_a_url_is_read_there(
     storage: str, request: pytest.FixtureRequest, cluster: list[str], capsys: Capture
@@ -170,8 +171,6 @@ def test_no_bucket_is_created(s3: str, cluster: list[str], capsys: Capture) -> N
         location_of("s3://mistyped/rayft").write(LOG, b"")
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_many_log_files_are_read_at_once(sftp: str, tmp_path: Path) -> None:
     (tmp_path / "backups").mkdir()
     for index in range(40):
@@ -195,8 +194,6 @@ def test_a_log_file_is_replaced_whole(server: Any, sftp: str, tmp_path: Path) ->
     assert f"/backups/{LOG}" not in server.opened
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_a_server_without_openssh_s_rename(server: Any, sftp: str, cluster: list[str]) -> None:
     server.renames = inf
     for target in ([f"{sftp}/friday.backup", "--force"], [f"{sftp}/folder", "--keep=1"]):
@@ -217,8 +214,6 @@ def test_a_replacement_that_stops_halfway_leaves_the_old_file(server: Any, sftp:
     assert [path.read_bytes() for path in (server.root / "backups").iterdir()] == [b"third"]
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize(
     ("written", "user"),
     [
@@ -232,8 +227,6 @@ def test_a_login_may_have_any_character(server: Any, sftp: str, written: str, us
     assert set(server.logins) == {user} and (server.root / "backups" / LOG).exists()
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize("suffixes", [(".pack",), (".pack", ".index", ".backup")])
 def test_blocks_in_cold_storage_are_stored_again(
     suffixes: tuple[str, ...],

@@ -17,6 +17,8 @@ from rayft.actors.tools.backup.file_names import log_name_at, name_at
 from rayft.actors.tools.backup.order import in_order, next_rank
 from rayft.actors.tools.backup.retention import RetentionPolicy, decide_retention
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 START = datetime(2026, 12, 24, tzinfo=UTC)
 SINGLE, HOURLY, DAILY, UNLOGGED = (
     BackupJobKind(),
@@ -120,7 +122,6 @@ def back_up_and_check(history: History, job: BackupJobKind, keep: int, **options
         assert not theirs or not min(theirs) < index <= max(theirs)
 
 
-@pytest.mark.extended
 def test_only_what_is_replaced_is_deleted() -> None:
     for seed in range(60):
         rng, history = random.Random(seed), History()
@@ -140,7 +141,6 @@ def test_only_what_is_replaced_is_deleted() -> None:
             history.write(rng.randint(0, 3))
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("is_ranked", [True, False], ids=["now", "as release 0.8.0"])
 def test_the_newest_backups_stay_whatever_the_clock_does(is_ranked: bool) -> None:
     for seed in range(20):

@@ -13,7 +13,7 @@ from rayft.actors.tools.backup.standby.take_over import take_over
 from tests.servers.life.site import ADMINISTRATOR, PASSWORD
 from tests.unit.actors.tools.backup import test_tools_on_groups as groups
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.extended(needs="whole servers")
 logins, other = groups.logins, groups.other
 
 SHOW = "SHOW CURRENT GRAPH TYPE YIELD specification, closed"

@@ -32,6 +32,8 @@ from rayft.actors.tools.backup.standby.cluster import StandbyCluster
 from rayft.actors.tools.backup.standby.take_over import take_over
 from tests.servers.life.site import ADMINISTRATOR, PASSWORD, Site
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 Capture = pytest.CaptureFixture[str]
 NAMES = "neo4j", "one", "two"  # by group
 FIRST_TEXTS = {name: [f"of {name}"] for name in NAMES}
@@ -102,8 +104,7 @@ def scheduled(site: Groups, folder: Path, day: Callable[[Any], None], *flags: st
         assert backup([str(folder), "--every=1d", site.flag, *flags]) == 0
 
 
-@pytest.mark.extended
-@pytest.mark.parametrize("name", ["folder/", pytest.param("file", marks=pytest.mark.extended)])
+@pytest.mark.parametrize("name", ["folder/", "file"])
 def test_one_backup_has_all_groups_and_fits_into_one(
     site: Groups, other: Groups, tmp_path: Path, capsys: Capture, name: str
 ) -> None:
@@ -124,7 +125,6 @@ def test_one_backup_has_all_groups_and_fits_into_one(
         site.run("BACKUP DATABASE")
 
 
-@pytest.mark.extended
 def test_denials_come_back_in_further_groups(site: Groups, other: Groups, tmp_path: Path) -> None:
     for text in (NEW_USER, "CREATE ROLE clerk", "GRANT ROLE reader, clerk TO bob"):
         site.run(text)
@@ -141,7 +141,6 @@ def test_denials_come_back_in_further_groups(site: Groups, other: Groups, tmp_pa
     assert other.texts("bob") == {**FIRST_TEXTS, "one": [None]}
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(("name", "group"), [("one", 2), ("two", 1)], ids=["in none", "in both"])
 def test_a_database_moves_between_the_instants_of_two_groups(
     site: Groups,
@@ -168,7 +167,6 @@ def test_a_database_moves_between_the_instants_of_two_groups(
     assert other.texts() == site.texts()
 
 
-@pytest.mark.extended
 def test_a_database_is_replaced_between_the_instants_of_two_groups(
     site: Groups, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Capture
 ) -> None:
@@ -185,7 +183,6 @@ def test_a_database_is_replaced_between_the_instants_of_two_groups(
     assert "all 3 databases, with 2 nodes" in capsys.readouterr().out
 
 
-@pytest.mark.extended
 def test_a_database_that_a_recovery_has_forgotten_is_not_left_out(
     site: Groups, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Capture
 ) -> None:
@@ -203,7 +200,6 @@ def test_a_database_that_a_recovery_has_forgotten_is_not_left_out(
     assert "group 2 has the database two" in capsys.readouterr().err
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("name", ["one", "one@trial"])
 def test_backups_of_one_database_are_one_series_across_moves(
     site: Groups, tmp_path: Path, name: str
@@ -220,7 +216,6 @@ def test_backups_of_one_database_are_one_series_across_moves(
     assert site.read("copy") == site.read(name)
 
 
-@pytest.mark.extended
 def test_a_denial_outlasts_the_drop_and_restore_of_its_database(
     site: Groups, tmp_path: Path
 ) -> None:
@@ -233,7 +228,6 @@ def test_a_denial_outlasts_the_drop_and_restore_of_its_database(
     assert site.read("one", "bob") == [None]
 
 
-@pytest.mark.extended
 def test_each_group_is_restored_to_its_bookmark(
     site: Groups, other: Groups, tmp_path: Path
 ) -> None:
@@ -253,7 +247,6 @@ def test_each_group_is_restored_to_its_bookmark(
     assert written == {"one": {"first", "second"}, "two": {"first"}, "neo4j": {"first"}}
 
 
-@pytest.mark.extended
 def test_the_logs_of_all_groups_lead_to_a_moment(
     site: Groups, other: Groups, tmp_path: Path, capsys: Capture
 ) -> None:
@@ -302,7 +295,6 @@ def test_the_logs_of_all_groups_lead_to_a_moment(
     assert other.read("left") == ["of one", "first"]
 
 
-@pytest.mark.extended
 def test_a_backup_in_the_middle_of_a_move(
     site: Groups, other: Groups, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Capture
 ) -> None:
@@ -327,7 +319,6 @@ def test_a_backup_in_the_middle_of_a_move(
     assert other.texts() == site.texts()
 
 
-@pytest.mark.extended
 def test_a_schedule_finds_a_new_group_and_deletes_its_old_log(
     other: Groups, tmp_path: Path
 ) -> None:
@@ -345,7 +336,6 @@ def test_a_schedule_finds_a_new_group_and_deletes_its_old_log(
     assert other.read("copy") == ["a", "b", "c"]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("only", ["", "one"])
 def test_a_standby_follows_across_moves_on_both_sides(
     site: Groups, other: Groups, monkeypatch: pytest.MonkeyPatch, only: str
@@ -380,7 +370,6 @@ def test_a_standby_follows_across_moves_on_both_sides(
     other.write("one", "its own")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("side", ["source", pytest.param("standby", marks=pytest.mark.slow)])
 def test_a_standby_passes_over_a_group_without_a_leader(other: Groups, side: str) -> None:
     with Groups(3) as site:
@@ -399,7 +388,6 @@ def test_a_standby_passes_over_a_group_without_a_leader(other: Groups, side: str
             assert target.read(name) == ["new"]
 
 
-@pytest.mark.extended
 def test_erasure_covers_what_a_move_has_left(site: Groups) -> None:
     def holding() -> list[int]:
         disks = [site.do(group.servers[1].disk.files.copy) for group in site.groups]
@@ -415,7 +403,6 @@ def test_erasure_covers_what_a_move_has_left(site: Groups) -> None:
     assert site.texts() == FIRST_TEXTS
 
 
-@pytest.mark.extended
 def test_status_health_and_metrics_name_a_group_without_a_leader(capsys: Capture) -> None:
     def status(expected: int) -> dict[str, Any]:
         assert administration_commands.status(["--json", site.flag]) == expected

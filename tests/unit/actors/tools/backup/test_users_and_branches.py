@@ -24,6 +24,8 @@ from rayft.actors.database.databases.directory import DatabaseDirectory
 from rayft.actors.tools.backup.schedule import BackupSchedule
 from tests.servers.life.site import ADMINISTRATOR, PASSWORD, Site
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 Capture = pytest.CaptureFixture[str]
 GUIDE = Path(__file__).parents[5] / "docs/guides/backup.md"
 SALARY = "MATCH (n:Person) RETURN n.salary"
@@ -55,7 +57,6 @@ def site(monkeypatch: pytest.MonkeyPatch) -> Iterator[Site]:
         yield first
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("before", "after", "name"),
     [
@@ -102,7 +103,6 @@ def test_a_copy_of_a_branch_and_a_users_own_denial(site: Site, tmp_path: Path) -
     )
 
 
-@pytest.mark.extended
 def test_lost_denials_name_who_can_read(site: Site, tmp_path: Path, capsys: Capture) -> None:
     old, new = tmp_path / "old.backup", tmp_path / "new.backup"
     run(site, DENIAL)
@@ -152,7 +152,6 @@ def test_users_need_an_administrator(site: Site, tmp_path: Path) -> None:
             site.run(f"RESTORE DATABASE {step}", **values)
 
 
-@pytest.mark.extended
 def test_a_namesake_gains_no_rights(site: Site, tmp_path: Path, capsys: Capture) -> None:
     file = str(tmp_path / "all.backup")
     run(site, DENIAL, NEW_USER.format("cy"), "CREATE ROLE boss", "CREATE ROLE local")
@@ -182,7 +181,6 @@ def test_users_without_ids_are_namesakes_in_another_cluster() -> None:
     assert not change.users and report.withheld == {"bob": ["boss"]}
 
 
-@pytest.mark.extended
 def test_users_come_only_on_request(site: Site, tmp_path: Path, capsys: Capture) -> None:
     file = str(tmp_path / "all.backup")
     run(site, DENIAL, "REVOKE EXECUTE PROCEDURE * ON DBMS FROM PUBLIC", NEW_USER.format("cy"))
@@ -206,7 +204,6 @@ def test_users_come_only_on_request(site: Site, tmp_path: Path, capsys: Capture)
     assert "other users have their names now: bob" in capsys.readouterr().out
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("place", ["all.backup", "folder/"])
 def test_restored_branches_can_be_merged(site: Site, tmp_path: Path, place: str) -> None:
     path, names = f"{tmp_path}/{place}", "MATCH (n) RETURN n.name, n.salary ORDER BY n.name"
@@ -232,7 +229,6 @@ def test_restored_branches_can_be_merged(site: Site, tmp_path: Path, place: str)
         assert run(other, names, on="staff") == [["Eva", 10], ["Later", None], ["Tried", None]]
 
 
-@pytest.mark.extended
 def test_the_guides_procedure_for_a_total_loss(
     site: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Capture
 ) -> None:

@@ -18,11 +18,11 @@ from rayft.actors.cli import backup_commands
 from rayft.actors.cli.backup_commands import backup, restore
 from rayft.actors.tools.backup import log_archive, schedule
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 Capture = pytest.CaptureFixture[str]
 HOUR, YEARS = 3_600, 10 * 365 * 86_400
-WRONG = pytest.mark.parametrize(
-    "wrong", [HOUR, *(pytest.param(s, marks=pytest.mark.extended) for s in (-HOUR, YEARS, -YEARS))]
-)
+WRONG = pytest.mark.parametrize("wrong", [HOUR, -HOUR, YEARS, -YEARS])
 
 
 class Host:
@@ -108,7 +108,6 @@ def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Host]:
         yield host
 
 
-@pytest.mark.extended
 @WRONG
 @pytest.mark.parametrize("is_ranked", [True, False], ids=["now", "as release 0.8.0"])
 def test_the_newest_backups_are_kept_and_restored(
@@ -128,7 +127,6 @@ def test_the_newest_backups_are_kept_and_restored(
     assert [host.restored(source=name) for name in host.names()] == [2, 3]
 
 
-@pytest.mark.extended
 @WRONG
 def test_a_restored_cluster_has_the_newer_backup(host: Host, wrong: int) -> None:
     host.set_clock(max(wrong, 0))
@@ -143,7 +141,6 @@ def test_a_restored_cluster_has_the_newer_backup(host: Host, wrong: int) -> None
         assert host.restored() == 10
 
 
-@pytest.mark.extended
 @WRONG
 @pytest.mark.parametrize("is_measured", [True, False], ids=["step", "restart"])
 def test_a_moment_is_restored_or_called_ambiguous(
@@ -172,7 +169,6 @@ def test_a_moment_is_restored_or_called_ambiguous(
     assert re.search(r"Every bookmark can.*the clock went from", capsys.readouterr().out, re.DOTALL)
 
 
-@pytest.mark.extended
 @WRONG
 def test_the_latest_state_is_the_end_of_the_log(host: Host, wrong: int) -> None:
     """The backup has a later time than all writes after it."""

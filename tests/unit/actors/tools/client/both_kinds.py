@@ -7,12 +7,11 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 import neo4j
-import pytest
 from bolt_cluster import BoltCluster
 
 import rayft
 
-KINDS = ["cluster", pytest.param("opened", marks=pytest.mark.extended)]
+KINDS = ["cluster", "opened"]
 
 
 class Opened:

@@ -23,6 +23,8 @@ from rayft.actors.cli.transfer.export_command import export
 from rayft.actors.cli.transfer.import_command import import_files
 from tests.unit.actors.tools.client.both_kinds import Servers, new_handle
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 ROOT = Path(__file__).parents[5]
 
 
@@ -143,7 +145,6 @@ def test_counting(rayft_branch):
 """
 
 
-@pytest.mark.extended
 def test_the_fixtures_on_a_running_database(
     cluster: Servers, db: rayft.Database, tmp_path: Path
 ) -> None:
@@ -184,7 +185,6 @@ def test_the_shell(
         assert suggestions(text, schema, (), ()) == expected
 
 
-@pytest.mark.extended
 def test_export_and_import_take_a_branch(
     cluster: Servers, db: rayft.Database, tmp_path: Path
 ) -> None:
@@ -199,7 +199,6 @@ def test_export_and_import_take_a_branch(
     assert prices(db) == [8]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(("answer", "customers"), [("n", 3), ("y", 2)])
 def test_the_example(
     cluster: Servers,

@@ -10,6 +10,8 @@ import pytest
 import rayft
 from tests.unit.actors.tools.client.both_kinds import KINDS, Servers, new_handle, started
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 ENABLE = "ALTER DATABASE neo4j SET OPTION txLogEnrichment 'DIFF'"
 
 
@@ -19,7 +21,6 @@ def cluster(request: pytest.FixtureRequest) -> Iterator[Servers]:
         yield running
 
 
-@pytest.mark.extended
 def test_changes_for_a_program(cluster: Servers) -> None:
     with new_handle(cluster) as db:
         with pytest.raises(rayft.QueryError, match="txLogEnrichment"):

@@ -8,12 +8,13 @@ import pytest
 
 import rayft
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 
 def test_the_package_has_its_version() -> None:
     assert rayft.__version__ == metadata.version("rayft")
 
 
-@pytest.mark.extended
 def test_an_empty_database_suspects_no_misspelling() -> None:
     read = "MATCH (f:File)-[:DEFINES]->(s:Symbol) RETURN s.name"
     write = "MERGE (f:File {path: 'a'}) WITH f MATCH (f)-[:DEFINES]->(s:Symbol) DETACH DELETE s"

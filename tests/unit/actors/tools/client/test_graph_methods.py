@@ -14,6 +14,8 @@ import pytest
 import rayft
 from tests.unit.actors.tools.client.both_kinds import KINDS, Servers, new_handle, started
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 SHOP = """\ufeff// a comment; with a semicolon
 CREATE CONSTRAINT one FOR (c:Customer) REQUIRE c.name IS UNIQUE;
 CREATE INDEX days FOR (o:Order) ON (o.day);
@@ -75,7 +77,6 @@ def test_the_statement_behind_auto_is_run(db: rayft.Database, tmp_path: Path) ->
     assert steps(db) == [1, 1]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("rest", [":use other", ":begin", "COMMIT", "BEGIN; BEGIN; COMMIT"])
 def test_a_script_that_cannot_run_does_nothing(db: rayft.Database, rest: str) -> None:
     with pytest.raises(ValueError, match=r"line 2 .* Nothing was done"):
@@ -83,7 +84,6 @@ def test_a_script_that_cannot_run_does_nothing(db: rayft.Database, rest: str) ->
     assert steps(db) == []
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("name", ["shop", "shop.jsonl", "shop.cypher", "shop.parquet"])
 def test_an_export_can_be_imported(db: rayft.Database, tmp_path: Path, name: str) -> None:
     db.query("MATCH (c:Customer {name: 7}) SET c.name = 'Bob'")

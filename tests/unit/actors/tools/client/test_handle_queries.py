@@ -16,6 +16,8 @@ import rayft
 from rayft.actors.tools.client.bolt_connection import BoltConnection, ConnectionLost
 from tests.unit.actors.tools.client.both_kinds import KINDS, Servers, new_handle, started
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 
 @pytest.fixture(scope="module", params=KINDS)
 def cluster(request: pytest.FixtureRequest) -> Iterator[Servers]:
@@ -34,8 +36,6 @@ def count(db: rayft.Database) -> int:
     return int(db.query("MATCH (n) RETURN count(n)").single()[0])
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_many_rows_in_order(db: rayft.Database) -> None:
     result = db.query("UNWIND range(1, 20000) AS x RETURN x, toString(x) AS text")
     sizes = []
@@ -96,7 +96,6 @@ READ_REST: dict[str, Reader] = {
 }
 
 
-@pytest.mark.extended
 @pytest.mark.filterwarnings("ignore:all rows of this result have been read")
 @pytest.mark.parametrize("way", READ_REST)
 def test_any_mix_of_ways_to_read_gives_each_row_once(db: rayft.Database, way: str) -> None:
@@ -115,7 +114,6 @@ def test_two_iterators_share_the_rows(db: rayft.Database) -> None:
     assert [*one, *other] == []
 
 
-@pytest.mark.extended
 def test_a_result_that_lacks_rows_never_just_ends(db: rayft.Database) -> None:
     failed = db.query("UNWIND range(300000, 0, -1) AS x RETURN 1 / x")
     with pytest.raises(rayft.QueryError, match="by zero"):
@@ -173,8 +171,6 @@ def test_a_transaction_that_failed_says_why(db: rayft.Database) -> None:
     assert count(db) == 0
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_a_conflict_is_run_again(db: rayft.Database) -> None:
     db.query("CREATE (:N {x: 0})")
 
@@ -383,8 +379,6 @@ def test_a_closed_handle_says_so(cluster: Servers) -> None:
             call()
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_writes_happen_once_when_gateways_die() -> None:
     with BoltCluster() as cluster:
         cluster.leader()

@@ -15,6 +15,8 @@ import pytest
 import rayft
 from rayft.actors.tools.client.bolt_connection import BoltConnection
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 # The statement waits in a function until the test opens the gate.
 DELETE = "MATCH (n:Kept) WHERE gate() DETACH DELETE n"
 IN_BATCHES = "MATCH (n:Kept) WHERE gate() CALL (n) { DETACH DELETE n } IN TRANSACTIONS"
@@ -81,7 +83,6 @@ CALLS = {
 }
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("way", CALLS)
 def test_an_interrupted_write_is_never_committed(site: Site, way: str) -> None:
     call, note = CALLS[way]
@@ -125,7 +126,6 @@ def interrupt_once(
     monkeypatch.setattr(BoltConnection, method, interrupted)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("method", ["run", "commit"])
 def test_an_interrupt_that_is_too_late_says_so(
     site: Site, monkeypatch: pytest.MonkeyPatch, method: str
@@ -166,7 +166,6 @@ async def in_a_transaction(db: rayft.Database) -> None:
         await tx.aquery(DELETE)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("call", "note"),
     [
@@ -191,7 +190,6 @@ def test_a_cancelled_write_is_never_committed(
     assert site.nodes_in_the_end() == 1
 
 
-@pytest.mark.extended
 def test_the_note_is_true_whenever_the_cancellation_comes(site: Site) -> None:
     async def cancel(number: int) -> bool:
         task = asyncio.ensure_future(site.db.aquery("CREATE (:New {i: $i})", i=number))

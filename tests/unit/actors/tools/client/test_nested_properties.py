@@ -14,6 +14,8 @@ import rayft
 from rayft.actors.tools.backup.upload import Uploader
 from rayft.graph.cypher.syntax.literals import shown
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 ADDRESS = {"city": "Split", "lines": [["a", 1], None, 2.5], "more": {"none": None}}
 REMEDY = "SET OPTION nestedProperties true"
 
@@ -88,7 +90,6 @@ def test_a_quota_counts_the_whole_value(db: rayft.Database, docs: rayft.Database
         docs.query("CREATE ({a: {b: [{c: $text}]}})", {"text": "x" * 2_000_000})
 
 
-@pytest.mark.extended
 def test_changes_and_the_past_have_both_values(db: rayft.Database, docs: rayft.Database) -> None:
     db.query("ALTER DATABASE docs SET OPTION txLogEnrichment 'DIFF' SET OPTION pastRetention 600")
     docs.query("MATCH (p) SET p.seen = true")
@@ -132,7 +133,6 @@ def test_a_backup_has_the_values_the_index_and_the_option(
         assert (["address.city"],) in rows(other.use("docs"), "SHOW INDEXES YIELD properties")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("target", ["neo4j", "fresh"])
 def test_a_restore_sets_the_option_before_triggers_can_run(
     db: rayft.Database,
@@ -163,7 +163,6 @@ def test_a_dump_creates_the_same_graph(db: rayft.Database, docs: rayft.Database)
     assert rows(db, shown) == rows(docs, shown)
 
 
-@pytest.mark.extended
 def test_a_branch_has_its_own_indexes_on_parts(
     db: rayft.Database, docs: rayft.Database, tmp_path: Path
 ) -> None:
@@ -187,7 +186,6 @@ ROWS = [
 ]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("form", ["frame", "networkx", "json", "jsonl", "parquet"])
 def test_an_import_keeps_objects_whole_only_with_the_option(
     db: rayft.Database, docs: rayft.Database, tmp_path: Path, form: str
@@ -215,7 +213,6 @@ def test_an_import_keeps_objects_whole_only_with_the_option(
     assert found == [(row,) for row in ROWS]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "text",
     [
@@ -228,7 +225,6 @@ def test_statements_that_commit_in_batches_have_the_option(docs: rayft.Database,
     assert rows(docs, "MATCH (n:Part) RETURN sum(n.at.i)") == [(3,)]
 
 
-@pytest.mark.extended
 def test_rows_without_a_key_are_found_again(docs: rayft.Database) -> None:
     frame = [{"at": {"b": date(2024, 2, 29), "a": [1, 2.5]}}, {"at": [1, 2.5]}]
     assert [docs.import_nodes(frame, "Visit").nodes_created for _ in range(2)] == [2, 0]

@@ -81,7 +81,6 @@ def test_dataclasses_and_paths() -> None:
             arrived(wrong)
 
 
-@pytest.mark.extended
 def test_dataclasses_are_rows() -> None:
     with rayft.open() as db:
         db.import_nodes([Symbol(Path("a.py"))], "S", key="file")

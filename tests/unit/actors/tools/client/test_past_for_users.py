@@ -21,6 +21,8 @@ from rayft.actors.database.auth.authentication_settings import AuthenticationSet
 from tests.unit.actors.database.gateway.commands.test_roles_over_bolt import FORBIDDEN, Site
 from tests.unit.actors.tools.client.both_kinds import KINDS, Servers, new_handle, started
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 NAMES = "MATCH (n) RETURN n.name ORDER BY n.name"
 
 
@@ -60,7 +62,6 @@ def test_a_past_is_shown_reset_to_and_erased(db: rayft.Database) -> None:
         names(db.use(f"neo4j@{before}"))
 
 
-@pytest.mark.extended
 def test_a_driver_reads_the_past_on_each_server(cluster: Servers, db: rayft.Database) -> None:
     bookmark, moment = overwrite(db)
     for server, position in zip((1, 2, 3), (bookmark, moment.isoformat(), bookmark), strict=True):
@@ -92,7 +93,6 @@ def test_the_handle_reads_and_branches_the_past(db: rayft.Database) -> None:
     assert shown[0] == {"pastRetention": 36 * 3_600}
 
 
-@pytest.mark.extended
 def test_the_shell_export_and_backup_take_a_past_state(
     cluster: Servers, db: rayft.Database, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -109,7 +109,6 @@ def test_the_shell_export_and_backup_take_a_past_state(
         names(db.as_of(before))
 
 
-@pytest.mark.extended
 def test_the_privileges_of_today_hold_in_the_past() -> None:
     settings = AuthenticationSettings(True, ("ada", passwords.hash_password("secret")))
     with ExitStack() as stack:

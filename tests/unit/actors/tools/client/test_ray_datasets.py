@@ -20,6 +20,8 @@ from bolt_cluster import BoltCluster
 import rayft
 from rayft.actors.tools.client.query_runner import QueryOptions, TransactionSession
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 NODES, PARTS = 2_000, 4
 
 
@@ -53,7 +55,6 @@ def parts(db: rayft.Database, query: str) -> list[list[Any]]:
     return found
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("query", "divided"),
     [
@@ -118,7 +119,6 @@ def test_what_cannot_be_read_in_parts(
     session.end(commit=False)
 
 
-@pytest.mark.extended
 def test_a_write_task_that_runs_again_doubles_nothing(
     db: rayft.Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -157,7 +157,6 @@ def test_a_batch_that_comes_late_does_nothing(db: rayft.Database) -> None:
     assert db.query("MATCH (n:Late) RETURN count(n)").single()[0] == 1
 
 
-@pytest.mark.extended
 def test_servers_of_the_version_before_answer_the_first_task(db: rayft.Database) -> None:
     """They give the state no name. So one task reads all, and from one state, too."""
     from rayft.actors.tools.client import ray_datasets
@@ -169,7 +168,6 @@ def test_servers_of_the_version_before_answer_the_first_task(db: rayft.Database)
     assert list(second()) == []
 
 
-@pytest.mark.extended
 def test_all_blocks_have_one_schema(db: rayft.Database, monkeypatch: pytest.MonkeyPatch) -> None:
     from rayft.actors.tools.client import ray_datasets
 

@@ -48,7 +48,6 @@ def test_all_gateways_share_one_deadline(waits, monkeypatch):
     assert sum(waits) == discovery.SEARCH_SECONDS_MAX
 
 
-@pytest.mark.extended
 def test_the_check_of_a_password_may_outlast_the_search(monkeypatch):
     timeouts, succeeded = [], BoltConnection.succeeded
 

@@ -12,6 +12,8 @@ import rayft
 from rayft.actors.base import limits
 from rayft.actors.tools.client import asynchronous
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 ADD = "MATCH (c:Counter) SET c.value = c.value + 1"
 
 
@@ -38,7 +40,6 @@ def create(db, name):
     return db.query("CREATE ({name: $name})", name=name)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("end", "kept"), [("COMMIT", ["other", "own"]), ("ROLLBACK", ["other"]), ("", ["other"])]
 )
@@ -131,8 +132,7 @@ def counted(db, work):
     return db.query("MATCH (c:Counter) RETURN c.value").single()[0]
 
 
-@pytest.mark.extended
-@pytest.mark.parametrize("tasks", [80, pytest.param(300, marks=pytest.mark.extended)])
+@pytest.mark.parametrize("tasks", [80, 300])
 def test_many_tasks_write_one_counter_with_few_threads(db, tasks):
     attempts, threads = [], threading.active_count()
 
@@ -148,7 +148,6 @@ def test_many_tasks_write_one_counter_with_few_threads(db, tasks):
     assert len(attempts) == tasks and max(attempts) < 40
 
 
-@pytest.mark.extended
 def test_transactions_that_have_met_retry_one_at_a_time(db, monkeypatch):
     monkeypatch.setattr(asynchronous, "RETRY_QUEUE_SECONDS_MAX", 600.0)
     attempts = []
@@ -169,7 +168,6 @@ def test_transactions_that_have_met_retry_one_at_a_time(db, monkeypatch):
     assert len(attempts) == 12 + 11
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("way", ["block", "BEGIN"])
 def test_those_who_wait_for_a_lock_leave_its_holder_what_it_needs(db, way):
     async def waiters(locked):

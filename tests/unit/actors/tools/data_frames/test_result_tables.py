@@ -13,6 +13,8 @@ import pytest
 import rayft
 from tests.unit.actors.tools.client.both_kinds import KINDS, new_handle, started
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 # Of a result that is longer than this, the rest comes by columns.
 FIRST = 256
 UTC = datetime.UTC
@@ -83,7 +85,6 @@ CASES: list[tuple[str, pa.DataType, Any]] = [
 ]
 
 
-@pytest.mark.extended
 def test_each_value_has_its_type(db: rayft.Database) -> None:
     columns = ", ".join(f"{text} AS c{number}" for number, (text, *_) in enumerate(CASES))
     table = db.run(f"UNWIND range(0, 999) AS x RETURN {columns}").to_arrow()

@@ -269,8 +269,6 @@ def test_rows_as_csv_keep_each_value(tmp_path: Path) -> None:
     assert found[-1].startswith("2024-02-29T01:00")
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_parquet_keeps_no_file_open_for_each_type(tmp_path: Path, monkeypatch) -> None:
     parquet = pytest.importorskip("pyarrow.parquet")
     monkeypatch.setattr(parquet_files, "WAITING_MAX", 100)

@@ -35,8 +35,6 @@ def imported(graph: Graph, sources: list[ImportInput], skipped_max: int = 9) -> 
     return report
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_it_is_killed_after_any_of_its_writes(sources: list[ImportInput]) -> None:
     for crash in range(1, 30):
         graph = Graph()

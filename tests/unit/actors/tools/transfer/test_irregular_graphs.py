@@ -16,6 +16,8 @@ from rayft.graph.errors import GraphError
 from tests.queries.growth.steps import cost_of
 from tests.unit.actors.tools.transfer.graph_stand_in import Crash, Graph, sources_in
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 VALUES = [7, "text", 2.5, [1, 2], True]
 
 
@@ -39,7 +41,6 @@ def imported(graph, sources):
     return Importer(graph, "name", "files", skipped_max=9).run(sources)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("crash", [0, 3, 8])
 def test_every_value_arrives_once(tmp_path, monkeypatch, crash) -> None:
     monkeypatch.setattr("rayft.actors.tools.transfer.entity_batches._ROWS", 100)
@@ -72,8 +73,6 @@ def test_a_row_that_breaks_a_constraint_is_left_out(tmp_path) -> None:
     assert [row.origin.line for row in report.skipped] == [101, 100, 102]
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize("denied", [(), ("db.labels", "db.relationshipTypes")])
 def test_rows_of_many_types_find_what_the_graph_has(tmp_path, denied) -> None:
     def authorize(right, name):
@@ -90,7 +89,6 @@ def test_rows_of_many_types_find_what_the_graph_has(tmp_path, denied) -> None:
     assert (report.relationships, report.existing) == (30, 21)
 
 
-@pytest.mark.extended
 def test_twice_the_rows_with_twice_the_names_cost_twice_as_much(tmp_path, monkeypatch) -> None:
     monkeypatch.setattr("rayft.actors.tools.transfer.importer._ahead", iter)  # in this thread
 
@@ -105,7 +103,6 @@ def test_twice_the_rows_with_twice_the_names_cost_twice_as_much(tmp_path, monkey
     assert more_statements == statements
 
 
-@pytest.mark.extended
 def test_the_mapping_of_an_export_takes_as_long_for_each_of_many_files(tmp_path) -> None:
     def cost(names):
         writer = CsvWriter(folder := tmp_path / str(names))

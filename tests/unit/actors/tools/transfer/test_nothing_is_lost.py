@@ -13,6 +13,8 @@ import pytest
 from rayft.actors.cli.transfer.import_command import import_files
 from tests.unit.actors.tools.transfer.import_run import Command, command
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 __all__ = ["command"]
 
 TEAMS = {"t/teams.csv": "team_id,name\n1,Reds\n2,Blues\n"}
@@ -29,8 +31,6 @@ def test_a_code_that_equals_the_id_is_a_property(command: Command) -> None:
     assert not command.relationships()
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_a_foreign_key_without_its_row_is_kept_and_follows_the_file(command: Command) -> None:
     command.write({**TEAMS, "t/players.csv": PLAYERS.format(9)})
     command("t", status=1)
@@ -125,8 +125,6 @@ def test_the_nodes_within_a_wide_table_are_only_offered(command: Command) -> Non
     assert offer in command.said
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_they_are_extracted_and_a_later_file_that_disagrees_is_reported(command: Command) -> None:
     command.write({"lines.csv": WIDE})
     flags = "lines.csv --extract customer_id --extract product_id=Article"
@@ -142,8 +140,6 @@ def test_they_are_extracted_and_a_later_file_that_disagrees_is_reported(command:
     assert re.findall(r"lines.csv:(\d+):", command.said) == ["62", "63"]
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_a_table_with_the_id_alone_takes_no_values_from_extracted_nodes(command: Command) -> None:
     command.write({"s/calls.csv": "call_id,customer_id\n71,1\n72,1\n73,2\n", "s/lines.csv": WIDE})
     command("s --extract customer_id --extract product_id")
@@ -172,7 +168,6 @@ def random_tables(rng: Random) -> dict[str, list[dict[str, str]]]:
     return tables
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", [0, 3, 4, 5, 6, 17, 20, 22, 24, 33])  # others reach no more code
 def test_random_tables_with_random_answers(command: Command, capsys, seed: int) -> None:
     rng = Random(seed)

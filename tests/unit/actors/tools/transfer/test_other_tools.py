@@ -18,6 +18,8 @@ from rayft.actors.tools.transfer.tables import csv_blocks
 from rayft.graph.cypher.syntax.literals import shown
 from tests.unit.actors.tools.transfer.import_run import Command, command
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 __all__ = ["command"]
 
 # The text of a file; the values of its column x.
@@ -47,8 +49,6 @@ FILES: dict[str, tuple[str, list[Any]]] = {
 }
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize("name", FILES)
 def test_dialects(command: Command, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(csv_blocks, "BLOCK_CHARS", 9 if "mysql" in name else 99)
@@ -112,8 +112,6 @@ def test_parquet_of_pandas(command: Command) -> None:
     ]
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_a_partitioned_data_set_is_one_table(command: Command) -> None:
     sales = pd.DataFrame({"id": [1, 2], "year": [2023, 2024], "land": ["a/b", None]})
     sales.to_parquet("lake/sales", partition_cols=["year", "land"], index=False)
@@ -164,8 +162,6 @@ def test_an_opendocument_spreadsheet(command: Command) -> None:
     assert command.nodes("Person") == [{"id": "a", "name": "Ada"}]
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_padded_keys_are_found_again(command: Command) -> None:
     with closing(sqlite3.connect("t.db")) as database:
         database.executescript(
@@ -237,7 +233,6 @@ SCHEMAS: dict[str, tuple[dict[str, str], dict[str, int]]] = {
 }
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("has_index", [False, True], ids=["plain", "with the index of pandas"])
 @pytest.mark.parametrize("name", SCHEMAS)
 def test_schemas(command: Command, name: str, has_index: bool) -> None:
@@ -268,8 +263,6 @@ def test_ids_without_a_table_can_become_nodes(command: Command) -> None:
     assert command.shape() == {"User RATED Film": 3}
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize(
     ("column", "cells", "count"),
     [

@@ -24,6 +24,8 @@ from rayft.graph.storage.base.value_codec import encode_value
 from rayft.graph.values.number_vectors import NumberVector
 from tests.unit.actors.tools.transfer.graph_stand_in import Graph, sources_in
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 # Each as Cypher makes it.
 VALUES = {
     "true": "true",
@@ -185,7 +187,6 @@ def original() -> Iterator[Graph]:
     yield filled()
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("form", ["csv", "parquet", "jsonl", "graphml", "cypher"])
 def test_a_graph_comes_back_twice(form: str, original: Graph, tmp_path: Path) -> None:
     if form == "parquet":

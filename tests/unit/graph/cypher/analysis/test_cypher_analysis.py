@@ -444,7 +444,6 @@ def test_kinds() -> None:
     assert shown(list_of(list_of("node"))) == "List<List<Node>>"
 
 
-@pytest.mark.extended
 def test_copying_of_scopes_has_a_limit() -> None:
     # Quadratic in the length of the text, so it has to end before the text does.
     text = "WITH 1 AS a0 " + " ".join(f"WITH *, 1 AS a{n}" for n in range(1, 4000)) + " RETURN 1"

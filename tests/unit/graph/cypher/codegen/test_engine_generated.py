@@ -60,7 +60,6 @@ def _outcome(graph: Graph, transaction: Transaction, text: str, values: Any) -> 
         return error.code, re.sub(r"\(\d+\)", "", error.message)  # a fallback skips some ids
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("text", _STATEMENTS, ids=range(len(_STATEMENTS)))
 def test_what_applications_send_is_generated_and_agrees(text: str) -> None:
     for seed in range(2):
@@ -76,7 +75,6 @@ def test_what_applications_send_is_generated_and_agrees(text: str) -> None:
         assert digest(transaction.root) == digest(replayed) == one.digest()
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(8))
 def test_statements_of_one_transaction_see_each_other(seed: int) -> None:
     rng = Random(seed)
@@ -351,7 +349,6 @@ def test_a_field_that_the_generator_does_not_know_is_left_to_the_operator(
     assert program._producer_of(Newer(p.Argument(), (), nulls_differ=True)) is embedded
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("text", "value"),
     [

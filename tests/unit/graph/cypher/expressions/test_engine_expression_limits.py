@@ -30,6 +30,8 @@ from rayft.graph.errors import GraphError, LimitError
 from rayft.graph.values.vector import Vector
 from tests.unit.graph.engine_support import Graph
 
+pytestmark = pytest.mark.extended(needs="large data")
+
 ROWS = LENGTH = 900
 LINES_PER_SECOND = 100_000
 DEADLINE_LINES = 6_000
@@ -258,7 +260,6 @@ each_subject = pytest.mark.parametrize(
 )
 
 
-@pytest.mark.extended
 @each_subject
 def test_operators_keep_the_limits(subject, monkeypatch):
     monkeypatch.setattr(Engine, "code_generation", NEVER)
@@ -284,7 +285,6 @@ def test_every_kind_of_expression_is_tried():
     assert not set(_COMPILERS) - tried
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("careless", "message"),
     [(lambda _: sum(1 for _ in NUMBERS), "deadline"), (lambda _: list(NUMBERS), "allocated")],

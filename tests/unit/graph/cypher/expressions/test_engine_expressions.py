@@ -80,7 +80,6 @@ def test_clocks_of_a_transaction_and_its_statements():
     assert graph.value("RETURN datetime.transaction() = datetime.realtime()") is True
 
 
-@pytest.mark.extended
 def test_long_sums_are_legal_and_go_from_left_to_right() -> None:
     graph = Graph("UNWIND range(1, 9) AS i CREATE (:N {i: i, s: 's' + i})")
     ones = " + 1" * 3000

@@ -245,7 +245,6 @@ def test_types_that_are_values_walk_no_others() -> None:
         assert steps[-1]["rows"] == expected
 
 
-@pytest.mark.extended
 def test_many_names() -> None:
     """More alternatives than are worth a lookup each, most of them unknown."""
     graph = Graph("UNWIND range(0, 39) AS i CREATE (:$('L' + toString(i)):All {i: i})")
@@ -277,7 +276,6 @@ _KEYS = st.tuples(
 
 
 @pytest.mark.undrawn
-@pytest.mark.extended
 @settings(max_examples=60, deadline=None)
 @given(st.lists(_KEYS, max_size=7), st.booleans(), st.booleans())
 def test_merging_by_names(keys: list[Any], index: bool, undirected: bool) -> None:
@@ -367,7 +365,6 @@ def worlds() -> list[Graph]:
 
 
 @pytest.mark.undrawn
-@pytest.mark.extended
 @settings(max_examples=40, deadline=None)
 @given(term=_terms(), other=_terms(), i=st.integers(0, 7))
 def test_expressions_against_python(

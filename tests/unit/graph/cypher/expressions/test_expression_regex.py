@@ -91,8 +91,6 @@ def compounds(inner):
 patterns = st.recursive(atoms, compounds, max_leaves=8)
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @given(patterns, st.text("abc \n", max_size=7))
 def test_the_translation_agrees_with_re(pattern, text):
     expected = re.fullmatch(pattern, text, re.ASCII) is not None

@@ -20,6 +20,8 @@ from rayft.graph.values.semantics import equals
 from rayft.graph.values.vector import Chunk, Kind
 from tests.unit.graph.cypher.expression_support import column, context, evaluate, expression, same
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 INT_EDGES = [0, 1, -1, 2**53, 2**53 + 1, -(2**53) - 1, 2**62, -(2**63), 2**63 - 1]
 integers = st.sampled_from(INT_EDGES) | st.integers(-(2**63), 2**63 - 1) | st.integers(-9, 9)
 floats = st.sampled_from([0.0, -0.0, 1.0, 2.0**53, math.nan, math.inf]) | st.floats()
@@ -65,21 +67,18 @@ def agree(text, scalar, a, b):
     assert same(found, naive), (found, naive)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("operator", [*SCALAR_COMPARISONS])
 @given(columns())
 def test_comparisons(operator, pair):
     agree(f"a {operator} b", SCALAR_COMPARISONS[operator], *pair)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("operator", [*SCALAR_OPERATORS])
 @given(columns(kinds=("int", "small", "float", "mixed")))
 def test_arithmetic(operator, pair):
     agree(f"a {operator} b", SCALAR_OPERATORS[operator], *pair)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("operator", [*SCALAR_OPERATORS, *SCALAR_COMPARISONS])
 @given(columns(count=1, kinds=("int", "float", "string")), integers | floats | st.none())
 def test_constants_on_either_side(operator, pair, constant):
@@ -94,7 +93,6 @@ def test_constants_on_either_side(operator, pair, constant):
         assert same(found, naive), (found, naive)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("operator", ["+", "||", "-"])
 @given(columns(kinds=("string", "int", "float")))
 def test_concatenation(operator, pair):
@@ -123,7 +121,6 @@ def exclusion(a, b):
     return None if a is None or b is None else a != b
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("operator", "scalar"), [("AND", conjunction), ("OR", disjunction), ("XOR", exclusion)]
 )
@@ -163,7 +160,6 @@ TEXTS = [
 ]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("text", TEXTS)
 @given(columns(kinds=("small", "float")))
 def test_a_chunk_gives_what_its_rows_give(text, pair):
@@ -219,7 +215,6 @@ def same_as_each_row(name, values, constants=()):
     assert same(found, naive), (found, naive)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("name", ["log", "log10", "exp", "sin", "asin", "cot", "cosh", "sinh"])
 @given(columns(1, ("int", "small", "float")))
 def test_functions_of_numbers(name, found):
@@ -235,7 +230,6 @@ def test_parts_of_strings(number):
         same_as_each_row("substring", texts, constants)
 
 
-@pytest.mark.extended
 @given(st.integers(1, 2).flatmap(lambda keys: st.tuples(columns(keys), columns(keys))))
 @example(([[1.0, 2.0**53, 2.0**63, -0.0, 0.5, None]], [[0, 2**53 + 1, 1, None, 2**63 - 1, 1]]))
 @example(([[True, "1", 1, 1.0, NodeRef(1)]], [[1, 1]]))
@@ -255,7 +249,6 @@ def test_a_join_finds_the_rows_that_are_equal(sides):
     assert all(0 < len(rows) <= 3 for rows, _ in pieces)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("digits", [1, 2, 7, 14, 15])
 def test_rounding_goes_by_the_digits_that_a_number_shows(digits):
     rng = Random(digits)

@@ -225,7 +225,6 @@ def grouped(draw):
     return chunks
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("name", ["count", "sum", "min", "max", "collect"])
 @given(grouped(), st.booleans())
 def test_as_the_naive_way(name, chunks, distinct):
@@ -275,7 +274,6 @@ def keyed(draw):
     return width, chunks
 
 
-@pytest.mark.extended
 @given(keyed())
 @settings(deadline=None)
 def test_groups_are_the_equivalence_classes_of_keys(case):
@@ -300,7 +298,6 @@ def test_groups_are_the_equivalence_classes_of_keys(case):
         assert found == tuple(map(group_key, row))
 
 
-@pytest.mark.extended
 def test_a_grouper_is_freed_without_the_collector():
     gc.collect()
     grouper = Grouper(2)
@@ -358,7 +355,6 @@ def test_values_of_several_kinds_are_joined_as_values():
     assert boxed(joined) == [NodeRef(1), 1, None]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(6))
 def test_integers_keep_their_groups_in_every_kind_of_table(seed):
     """Close and scattered integers in any sequence, with pairs that outgrow their table."""
@@ -378,7 +374,6 @@ def test_integers_keep_their_groups_in_every_kind_of_table(seed):
         assert count == len(numbers)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("weighted", [False, True])
 @pytest.mark.parametrize("group_count", [1, 7, 300])
 @pytest.mark.parametrize("scales", [[1.0], [1e-200, 1e200], [1e308, 1.0]], ids=str)

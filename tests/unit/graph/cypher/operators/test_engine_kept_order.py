@@ -10,6 +10,8 @@ from rayft.graph.cypher.codegen import ALWAYS, NEVER
 from rayft.graph.engine import Engine
 from tests.unit.graph.engine_support import Graph
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 _KEYS = (
     "i / 2.0",
     "[i / 2.0, null, 0.0 / 0.0, i * 1e19, 1.5][i % 5]",
@@ -44,7 +46,6 @@ def test_the_first_group_is_that_of_the_first_row():
     assert _rows(Graph(), NEVER, text) == [(4.5, 1)]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("key", _KEYS)
 def test_groups_of_any_type_keep_the_order(key):
     graph = Graph(chunk_rows=900)

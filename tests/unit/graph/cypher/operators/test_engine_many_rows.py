@@ -22,6 +22,8 @@ from rayft.graph.traversal import many
 from rayft.graph.values.nested import lazy_lists
 from tests.unit.graph.engine_support import Graph, answer_to, plain
 
+pytestmark = pytest.mark.extended(needs="large data")
+
 # No whole statement is generated, so that the operators run, and hand on pieces of their rows.
 PIECES = Policy(runs_before=None, overrun=0, adaptive=False)
 _ENGINE = Engine()
@@ -82,7 +84,6 @@ def _paths(graph: Graph, text: str) -> list[Any]:
     return sorted(found)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("bound", ["a", "b", "a), (b"])
 @pytest.mark.parametrize(
     "search",
@@ -106,7 +107,6 @@ def test_rows_that_search_together_find_what_each_finds_alone(bound: str, search
         assert _paths(graph, text) == alone
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("search", ["shortestPath", "allShortestPaths"])
 @pytest.mark.parametrize("end", [":Goal", ":N {name: 'n1999'}", "{name: 'n' + (a.id + 1000)}"])
 def test_a_thousand_rows_share_their_searches(search: str, end: str) -> None:
@@ -124,7 +124,6 @@ def test_paths_come_in_the_order_of_their_rows() -> None:
     assert ids == sorted(ids) and len(ids) > 40
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("selector", ["SHORTEST 1", "SHORTEST 2", "ALL SHORTEST"])
 @pytest.mark.parametrize(
     "pattern",
@@ -145,7 +144,6 @@ def test_the_automaton_changes_no_selection(selector: str, pattern: str) -> None
         assert enumerated and _paths(graph, text) == enumerated
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("pattern", "target", "lengths"),
     [
@@ -227,13 +225,11 @@ def _written(text: str, policy: Policy, prefix: str = "") -> Any:
     return answer, counters, sorted(map(repr, plain(contents)))
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("text", [*_TOGETHER, *_IN_PIECES, *_OTHERS])
 def test_many_rows_write_what_one_after_another_writes(text: str) -> None:
     assert _written(text, PIECES) == _written(text, NEVER, "CYPHER optimizer=off ")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("text", [*_TOGETHER, *_IN_PIECES])
 def test_a_thousand_rows_write_in_few_steps(text: str) -> None:
     graph = _random(5, 3).fork()
@@ -273,7 +269,6 @@ def test_pieces_give_virtual_nodes_different_ids() -> None:
     assert len({node.id for node in graph.column(_ROWS + text, rows=40)}) == 40
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("ends", ["(a)", "(a), (b)"])
 def test_the_paths_of_sorted_rows_stay_in_order_over_many_chunks(ends: str) -> None:
     graph = _random(12, 22).fork(chunk_rows=32)

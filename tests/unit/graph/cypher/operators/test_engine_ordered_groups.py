@@ -15,7 +15,10 @@ from rayft.graph.errors import LimitError
 from tests.queries.drawn.settings import always_counting
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = pytest.mark.usefixtures("operators_only")
+pytestmark = [
+    pytest.mark.extended(needs="generated cases"),
+    pytest.mark.usefixtures("operators_only"),
+]
 
 PEOPLE = 60
 PAIRS = "MATCH (a:P)-[:LIKES]->(:M)<-[:LIKES]-(b:P)"
@@ -42,7 +45,6 @@ def _graph(people=PEOPLE, **limits):
     return graph
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("counts", [True, False])
 @pytest.mark.parametrize(
     "text",

@@ -21,6 +21,8 @@ from rayft.graph.errors import GraphError, LimitError
 from tests.queries.differential.divided import PARALLEL, ShuffledWorkers
 from tests.unit.graph.engine_support import Graph, plain
 
+pytestmark = pytest.mark.extended(needs="large data")
+
 COUNT = "MATCH (a:A)-[:R]->(b) WHERE b.i >= 0 RETURN b.k AS k, count(*) AS n"
 
 
@@ -98,7 +100,6 @@ def test_profile_shows_the_parts_and_the_rows_of_all_of_them(graph, fate):
     assert gather["Details"].startswith("29 parts by nodes :A (")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "items",
     [
@@ -230,7 +231,6 @@ LINEAR = "MATCH (a:A) WHERE a.k > 0 RETURN sum(a.i)"
 OPTIONAL = "MATCH (a:A) OPTIONAL MATCH (a)-[:R]->(b) WHERE b.k = 1"
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("text", "is_divided"),
     [

@@ -11,6 +11,8 @@ from hypothesis import strategies as st
 from rayft.graph.errors import CypherError, CypherTypeError, GraphError
 from tests.unit.graph.engine_support import Graph, plain
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 _SCRIPT = (
     "CREATE INDEX FOR (n:P) ON (n.id)",
     "UNWIND range(1, 4) AS i CREATE (:P {id: i, v: i * 10})",
@@ -221,7 +223,6 @@ def _in_order(row: Any) -> Any:
     return [sorted(v.items()) if isinstance(v, dict) else v for v in plain(row)]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("text", WRITES)
 @settings(max_examples=6, deadline=None)
 @given(values=st.lists(st.integers(1, 5), max_size=6))
@@ -249,7 +250,6 @@ _maps = st.fixed_dictionaries(
 )
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("text", MAP_WRITES)
 @settings(max_examples=12, deadline=None)
 @given(rows=st.lists(_maps, max_size=5))
@@ -290,7 +290,6 @@ def test_both_parts_of_a_union_without_rows_write() -> None:
     assert graph.value("MATCH (n) RETURN count(n)") == 2
 
 
-@pytest.mark.extended
 @pytest.mark.usefixtures("operators_only")
 def test_a_subquery_for_many_rows_runs_once_for_all() -> None:
     graph = Graph("CREATE INDEX FOR (n:N) ON (n.v)")

@@ -12,6 +12,8 @@ from rayft.graph.cypher.parser.parser import parse
 from rayft.graph.cypher.syntax.commands import Command
 from rayft.graph.errors import CypherError, CypherSemanticError, CypherSyntaxError
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 KEYWORDS = """
     ALL AND ANY AS ASC ASSERT BY CALL CASE CONSTRAINT CONTAINS COUNT CREATE DELETE DESC DETACH
     DISTINCT DROP ELSE END ENDS EXISTS EXPLAIN EXTRACT FALSE FILTER FOR IF IN INDEX INFO IS LIMIT
@@ -110,7 +112,6 @@ def check(text: str) -> None:
         assert again.parameters == found.parameters | set(literals)
 
 
-@pytest.mark.extended
 @settings(max_examples=300, deadline=None)
 @given(soup)
 @example("MATCH (n) WHERE n.x = 5 5 RETURN n")
@@ -131,14 +132,12 @@ def test_any_text(text: str) -> None:
     normalise("MATCH (n) WHERE " + text)
 
 
-@pytest.mark.extended
 @settings(max_examples=300, deadline=None)
 @given(queries)
 def test_clauses_in_any_order(text: str) -> None:
     check(text)
 
 
-@pytest.mark.extended
 @settings(max_examples=300, deadline=None)
 @given(queries, st.data())
 def test_queries_with_a_token_changed(text: str, data: st.DataObject) -> None:

@@ -259,7 +259,6 @@ def test_what_terms_imply() -> None:
     assert assigned(either(A, B)) is None
 
 
-@pytest.mark.extended
 def test_long_and_deep_expressions() -> None:
     names = "|".join(f"L{i}" for i in range(20_000))
     assert parse(f"MATCH (n:{names}) RETURN n")

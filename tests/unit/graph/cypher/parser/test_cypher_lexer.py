@@ -185,7 +185,6 @@ def test_a_text_has_a_limit() -> None:
     assert caught.value.detail == "QueryTooLong"
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "text",
     [

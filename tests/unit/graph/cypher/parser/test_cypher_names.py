@@ -5,6 +5,8 @@ import pytest
 from rayft.graph.cypher.parser.lexer import ANY_NAMES
 from rayft.graph.engine import Engine
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 ENGINE = Engine()
 WORDS = sorted(word.lower() for word in ANY_NAMES - {"NAME"})
 CONSTANTS = {"true", "false", "null"}
@@ -49,7 +51,6 @@ PLACES: dict[str, set[str]] = {
 }
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("place", PLACES)
 def test_every_keyword_is_a_name(place: str) -> None:
     refused: dict[str, str] = {}

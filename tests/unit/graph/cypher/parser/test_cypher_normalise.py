@@ -287,7 +287,6 @@ templates = st.sampled_from(
 )
 
 
-@pytest.mark.extended
 @given(templates, expressions, expressions)
 def test_meaning_of_any_query(template: str, first: str, second: str) -> None:
     assert_same_meaning(template.format(first, second))

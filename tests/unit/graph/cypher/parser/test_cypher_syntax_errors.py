@@ -255,7 +255,6 @@ def on_a_deep_stack(frames: int, text: str) -> object:
     return parse(text) if frames == 0 else on_a_deep_stack(frames - 1, text)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(("opens", "closes", "inside"), NESTED)
 def test_nesting_has_a_limit(opens: str, closes: str, inside: str) -> None:
     def nested(levels: int) -> str:
@@ -290,7 +289,6 @@ CHAINS = [
 ]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(("first", "link"), CHAINS)
 def test_chains_have_a_limit(first: str, link: str) -> None:
     assert height(parse("RETURN " + first + link * (DEPTH_MAX - 2))) <= DEPTH_MAX
@@ -304,7 +302,6 @@ def test_prefixes_have_a_limit(prefix: str) -> None:
     assert error_of("RETURN " + prefix * 10_000 + "a").detail == "NestedTooDeeply"
 
 
-@pytest.mark.extended
 def test_nesting_and_chains_together_have_the_same_limit() -> None:
     # 90 levels of nesting with 90 links each are legal by either count alone.
     text = "(" * 90 + "a" + (" IS NULL" * 90 + ")") * 90
@@ -316,7 +313,6 @@ def test_nesting_and_chains_together_have_the_same_limit() -> None:
     parse("RETURN [" + ", ".join(["a" + " IS NULL" * 90] * 50) + "]")
 
 
-@pytest.mark.extended
 def test_wide_is_not_deep() -> None:
     wide = 5_000
     parse("RETURN [" + "1, " * wide + "1]")

@@ -9,7 +9,7 @@ from rayft.graph.engine import Engine
 from rayft.graph.errors import GraphError
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = pytest.mark.drawn
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
 
 _GRAPH = "CREATE (a:N {total: 0})-[:R {w: 6}]->(:N {total: 2})-[:R {w: 6}]->(a)"
 _PLAIN = "(6 / n.total)"
@@ -53,7 +53,6 @@ _PLACES = [
 ]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("number", range(len(_GUARDS)))
 def test_a_guarded_subquery_equals_the_plain_expression(number):
     stored = Graph(_GRAPH)

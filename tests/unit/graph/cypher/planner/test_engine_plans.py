@@ -11,6 +11,8 @@ from rayft.graph.engine import QueryLimits
 from rayft.graph.errors import CypherError, GraphError, LimitError
 from tests.unit.graph.engine_support import Graph, lay_flat
 
+pytestmark = pytest.mark.extended(needs="large data")
+
 _SCRIPT = (
     "CREATE CONSTRAINT FOR (n:User) REQUIRE n.id IS UNIQUE",
     "CREATE INDEX FOR (n:City) ON (n.name)",
@@ -95,7 +97,6 @@ def test_operators(graph: Graph, text: str, expected: list[str]) -> None:
 _COUNTED = ("r", "*", "a", "DISTINCT r")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("pattern", ["-[r:T]->", "<-[r:T]-", "-[r:T]-", "-[r]-", "-[r:T|S|T]-"])
 def test_known_counts_of_relationships(pattern: str) -> None:
     """There are more relationships than nodes, loops and changes of the transaction among them."""
@@ -124,7 +125,6 @@ def test_the_filter_of_an_index_range_is_kept(graph: Graph) -> None:
     graph.run("MATCH (n:User) WHERE n.id > date('2024-01-01') DELETE n")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("word", ["MATCH", "OPTIONAL MATCH"])
 @pytest.mark.parametrize("selector", ["", "SHORTEST 2"])
 @pytest.mark.parametrize("start", [1, -1])
@@ -184,7 +184,6 @@ def test_a_row_without_optional_paths_stays(graph):
     assert graph.run(f"MATCH (x:City) {paths} RETURN count(*), count(p)") == [(4, 3)]
 
 
-@pytest.mark.extended
 def test_creates_in_a_row_are_one(graph: Graph) -> None:
     text = " ".join(f"CREATE (n{i}:M {{i: {i}}})" for i in range(500))
     assert _explained(graph, text).count("Create") == 1
@@ -256,7 +255,6 @@ def test_deadline() -> None:
     assert raised.value.code == "Neo.ClientError.Transaction.TransactionTimedOut"
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "text",
     [
@@ -319,7 +317,6 @@ def test_top_holds_few_rows() -> None:
     assert transaction.run(graph.engine.prepare(text)).rows() == [(100000,), (99999,), (99998,)]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "inner",
     [
@@ -413,7 +410,6 @@ def test_values_of_one_chunk_are_counted_before_they_fill_the_memory(text: str) 
         graph.run(text, long="x" * 20_000, list=list(range(20_000)))
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("text", "result"),
     [

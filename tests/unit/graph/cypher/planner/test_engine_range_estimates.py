@@ -49,7 +49,6 @@ def estimate_of(graph, text):
     return graph.result(f"EXPLAIN {text}").plan["args"]["EstimatedRows"]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("test", "narrow", "wide"),
     [

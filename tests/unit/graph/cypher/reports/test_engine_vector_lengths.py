@@ -9,6 +9,8 @@ from rayft.graph.authorization.privileges import privileges, restrictions_of
 from rayft.graph.cypher.codegen import ALWAYS, NEVER
 from tests.unit.graph.engine_support import Graph
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 TWO = "OPTIONS {indexConfig: {`vector.dimensions`: 2}}"
 
 
@@ -29,7 +31,6 @@ def warnings_of(graph: Graph, clauses: str, policy=NEVER, **options) -> list[str
     return [each.description for each in found if each.code == "Schema.VectorNotIndexed"]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("clauses", "indexes"),
     [

@@ -13,6 +13,8 @@ import pytest
 from rayft.graph.cypher.operators import apply
 from tests.unit.graph.engine_support import Graph
 
+pytestmark = pytest.mark.extended(needs="large data")
+
 _SIZE = 6_000
 _DATA = (
     "UNWIND range(0, 199) AS i CREATE (:User {id: i})",
@@ -137,7 +139,6 @@ def test_limit_and_exists_stop_early(indexed: Graph, text: str) -> None:
     assert most < (1_500 if " IN " in text else 500)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "test",
     [

@@ -14,6 +14,8 @@ from rayft.graph.engine import Engine
 from rayft.graph.errors import CypherArgumentError, CypherSyntaxError
 from tests.unit.graph.engine_support import Graph
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 OFF = "CYPHER optimizer=off "
 RING = (
     "CREATE INDEX FOR (n:N) ON (n.i)",
@@ -41,7 +43,6 @@ def faulty(*_):
     pytest.fail("an optional method has run")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("text", ANSWERS)
 def test_the_option_avoids_a_fault_in_any_optional_method(text, monkeypatch):
     graph = Graph(*RING)

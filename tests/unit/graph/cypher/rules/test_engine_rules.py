@@ -21,6 +21,8 @@ from rayft.graph.library.procedures.user_functions import describe_function, use
 from tests.queries.drawn.settings import always_counting, always_memoizing
 from tests.unit.graph.engine_support import Graph, plain
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 # Each stands for @ in the statements. The first is stable, and must not keep a rule from applying.
 VALUES = (
     "toString(1)",
@@ -171,7 +173,6 @@ def _outcome(text: str) -> tuple[p.Plan, list[str]]:
     return plan, sorted(map(repr, plain(graph.run(text))))
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("rule", rewrite.RULES)
 def test_a_rule_changes_plans_and_no_answers(rule: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ends, "_WALKS_MIN", 0)
@@ -210,7 +211,6 @@ def test_a_users_function_in_a_condition_keeps_a_search_narrow(end: str) -> None
     assert search("ticket()") == search("pi()") != search("rand()")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "text",
     [

@@ -12,6 +12,8 @@ from rayft.graph.engine import Engine, QueryLimits, Transaction
 from rayft.graph.storage.cells import value_codes
 from rayft.graph.storage.store import IdAllocator, Root
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 QUERIES = (
     "MATCH (n:A) RETURN n.k, count(*), min(n.x)",
     "MATCH (n) RETURN n.k, count(*) AS a, count(*) AS b",
@@ -65,7 +67,6 @@ def graph(monkeypatch: pytest.MonkeyPatch) -> Graph:
     return graph
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(2))
 @pytest.mark.usefixtures("operators_only")
 def test_both_ways_agree(graph: Graph, seed: int, monkeypatch: pytest.MonkeyPatch) -> None:

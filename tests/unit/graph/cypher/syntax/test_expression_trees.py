@@ -129,7 +129,6 @@ def test_columns_without_entities_pass_through():
     assert materialise(NodeRef(0), root).id == 0
 
 
-@pytest.mark.extended
 def test_values_that_nest_or_multiply_without_end_are_refused(monkeypatch):
     monkeypatch.setattr(references, "ELEMENTS_MAX", 10_000)
     deep: list = []

@@ -16,8 +16,6 @@ from tests.unit.graph.engine_support import Graph, answer_to, lines, shown
 pytestmark = pytest.mark.drawn
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_functions() -> None:
     graph, wrong = Graph(), []
     for expression, wanted in lines(__file__, "apoc_functions.tsv"):
@@ -27,8 +25,6 @@ def test_functions() -> None:
     assert not wrong, "\n".join(wrong)
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize("table", ["apoc_procedures.tsv", "apoc_export.tsv"])
 def test_procedures(table: str) -> None:
     graph, wrong = Graph(), []
@@ -40,8 +36,6 @@ def test_procedures(table: str) -> None:
     assert digest(graph.replayed()) == graph.digest(), "the write sets say something else"
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.undrawn
 def test_filters_and_levels_of_path_expansion() -> None:
     graph, wrong = Graph(), []
@@ -57,7 +51,6 @@ def test_filters_and_levels_of_path_expansion() -> None:
 
 
 @pytest.mark.undrawn
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("expression", "message"),
     [
@@ -118,7 +111,6 @@ def test_a_statement_that_runs_itself_ends() -> None:
 
 
 @pytest.mark.undrawn
-@pytest.mark.extended
 def test_a_timebox_gives_the_rows_that_came_in_time() -> None:
     graph = Graph()
     ticks = iter(range(10**9))

@@ -10,7 +10,7 @@ from rayft.graph.errors import GraphError
 from rayft.graph.storage.digest import digest
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = pytest.mark.drawn
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
 
 MAKE = (
     "CALL apoc.periodic.iterate('UNWIND range(1, $k) AS i RETURN *', 'CREATE (:Z {i: i})',"
@@ -19,7 +19,6 @@ MAKE = (
 MARK = "CALL apoc.periodic.iterate('MATCH (z:Z) RETURN z', 'SET z.seen = true', {})"
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("statement", "rows", "made"),
     [

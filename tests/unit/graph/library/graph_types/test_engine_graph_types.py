@@ -133,7 +133,6 @@ def test_a_wrong_command_changes_nothing(closed, command, words):
 
 
 @pytest.mark.undrawn
-@pytest.mark.extended
 def test_every_truncated_command_is_a_syntax_error():
     graph = Graph()
     for end in range(1, len(TRACKER)):
@@ -267,7 +266,6 @@ def _random_step(rng, root, width):
 
 
 @pytest.mark.undrawn
-@pytest.mark.extended
 @pytest.mark.parametrize("is_closed", [False, True])
 @pytest.mark.parametrize("width", [1, 20])
 def test_random_write_sets_are_judged_by_their_outcome(is_closed, width):
@@ -343,7 +341,6 @@ def test_the_inferred_graph_type():
     ]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(8))
 def test_any_data_satisfies_its_inferred_graph_type(seed):
     rng, graph = Random(seed), Graph(TRACKER)

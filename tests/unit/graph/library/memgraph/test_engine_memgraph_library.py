@@ -15,10 +15,9 @@ from rayft.graph.engine import Engine
 from rayft.graph.storage.digest import digest
 from tests.unit.graph.engine_support import Graph, answer_to, lines
 
-pytestmark = pytest.mark.drawn
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
 
 
-@pytest.mark.extended
 def test_statements() -> None:
     graph, wrong = Graph(), []
     for statement, *wanted in lines(__file__, "memgraph.tsv"):

@@ -188,8 +188,6 @@ def test_what_cannot_be_read() -> None:
 CASED_TEXTS, CASED_QUERIES, *CASED_ANSWERS = lines(__file__, "fulltext_case.tsv")
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize("answers", CASED_ANSWERS, ids=lambda answers: answers[0])
 def test_case_is_folded_as_by_lucene(answers: list[str]) -> None:
     analyzer, *expected = answers

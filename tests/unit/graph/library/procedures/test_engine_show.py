@@ -75,7 +75,6 @@ def test_columns() -> None:
     ]
 
 
-@pytest.mark.extended
 def test_cypher_25_has_other_columns_of_constraints() -> None:
     graph = Graph(*SCHEMA)
     fields = graph.result("CYPHER 25 SHOW CONSTRAINTS").fields

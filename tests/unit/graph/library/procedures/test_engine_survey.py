@@ -16,6 +16,8 @@ from rayft.graph.library.procedures.graph_schema import SchemaGroup, survey
 from rayft.graph.storage.store import Root
 from tests.unit.graph.engine_support import Graph
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 # Two chunks of nodes and of relationships, of which few are left.
 SPARSE = (
     "UNWIND range(0, 4199) AS i CREATE (a:A {i: i})-[:R {w: i}]->(a)",
@@ -64,7 +66,6 @@ def queried(graph: Graph) -> Counter[Any]:
     return counts
 
 
-@pytest.mark.extended
 def test_counters_follow_writes_in_roots_that_share_chunks() -> None:
     rng, graphs = Random(1), [Graph(*SPARSE)]
     for _ in range(150):
@@ -97,7 +98,6 @@ def test_only_written_chunks_are_counted_again(monkeypatch: Any, write: str, chu
 _ALL = privileges("ALL")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "given",
     [

@@ -119,7 +119,6 @@ _WRITES = (
 )
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("other_indexes", [0, 8])
 def test_the_indexes_follow_all_writes_to_all_types(other_indexes: int) -> None:
     rng, graph = Random(other_indexes), Graph()

@@ -165,7 +165,6 @@ def test_what_is_refused() -> None:
         assert (refused.value.code, part in refused.value.message) == (FAILED, True), part
 
 
-@pytest.mark.extended
 def test_search_clause() -> None:
     """As Neo4j 2026.08 answers."""
     graph = Graph(
@@ -293,7 +292,6 @@ def test_what_a_transaction_writes_is_entered_once() -> None:
 
 
 @pytest.mark.undrawn
-@pytest.mark.extended
 def test_many_vectors_are_found_by_their_codes(monkeypatch: Any) -> None:
     """Against exact search: new, changed, deleted and unlabelled ones.
 

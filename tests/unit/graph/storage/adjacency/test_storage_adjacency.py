@@ -25,6 +25,8 @@ from rayft.graph.storage.writes.joined import with_joined_creations
 from rayft.graph.values.vector import Vector
 from tests.support.block_store import BlockStore
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 TYPES = [f"T{number}" for number in range(30)]
 SELECTIONS = [None, ("T0",), ("T3",), ("T2", "T0", "none"), tuple(TYPES[1:]), ("none",)]
 
@@ -83,7 +85,6 @@ class Modelled:
             assert sorted(between) == sorted(one for one, end in pairs if end == self.nodes[1])
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("seed", "first_id"),
     [(0, 0), (1, 2**31 - 2_000), (2, 2**40)]
@@ -144,7 +145,6 @@ def test_a_lower_limit_drops_the_oldest_copies() -> None:
     assert (dropped, copies.size_bytes, copies.has_room(60)) == ([0, 1], 30, False)
 
 
-@pytest.mark.extended
 def test_an_old_root_is_converted_within_the_limit_of_the_cache(monkeypatch) -> None:
     graph, store = Modelled(0), BlockStore(LEGACY_VERSION)
     graph.create(6_000)
@@ -197,7 +197,6 @@ def test_a_matrix_needs_room_in_the_cache_only_for_what_stays(monkeypatch) -> No
         assert (graph.root.adjacency_matrix(None, "out", None) is not None) == is_made
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "seed", [0, *[pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 30)]]
 )
@@ -254,7 +253,6 @@ def test_a_load_changes_each_group_once_for_many_batches(monkeypatch) -> None:
         assert not any(run.heap_bytes for group in side.groups.values() for run in group.runs)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("version", [LEGACY_VERSION, VERSION])
 def test_adoption_leaves_a_buffer_alone_whose_batches_are_newer(version: int, monkeypatch) -> None:
     """It must read no block, and change nothing that a transaction's thread may be copying."""

@@ -102,8 +102,6 @@ def test_every_cut_of_a_value_is_corruption(value: Any) -> None:
         decode_value(data + b"\x00")
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @settings(max_examples=150, deadline=None)
 @given(st.binary(max_size=40))
 def test_any_bytes_give_a_value_or_corruption(data: bytes) -> None:

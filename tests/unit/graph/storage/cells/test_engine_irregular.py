@@ -14,6 +14,8 @@ from rayft.graph.errors import GraphError
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import WriteSet
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 MAPS = [
     {f"k{(i * 7 + n * n) % 400}": [i, "a", [1.5]][n % 3] for n in range(i % 6)} for i in range(300)
 ]
@@ -27,7 +29,6 @@ def rows(*texts: str, maps: list[Any] = MAPS) -> list[tuple[Any, ...]]:
     return [transaction.run(engine.prepare(text), {"maps": maps}).rows() for text in texts][-1]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("maps", [MAPS, [{}] * 50])
 @pytest.mark.parametrize("x", ["n", "r"])
 def test_keys_labels_and_properties_of_many_entities(x: str, maps: list[Any]) -> None:
@@ -47,7 +48,6 @@ def test_many_deleted_nodes_have_no_properties_to_ask_for(function: str) -> None
         rows(LOAD, f"MATCH (n) DETACH DELETE n RETURN {function}(n)")
 
 
-@pytest.mark.extended
 def test_the_schema_follows_a_change_of_a_rare_key() -> None:
     types = (
         "CALL db.schema.relTypeProperties() YIELD propertyName, propertyTypes "
@@ -64,7 +64,6 @@ NAMED = (
 )
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("count", [1, 5, 100])
 @pytest.mark.parametrize(
     ("pattern", "test"),
@@ -89,7 +88,6 @@ def test_rows_find_entities_by_names_that_are_values(pattern: str, test: str, co
     assert expected and rows(*NAMED, f"{names} MATCH {pattern} {result}") == expected
 
 
-@pytest.mark.extended
 def test_rows_that_see_each_other_are_written_as_columns() -> None:
     engine, now = Engine(), DateTime(2024, 1, 1)
     transaction = Transaction(engine, Root.empty(), IdAllocator(0, 0), now=now, random=Random(0))

@@ -31,6 +31,8 @@ from rayft.graph.values.vector import Vector
 from tests.support.block_store import BlockStore
 from tests.unit.graph.engine_support import Graph
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 _ROWS = 96
 _NAMES = ("Europe/Berlin", "America/New_York", "Australia/Lord_Howe", "Pacific/Apia")
 _FIXED = (values.UTC, pytz.utc, pytz.FixedOffset(-330), values.fixed_zone(3_208))
@@ -125,8 +127,7 @@ FAMILIES = {
 }
 
 
-@pytest.mark.extended
-@pytest.mark.parametrize("stored", [pytest.param(False, marks=pytest.mark.extended), True])
+@pytest.mark.parametrize("stored", [False, True])
 @pytest.mark.parametrize("family", FAMILIES)
 def test_cells_give_what_objects_give(family: str, stored: bool) -> None:
     for text in FAMILIES[family]:
@@ -157,7 +158,6 @@ def test_few_cells_become_objects(text: str, stored: bool) -> None:
     assert sum(asked) <= 20  # two for each of the ten years
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("stored", [False, True])
 @pytest.mark.parametrize(
     "call",
@@ -179,7 +179,6 @@ def test_embeddings_are_ranked_without_becoming_lists(call: str, stored: bool) -
         _graph(stored).run(text, q=[1.0])
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "end",
     [
@@ -210,7 +209,6 @@ def test_large_values_behind_an_expansion_are_decoded_in_pieces(end: str) -> Non
             tracemalloc.stop()
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("is_stored", [False, True])
 def test_embeddings_become_lists_in_pieces(is_stored: bool) -> None:
     graph = Graph("UNWIND range(1, 2000) AS i CREATE (:Plain {i: i})")
@@ -292,7 +290,6 @@ def test_a_page_from_kept_records_has_the_bytes_of_its_values() -> None:
     assert known >= 8
 
 
-@pytest.mark.extended
 def test_damaged_columns_are_read_as_their_values_are() -> None:
     rng = Random(2)
 

@@ -14,6 +14,8 @@ from rayft.graph.values.nested.float_lists import FloatLists, float_lists
 from rayft.graph.values.vector import Vector
 from tests.support.block_store import BlockStore
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 ROWS = 100
 IDS = np.arange(ROWS)
 NULLS = [[], [0], [ROWS - 1], [0, 1, 5, 6, 50], [*range(1, ROWS)]]
@@ -91,7 +93,6 @@ def test_a_matrix_is_read_from_pages_and_from_newer_values(other, monkeypatch):
     assert BlockStore().reopened(root).node_columns[0].matrix(IDS) is None
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("last", [[0.5] * 9, None, [0.1] * 9, [0.5] * 18, [1] * 9, "text"])
 def test_the_digest_of_large_matrices_is_that_of_their_lists(last, monkeypatch):
     values, root = np.random.default_rng(1).random((ROWS, 9), np.float32).tolist(), Root.empty()

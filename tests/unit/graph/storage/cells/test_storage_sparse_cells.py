@@ -29,6 +29,8 @@ from tests.queries.drawn.settings import sparse_cells
 from tests.queries.drawn.thresholds import change
 from tests.support.block_store import BlockStore
 
+pytestmark = pytest.mark.extended(needs="large data")
+
 IDS = np.arange(0, 5 * 4_096, 67)
 VALUES = [[1, 2, 0], ["a", "b", ""], [1, 2.0, "a", True, [0.5] * 9, ["a"], Date(2020, 1, 2), None]]
 
@@ -87,7 +89,6 @@ def differences(old: Root, new: Root) -> dict[str, list[int]]:
     return {name: ids.tolist() for name, ids in (nodes.properties | nodes.labels).items()}
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "seed", [0, *[pytest.param(n, marks=pytest.mark.slow) for n in range(1, 20)]]
 )
@@ -145,7 +146,6 @@ def labels_in_turn() -> WriteSet:
     return write_set
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "write", [keys_by_day, one_wide_node, labels_in_turn, lambda: keys_by_day(keys=7)]
 )
@@ -175,7 +175,6 @@ def test_a_key_that_becomes_frequent_gets_a_column(monkeypatch) -> None:
     assert {key: column.count for key, column in root.node_columns.arrays.items()} == {0: 700}
 
 
-@pytest.mark.extended
 def test_compaction_makes_the_thin_columns_of_an_older_format_sparse() -> None:
     root, store = with_nodes(np.arange(16_000)), BlockStore()
     root.apply(keys_by_day(keys=80))

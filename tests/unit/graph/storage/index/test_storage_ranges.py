@@ -31,7 +31,10 @@ from rayft.graph.values.temporal.wide_dates import make_date
 from rayft.graph.values.vector import Vector
 from tests.queries.drawn.thresholds import change, drawn
 
-pytestmark = pytest.mark.usefixtures("lone_surrogates")
+pytestmark = [
+    pytest.mark.extended(needs="generated cases"),
+    pytest.mark.usefixtures("lone_surrogates"),
+]
 
 INTEGERS = [0, 1, -1, 2, 255, 256, -256, 2**53, 2**53 + 1, -(2**53) - 1, 2**63 - 1, -(2**63)]
 FLOATS = [0.0, -0.0, 1.0, 1.5, -1.5, 5e-324, 2.0**53, 2.0**63, math.inf, -math.inf, math.nan]
@@ -210,7 +213,6 @@ def _check_lookups(rng: random.Random, root: Root, model: Model, index: IndexInf
     assert root.index_size(index) == sum(values[0] is not None for values in model.values())
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(4))
 def test_random_histories_with_forks(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     change(monkeypatch, drawn(seed, "storage.index", "storage.reading", "storage.base.layers"))
@@ -258,7 +260,6 @@ def test_removed_entries_are_skipped_without_being_read(descending: bool) -> Non
     assert next(pages).tolist() == list(wanted)
 
 
-@pytest.mark.extended
 def test_runs_stay_few_and_hold_little_garbage() -> None:
     rng, entries = random.Random(1), NO_ENTRIES
     keys = [sort_key(rng.random()) for _ in range(20_000)]

@@ -18,6 +18,8 @@ from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.values.vector import Vector
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 _NODES = 6
 _WAYS = list(product(("out", "in", "both"), (None, ("R",), ("S", "R"), ("unknown",))))
 
@@ -57,7 +59,6 @@ def test_types_that_share_a_bit_of_a_run_are_told_apart() -> None:
         assert list(root.expander("out", (f"T{number}",))(node)[0]) == expected
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(1))
 def test_relationships_in_runs_and_tails_and_deleted_ones(seed: int) -> None:
     rng, root = Random(seed), _with_nodes()
@@ -80,7 +81,6 @@ def test_relationships_in_runs_and_tails_and_deleted_ones(seed: int) -> None:
     _assert_same_topology(before, before)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(2))
 def test_an_overlay_reads_as_the_root_after_its_write_set(seed: int) -> None:
     rng, root, allocator = Random(seed), _with_nodes(), IdAllocator(_NODES, 0)

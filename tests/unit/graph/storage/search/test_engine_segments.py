@@ -23,6 +23,8 @@ from rayft.graph.storage.writes import index_upkeep
 from tests.support.block_store import BlockStore, Held
 from tests.unit.graph.engine_support import Graph
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 INDEXES = {
     "words": "CREATE FULLTEXT INDEX words FOR (n:A|B) ON EACH [n.text, n.more]",
     "texts": "CREATE TEXT INDEX texts FOR (n:A) ON n.text",
@@ -107,8 +109,7 @@ def index_blocks(top: bytes, store: BlockStore) -> list[bytes]:
     return list(blocks_of(searches_of(DirectoryReader(store, top)), store))
 
 
-@pytest.mark.extended
-@pytest.mark.parametrize("seed", [0, pytest.param(1, marks=pytest.mark.extended)])
+@pytest.mark.parametrize("seed", [0, 1])
 def test_hits_and_scores_do_not_depend_on_the_history(seed: int, monkeypatch: Any) -> None:
     monkeypatch.setattr(search_entries, "_PENDING_MAX", (10, 1)[seed])
     monkeypatch.setattr(index_check, "_STEP_ROWS", (7, 512)[seed])
@@ -133,7 +134,6 @@ def test_hits_and_scores_do_not_depend_on_the_history(seed: int, monkeypatch: An
     assert all(answers(graph.root))
 
 
-@pytest.mark.extended
 def test_opening_builds_nothing_and_a_search_reads_few_blocks(monkeypatch: Any) -> None:
     graph, store = planted(20), BlockStore()
     graph.run("CREATE (:A {text: 'yew'})")
@@ -148,7 +148,6 @@ def test_opening_builds_nothing_and_a_search_reads_few_blocks(monkeypatch: Any) 
     assert answers(graph.root) == expected
 
 
-@pytest.mark.extended
 def test_a_small_write_stores_little_and_adoption_frees_the_heap() -> None:
     graph, store = planted(20), BlockStore()
     before = set(index_blocks(store.write(graph.root), store))
@@ -169,7 +168,6 @@ def test_long_texts_do_not_wait_for_a_search(text: str, rows: int) -> None:
     assert sum(part.size for part in graph.root.searches["words"].recent_parts()) == rows
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("harm", ["damaged", "missing", "damaged, then written"])
 def test_an_index_does_without_any_of_its_blocks(harm: str) -> None:
     graph, store = planted(3), BlockStore()
@@ -190,7 +188,6 @@ def test_an_index_does_without_any_of_its_blocks(harm: str) -> None:
         store.blocks[name] = held
 
 
-@pytest.mark.extended
 def test_an_erasure_rewrites_only_the_segments_with_deleted_values() -> None:
     graph, store = planted(20), BlockStore()
     graph.run("UNWIND range(0, 9) AS i CREATE (:A {text: 'secret' + i})")
@@ -207,7 +204,6 @@ def test_an_erasure_rewrites_only_the_segments_with_deleted_values() -> None:
     assert answers(open_root(end.value.value, store)) == answers(graph.root)
 
 
-@pytest.mark.extended
 def test_scattered_deletions_do_not_rewrite_all_segments_at_once() -> None:
     graph = planted(20)
     before = {part.segment for part in graph.root.searches["texts"].recent_parts()}
@@ -216,7 +212,6 @@ def test_scattered_deletions_do_not_rewrite_all_segments_at_once() -> None:
     assert 0 < len(before - after) < len(before) / 2
 
 
-@pytest.mark.extended
 def test_a_root_that_is_stored_amid_a_filling_misses_nothing(monkeypatch: Any) -> None:
     graph, store, rng = planted(5), BlockStore(), Random(3)
     has_begun, may_end, finish = Event(), Event(), search_entries.Filling.finish
@@ -251,7 +246,6 @@ def test_segments_of_other_analyzers_are_not_used(monkeypatch: Any) -> None:
     assert [name for name in INDEXES if not indexes[name].is_stored] == ["words"]
 
 
-@pytest.mark.extended
 def test_a_root_of_the_older_version_borrows_the_segments_of_a_relative() -> None:
     graph, rng, store = planted(10), Random(2), BlockStore(VERSION)
     branch = graph.fork()

@@ -18,6 +18,8 @@ from rayft.graph.storage.stored.roots import adopt, open_root, searches_of
 from tests.support.block_store import BlockStore, Held
 from tests.unit.graph.engine_support import Graph
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 WIDTH = 48
 CREATE = "UNWIND $rows AS row CREATE (:A {e: row[1]})"
 MATCHED = "UNWIND $rows AS row MATCH (n) WHERE id(n) = row[0] "
@@ -27,9 +29,8 @@ SEARCH = "CALL db.index.vector.queryNodes('i', $count, $query) YIELD node RETURN
 EUCLIDEAN = {"vector.similarity_function": "euclidean"}
 
 
-WITH_LISTS = pytest.param("lists", marks=pytest.mark.extended)
-only_with_lists = pytest.mark.parametrize("small_segments", [WITH_LISTS], indirect=True)
-also_with_lists = pytest.mark.parametrize("small_segments", ["scan", WITH_LISTS], indirect=True)
+only_with_lists = pytest.mark.parametrize("small_segments", ["lists"], indirect=True)
+also_with_lists = pytest.mark.parametrize("small_segments", ["scan", "lists"], indirect=True)
 
 
 @pytest.fixture(autouse=True)
@@ -101,7 +102,6 @@ SHAPES = {
 }
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("shape", SHAPES)
 @also_with_lists
 def test_recall_holds_and_few_vectors_are_read(shape, scored):
@@ -112,7 +112,6 @@ def test_recall_holds_and_few_vectors_are_read(shape, scored):
     assert len(scored) < len(queries) * len(data) / 5
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("exact_rows_max", [50, 5_000], ids=["coded", "plain"])
 @pytest.mark.parametrize("options", [EUCLIDEAN, {}], ids=["euclidean", "cosine"])
 def test_of_many_copies_only_the_first_visible_are_read(
@@ -139,7 +138,6 @@ def test_vectors_that_differ_by_rounding_are_not_all_read(options, scored, monke
     assert len(scored) < 200
 
 
-@pytest.mark.extended
 @also_with_lists
 def test_recall_holds_while_another_model_replaces_the_vectors(scored):
     old, new = normal(1_000) + 5, normal(1_020, 1) + 5 * normal(1, 2)
@@ -151,7 +149,6 @@ def test_recall_holds_while_another_model_replaces_the_vectors(scored):
     assert len(scored) < 40 * 100
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "option",
     [
@@ -168,7 +165,6 @@ def test_options_for_recall_make_a_search_score_more_vectors(option, scored):
     assert set(scored) > by_default
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("options", [{}, EUCLIDEAN])
 @pytest.mark.parametrize("copies", [200, 500])
 @also_with_lists
@@ -180,7 +176,6 @@ def test_copies_hide_no_other_vector_and_come_by_their_ids(options, copies):
     assert [search(graph, data[row])[0] for row in range(10)] == [*range(10)]
 
 
-@pytest.mark.extended
 def test_single_writes_are_found_at_once_and_leave_few_segments():
     graph = indexed(normal(0))
     for row, vector in enumerate(normal(120)):
@@ -190,8 +185,7 @@ def test_single_writes_are_found_at_once_and_leave_few_segments():
     assert all(segment.is_coded == (segment.size >= 16) for segment in segments(graph))
 
 
-@pytest.mark.extended
-@pytest.mark.parametrize("seed", [0, pytest.param(1, marks=pytest.mark.extended)])
+@pytest.mark.parametrize("seed", [0, 1])
 @also_with_lists
 def test_each_root_finds_exactly_its_own_vectors(seed):
     graph, rng, store, states = indexed(normal(60)), np.random.default_rng(seed), BlockStore(), []
@@ -247,7 +241,6 @@ def test_a_vector_index_does_without_any_of_its_blocks():
         store.blocks[name] = held
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("rows", [12, 100, 550])  # 550: a second segment, without a deleted vector
 @also_with_lists
 def test_an_erased_index_does_not_depend_on_the_deleted_vectors(rows):
@@ -281,7 +274,6 @@ def test_a_search_verifies_only_the_vectors_that_it_reads(dtype):
         search(graph, data[7])
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(("pages_max", "is_mapped"), [(1, True), (0, False)])
 def test_many_searches_map_only_the_pages_of_a_small_heap(monkeypatch, pages_max, is_mapped):
     monkeypatch.setattr("rayft.graph.storage.cells.heap_matrices._MAPPED_PAGES_MAX", pages_max)

@@ -41,7 +41,7 @@ from rayft.graph.values.vector import Vector
 from tests.support.block_store import BlockStore, Held
 from tests.unit.graph.storage.test_storage_snapshot import sample
 
-pytestmark = pytest.mark.usefixtures("lone_surrogates")
+pytestmark = [pytest.mark.extended(needs="large data"), pytest.mark.usefixtures("lone_surrogates")]
 
 NODES = 13_000
 
@@ -189,7 +189,6 @@ def run_history(seed: int, steps: int) -> None:
         assert quick_digest(root) == digest(store.reopened(root)) == digest(twin)
 
 
-@pytest.mark.extended
 def test_a_random_history_equals_that_of_a_root_that_is_never_stored() -> None:
     run_history(0, 10)
 
@@ -202,7 +201,6 @@ def test_long_random_histories(seed: int, monkeypatch: pytest.MonkeyPatch) -> No
     run_history(seed, 50)
 
 
-@pytest.mark.extended
 def test_a_root_comes_back_from_the_blocks_that_it_lists() -> None:
     root, store = sample(), BlockStore()
     root.changes = root.changes.set(LogSettings(FULL, "", 7))
@@ -252,7 +250,6 @@ def test_opening_reads_only_directories_and_a_lookup_one_block_of_its_index() ->
     assert sum(held.verified for held in store.blocks.values()) == read + 1
 
 
-@pytest.mark.extended
 def test_small_writes_add_little_to_the_stored_graph_also_in_forks() -> None:
     root, store, rng = people(), BlockStore(), Random(1)
     store.write(root)
@@ -286,7 +283,6 @@ def with_long_tails_and_full_patches(store: BlockStore) -> Root:
     return store.reopened(root)
 
 
-@pytest.mark.extended
 def test_forks_store_no_tail_or_chunk_of_their_own_for_a_few_changes() -> None:
     store = BlockStore()
     root = with_long_tails_and_full_patches(store)
@@ -298,7 +294,6 @@ def test_forks_store_no_tail_or_chunk_of_their_own_for_a_few_changes() -> None:
     assert answers(open_root(top, store), 1) == answers(fork, 1)
 
 
-@pytest.mark.extended
 def test_a_fork_with_a_few_changes_reads_the_flat_copy_of_its_parent() -> None:
     store, nodes = BlockStore(), np.arange(NODES)
     root = with_long_tails_and_full_patches(store)
@@ -310,7 +305,6 @@ def test_a_fork_with_a_few_changes_reads_the_flat_copy_of_its_parent() -> None:
     assert root.flat_adjacency("both") and COPIES.size_bytes < copied + NODES
 
 
-@pytest.mark.extended
 def test_a_search_waits_for_the_text_index_that_is_filled_after_opening(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -338,7 +332,6 @@ def test_values_that_were_read_do_not_change_with_a_later_write() -> None:
     assert [set(ages.to_list()) for ages in read] == [{7}, {8}, {9}]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("has_room", [True, False])
 def test_stored_strings_and_runs_are_rewritten_only_if_there_is_room(
     has_room: bool, monkeypatch: pytest.MonkeyPatch
@@ -374,7 +367,6 @@ def test_roots_that_are_opened_together_share_what_is_equal() -> None:
     assert one.topology.outgoing.groups[0] is other.topology.outgoing.groups[0]
 
 
-@pytest.mark.extended
 def test_roots_with_different_deletions_of_one_node_do_not_share_its_lists() -> None:
     root, store = people(), BlockStore()
     relationships = root.expand(np.array([0]), "in")[1]
@@ -390,7 +382,6 @@ def test_roots_with_different_deletions_of_one_node_do_not_share_its_lists() -> 
         assert set(left.tolist()) == set(relationships.tolist()) - {deleted}
 
 
-@pytest.mark.extended
 def test_adoption_frees_the_heap_and_reads_do_not_fill_it_again() -> None:
     store = BlockStore()
     store.write(people())  # the store's own bytes are not traced
@@ -409,7 +400,6 @@ def test_adoption_frees_the_heap_and_reads_do_not_fill_it_again() -> None:
     assert root.flat_adjacency("out") is not None
 
 
-@pytest.mark.extended
 def test_reading_single_nodes_takes_little_memory_for_the_newest_relationships():
     root, write_set, nodes = Root.empty(), WriteSet(), 32_768
     write_set.create_nodes(np.arange(nodes), ("N",), {})
@@ -429,7 +419,6 @@ def test_reading_single_nodes_takes_little_memory_for_the_newest_relationships()
         tracemalloc.stop()
 
 
-@pytest.mark.extended
 def test_adoption_lets_go_of_blocks_that_have_moved() -> None:
     store, rng = BlockStore(), Random(2)
     root = store.reopened(people())
@@ -446,7 +435,6 @@ def test_adoption_lets_go_of_blocks_that_have_moved() -> None:
     assert answers(root, 1) == expected
 
 
-@pytest.mark.extended
 def test_chunks_that_were_edited_during_a_move_let_go_of_the_old_places() -> None:
     store, rng, twin = BlockStore(), Random(2), people()
     root = store.reopened(people())
@@ -461,7 +449,6 @@ def test_chunks_that_were_edited_during_a_move_let_go_of_the_old_places() -> Non
     assert digest(root) == digest(twin) == digest(store.reopened(root))
 
 
-@pytest.mark.extended
 def test_readers_get_the_same_answers_while_blocks_are_read_and_adopted() -> None:
     root, store = people(), BlockStore()
     root.apply(random_write(root, Random(5), 20))
@@ -479,7 +466,6 @@ def test_readers_get_the_same_answers_while_blocks_are_read_and_adopted() -> Non
     assert found == [expected] * 3
 
 
-@pytest.mark.extended
 def test_writes_checkpoints_and_reads_in_three_threads(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(DECODED, "bytes_max", 300_000)
     rng, store, head, twin = Random(3), BlockStore(), people(), people()
@@ -514,7 +500,6 @@ def use_everything(root: Root) -> None:
         column.heap.strings([f"name {i}" for i in range(0, 1_500, 10)])
 
 
-@pytest.mark.extended
 def test_each_block_that_is_damaged_or_missing_raises_an_error() -> None:
     store = BlockStore()
     top = store.write(people(1_500))
@@ -528,7 +513,6 @@ def test_each_block_that_is_damaged_or_missing_raises_an_error() -> None:
         store.blocks[name] = held
 
 
-@pytest.mark.extended
 def test_blocks_with_a_fitting_checksum_and_a_wrong_form_are_refused() -> None:
     store = BlockStore()
     top = store.write(people(1_500))
@@ -550,7 +534,6 @@ def test_offsets_that_lead_out_of_a_run_are_refused() -> None:
         read_often(root)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("offset", [2**16 - 1, 0])
 def test_offsets_that_rot_after_their_verification_raise_an_error(offset: int) -> None:
     store = BlockStore()
@@ -565,7 +548,6 @@ def test_offsets_that_rot_after_their_verification_raise_an_error(offset: int) -
         root.expand(np.arange(4_096), "out")
 
 
-@pytest.mark.extended
 def test_a_directory_with_any_byte_changed_opens_or_is_called_corrupt() -> None:
     store, rng = BlockStore(), Random(1)
     top = store.write(people(40))
@@ -591,7 +573,6 @@ def test_strings_with_one_hash_keep_their_own_numbers(monkeypatch: pytest.Monkey
     assert heap.string("name 399") == 400
 
 
-@pytest.mark.extended
 def test_decoded_values_stay_within_their_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     DECODED.clear()
     monkeypatch.setattr(DECODED, "bytes_max", 400_000)
@@ -618,7 +599,6 @@ def test_the_parts_of_a_large_heap_that_fit_are_decoded_once(monkeypatch) -> Non
         assert names.vector(ids).to_list() == [f"name {i}" for i in ids]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("step", [1, 150], ids=["near", "far apart"])
 def test_many_numbers_find_in_segments_what_each_finds_alone(step: int) -> None:
     root, write_set = Root.empty(), WriteSet()
@@ -657,7 +637,6 @@ def test_new_relationships_leave_the_stored_ones_in_their_blocks() -> None:
         assert len(root.topology.outgoing.groups[0].runs) == 1
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("odd", [5_000, 5_001, 5_000.5, 4_999], ids=str)
 def test_serial_numbers_are_found_also_beside_one_that_is_out_of_line(odd: float) -> None:
     root, write_set = Root.empty(), WriteSet()
@@ -676,7 +655,6 @@ def test_serial_numbers_are_found_also_beside_one_that_is_out_of_line(odd: float
         assert [*zip(rows.tolist(), ids.tolist(), strict=True)] == wanted
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("lag", [0, 1])
 def test_ascending_keys_leave_full_segments_in_their_blocks(lag: int) -> None:
     """A checkpoint is adopted ``lag`` batches after it began."""
@@ -709,7 +687,6 @@ def test_ascending_keys_leave_full_segments_in_their_blocks(lag: int) -> None:
         assert ids == (list(range(25_000)) if state is before else wanted)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("has_room", [True, False])
 def test_a_stored_run_is_read_back_to_extend_another_only_if_there_is_room(
     has_room: bool, monkeypatch

@@ -22,7 +22,10 @@ from rayft.graph.values.vector import Vector
 from tests.support.block_store import BlockStore
 from tests.unit.graph.storage.stored.test_storage_blocks import answers, people, random_write
 
-pytestmark = pytest.mark.usefixtures("lone_surrogates")
+pytestmark = [
+    pytest.mark.extended(needs="generated cases"),
+    pytest.mark.usefixtures("lone_surrogates"),
+]
 
 NODES = 9_000
 
@@ -69,13 +72,12 @@ def with_deleted_secret(node: int, secret: int, store: BlockStore) -> bytes:
     return store.write(root)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("node", "secrets", "version"),
     [
         (100, (0, 2 * NODES), VERSION),
-        pytest.param(NODES - 1, (8_190, 8_192), VERSION, marks=pytest.mark.extended),
-        pytest.param(4_096, (2, 12_000), LEGACY_VERSION, marks=pytest.mark.extended),
+        (NODES - 1, (8_190, 8_192), VERSION),
+        (4_096, (2, 12_000), LEGACY_VERSION),
     ],
 )
 def test_graphs_that_differed_only_in_deleted_values_get_the_same_blocks(
@@ -90,7 +92,6 @@ def test_graphs_that_differed_only_in_deleted_values_get_the_same_blocks(
     assert purged(clean, store) == clean and not store.written
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "seed", [0, *[pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 6)]]
 )
@@ -108,7 +109,6 @@ def test_a_purged_root_answers_and_changes_like_its_twin(
         assert answers(root, step) == answers(twin, step) and digest(root) == digest(twin)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("node", [8_192, 12_287, 12_288])
 def test_the_segments_before_the_first_removed_entry_are_not_read(
     node: int, monkeypatch: pytest.MonkeyPatch

@@ -379,7 +379,6 @@ def test_ids_are_handed_out_once() -> None:
     assert root.next_node_id == 51
 
 
-@pytest.mark.extended
 def test_a_hole_in_the_ids_costs_nothing() -> None:
     root = people()
     small = root.memory_bytes()

@@ -25,6 +25,8 @@ from tests.queries.drawn.settings import sparse_cells
 from tests.queries.drawn.thresholds import change
 from tests.support.block_store import BlockStore, Held
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 ENGINE = Engine()
 CREATE = "CREATE (:P:L1 {id: -1, name: 'new', rare1: 'new', unknown: 1})"
 
@@ -83,7 +85,6 @@ def contents(root: Root) -> list[Any]:
     return [digest(root), lists, entries, root.dangling]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("earlier", [0, 2])
 @pytest.mark.parametrize(
     "text",
@@ -121,7 +122,6 @@ def test_an_error_at_each_read_of_a_block_spoils_no_other_root(
     assert turn, "the write has read no block"
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("policy", [ALWAYS, NEVER])
 def test_a_statement_reports_the_error_and_does_not_run_again(opened, policy) -> None:
     for turn in count():

@@ -20,6 +20,8 @@ from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.writes.compaction import adopt_pieces, compact
 from rayft.graph.storage.writes.growth import copied_bytes, growth_bytes
 
+pytestmark = pytest.mark.extended(needs="large data")
+
 ENGINE = Engine()
 MIB = 2**20
 
@@ -61,7 +63,6 @@ def test_overwritten_long_strings_are_freed() -> None:
     assert sum(map(len, filter(None, heap.values.tolist()))) < 1.5 * 10 * 90_000
 
 
-@pytest.mark.extended
 def test_an_emptied_graph_holds_next_to_nothing(traced: None) -> None:
     def fill_and_empty(count: int) -> Graph:
         graph = Graph()
@@ -87,7 +88,6 @@ def test_an_emptied_graph_holds_next_to_nothing(traced: None) -> None:
     assert not compact(graph.root)
 
 
-@pytest.mark.extended
 def test_all_roots_answer_as_before() -> None:
     graph = Graph()
     graph.run(
@@ -172,7 +172,6 @@ def test_only_what_removes_adds_nothing(statement: str, adds: bool) -> None:
     assert bool(growth_bytes(before, graph.written)) == adds
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "created",
     ["(:N {i: i})", "(:N {name: 'name' + i})", "(:N {list: range(i, i + 9)})", "()-[:R]->()"],
@@ -187,7 +186,6 @@ def test_the_estimate_of_growth_is_near_what_is_allocated(created: str, traced: 
     assert 0.8 < estimate / (held_bytes() - before) < 8
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("word", ["'w' + i + 'x' + w", "'word' + (i + w) % 50"])
 @pytest.mark.parametrize(
     "write",

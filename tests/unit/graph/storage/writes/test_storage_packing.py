@@ -24,6 +24,8 @@ from rayft.graph.storage.writes.repacking import Repacker
 from rayft.graph.values.vector import Vector
 from tests.support.block_store import BlockStore, Held
 
+pytestmark = pytest.mark.extended(needs="large data")
+
 # 6,000 survivors in 60 chunks, and far from them one chunk that is full.
 OLD = np.arange(6_000) * 41 + 2**40
 IDS = np.concatenate([OLD, np.arange(4_096) + 2**41])
@@ -80,7 +82,6 @@ def answers(root):
     ]
 
 
-@pytest.mark.extended
 def test_survivors_take_as_few_chunks_as_new_entities_would(thin, packed):
     assert (part_count(thin), part_count(packed)) == (62, 3)
     assert digest(packed) == digest(thin)
@@ -90,7 +91,6 @@ def test_survivors_take_as_few_chunks_as_new_entities_would(thin, packed):
     assert packed.nodes_alive(packed.some_nodes("A", 100)).all()
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("is_stored", [False, True])
 def test_flat_copies_of_packs_give_the_same_answers_before_and_after_writes(
     thin, packed, is_stored
@@ -106,7 +106,6 @@ def test_flat_copies_of_packs_give_the_same_answers_before_and_after_writes(
     assert answers(root) == answers(thin) != expected
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("is_small", [False, True])
 def test_a_flat_copy_has_unread_groups_only_in_a_small_graph(packed, is_small, monkeypatch):
     if not is_small:
@@ -117,7 +116,6 @@ def test_a_flat_copy_has_unread_groups_only_in_a_small_graph(packed, is_small, m
     assert (root.flat_adjacency("out") is not None) == is_small
 
 
-@pytest.mark.extended
 def test_packing_goes_on_in_bounded_steps_between_writes(thin, monkeypatch):
     monkeypatch.setattr(repacking, "_STEP_CHUNKS_MAX", 40)
     root, packer, steps = thin.fork(), Repacker(), 0
@@ -141,7 +139,6 @@ def test_packs_shrink_and_vanish_with_their_entities(packed):
     assert not packed.has_packs
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("late", [OLD[:1] + 1, OLD[50::500] - 1, OLD[-1:] + np.arange(1, 5_000)])
 def test_ids_in_the_range_of_a_pack_can_still_be_created(thin, packed, late):
     for root in (thin, packed):
@@ -164,7 +161,6 @@ def test_a_single_entity_with_the_highest_id_so_far_may_fall_into_a_pack():
     assert digest(packed) == digest(plain)
 
 
-@pytest.mark.extended
 def test_a_checkpoint_shares_the_blocks_that_packing_has_not_touched(thin):
     store = BlockStore()
     root = store.reopened(thin)
@@ -179,7 +175,6 @@ def test_a_checkpoint_shares_the_blocks_that_packing_has_not_touched(thin):
     assert diff(start, root).nodes.ids().tolist() == [OLD[0]]
 
 
-@pytest.mark.extended
 def test_a_branch_keeps_sharing_what_its_parent_has_not_packed(thin):
     store, full = BlockStore(), 2**41 >> 12
     parent = store.reopened(thin)
@@ -197,7 +192,6 @@ def test_a_branch_keeps_sharing_what_its_parent_has_not_packed(thin):
     assert store.written < 2_000, "equal packs are stored once"
 
 
-@pytest.mark.extended
 def test_an_image_is_written_without_packs(thin, packed):
     root = read_snapshot(write_snapshot(packed))
     assert packed.has_packs and not root.has_packs
@@ -221,7 +215,6 @@ def test_purging_removes_an_overwritten_value_from_a_pack(packed):
     assert not any(secret.to_bytes(8, "little") in store.blocks[name].data for name in store.used)
 
 
-@pytest.mark.extended
 def test_a_damaged_block_stops_a_step_and_leaves_the_root_whole(thin):
     store = BlockStore()
     root = store.reopened(thin)
@@ -242,7 +235,6 @@ def test_equal_chunks_of_different_packs_do_not_share_their_digests():
         assert quick_digest(roots[-1], turn=15) == digest(root)
 
 
-@pytest.mark.extended
 def test_a_reopened_root_releases_the_old_place_of_a_pack(packed):
     """The old place would keep a deleted block file on the disk."""
     store, start = BlockStore(), packed.fork()
@@ -256,7 +248,6 @@ def test_a_reopened_root_releases_the_old_place_of_a_pack(packed):
     assert old() is None
 
 
-@pytest.mark.extended
 def test_the_packed_fork_of_a_long_write_catches_up_with_an_unpacked_head(thin):
     long, short = WriteSet(), WriteSet()
     long.delete_relationships(OLD[::2])

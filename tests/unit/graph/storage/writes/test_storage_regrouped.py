@@ -21,6 +21,8 @@ from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.storage.writes import apply
 from rayft.graph.storage.writes.packed_changes import decode_logged, pack
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 PLAIN = [None, 0, 1, -(2**63), 2**63 - 1, 1.0, -0.0, True, False, "", "a", "\N{SNOWMAN}"]
 VALUES = [*PLAIN, [1, 2], [], b"x", Date(2020, 1, 2), Duration(days=1), CartesianPoint((1.0, 2.0))]
 NESTED = [{"a": [1, {"b": None}]}, [[1], [2.0]]]
@@ -70,7 +72,6 @@ def entries(root: Root) -> dict[str, list[int]]:
     return {name: list(found.walk(b"", b"\xff" * 9)) for name, found in root.ranges.items()}
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(len(POOLS)))
 def test_transactions_together_do_what_they_do_one_by_one(
     seed: int, monkeypatch: pytest.MonkeyPatch

@@ -141,7 +141,6 @@ def test_mistakes_are_explained(graph: Graph, change: str, message: str) -> None
 
 
 @pytest.mark.undrawn
-@pytest.mark.extended
 def test_depth_and_size_have_limits(graph: Graph) -> None:
     graph.run("CREATE ({v: $v})", v=levels(NESTED_LEVELS_MAX))
     assert digest(graph.replayed()) == graph.digest()
@@ -266,7 +265,6 @@ def _parameters(rng: Random) -> dict[str, Any]:
 
 
 @pytest.mark.undrawn
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(2))
 def test_indexes_on_parts_give_what_scans_give(graph: Graph, seed: int) -> None:
     rng, scanned = Random(seed), Graph()
@@ -283,7 +281,6 @@ def test_indexes_on_parts_give_what_scans_give(graph: Graph, seed: int) -> None:
     assert digest(graph.replayed()) == graph.digest()
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("read", _READS)
 def test_the_planner_uses_indexes_on_parts(graph: Graph, read: str) -> None:
     graph.run(

@@ -29,7 +29,10 @@ from rayft.graph.values.temporal.vector_parse import parsed_cells
 from rayft.graph.values.vector import Chunk, Kind, Vector
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = pytest.mark.usefixtures("operators_only")
+pytestmark = [
+    pytest.mark.extended(needs="generated cases"),
+    pytest.mark.usefixtures("operators_only"),
+]
 
 # Two chunks are columns, and the last one is so small that it has objects.
 ROWS, CHUNK = 90, 40
@@ -143,12 +146,11 @@ USES = [
 ]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("step", "first"),
     [
         (37, 0),
-        pytest.param(5, 1, marks=pytest.mark.extended),
+        (5, 1),
         pytest.param(1, 0, marks=pytest.mark.slow),
     ],
 )
@@ -166,7 +168,6 @@ LIST_FUNCTIONS = [
 ]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("calls", LIST_FUNCTIONS)
 @pytest.mark.parametrize(
     "element",
@@ -178,7 +179,6 @@ def test_functions_of_plain_lists_give_what_single_calls_give(calls, element, mo
     check(f"{computed(listed, f'[y IN [n.i / 2] | {element}][0]')} RETURN {calls}")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "calls", [*LIST_FUNCTIONS, "apoc.node.degree(n, 'R>|R'), apoc.node.degree.in(n)"]
 )
@@ -197,14 +197,12 @@ def test_rows_look_values_up_in_a_constant(table, key):
     check(f"MATCH (n:N) RETURN {table}[{key}]")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("keys", ["a.d = b.d", "a.f = b.f", "a.f = b.k AND a.d = b.d"])
 def test_a_join_by_dates_or_floats_finds_the_equal_pairs(keys):
     text = "MATCH (a:N), (b:N) {} WHERE " + keys + " RETURN a.i, b.i ORDER BY a.i, b.i"
     assert answer(text.format(""), CHUNK) == answer(text.format("WITH * SKIP 0"), CHUNK)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("sign", ["=", "+="])
 @pytest.mark.parametrize("value", ["n.k", "n.d", "n.m", "[n.i, 1]", "n", "{a: n.i}"])
 def test_a_column_of_maps_is_written_like_single_maps(sign, value):
@@ -239,7 +237,6 @@ def test_the_radix_sort_is_stable(seed):
     assert (stable_order(keys) == np.lexsort(keys[::-1])).all()
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("where", ["true", "n:D AND size(keys(n)) = 8"])
 def test_all_properties_as_columns_are_those_of_single_entities(where):
     maps = "properties(n), n {i: 1, z: 2, .*, k: 3}"
@@ -251,7 +248,6 @@ def test_a_few_rows_do_not_keep_the_elements_of_their_chunk():
     assert lists.take(np.array([7])).table.elements.to_list() == [14, 15]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "text",
     [
@@ -326,7 +322,6 @@ def test_few_values_that_are_no_members_are_looked_up():
 SEEN = "size([m IN $l WHERE m.k >= 0])"
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "inner",
     [
@@ -350,7 +345,6 @@ def test_entities_in_the_parameters_of_an_inner_statement_show_earlier_writes(in
     assert three.column("MATCH (n) RETURN n.k") == [0, 1, 2]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("rows", [3, 20])
 @pytest.mark.parametrize(
     "write",
@@ -429,7 +423,6 @@ def test_the_rows_of_a_part_keep_their_form():
     assert type(found.elements().get("at")) is TemporalVector
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "call",
     ["left(toString(d), 7)", "toString(d)", "apoc.date.format(k, 'd')", "toStringOrNull(k - 3)"],

@@ -24,6 +24,8 @@ from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.graph.engine import QueryLimits
 from rayft.graph.errors import GraphError, LimitError
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 CSV = b"name,age\r\nAda,36\r\n"
 OK = b"HTTP/1.1 200 OK\r\n"
 
@@ -110,7 +112,6 @@ def failure(url: str, *allowed: Host) -> str:
     return caught.value.message
 
 
-@pytest.mark.extended
 def test_files_of_allowed_hosts(hosts: tuple[Host, Host]) -> None:
     one, other = hosts
     paths = ("a b/ü.csv?key=1#part", "plain", "chunked", "gzip", "zip", "to//plain")
@@ -118,7 +119,6 @@ def test_files_of_allowed_hosts(hosts: tuple[Host, Host]) -> None:
         assert load(f"HTTPS://{one.name}/{path}", one, other) == [("Ada", "36")], path
 
 
-@pytest.mark.extended
 def test_no_other_host_is_asked(hosts: tuple[Host, Host]) -> None:
     one, other = hosts
     assert "--import_hosts" in failure(f"https://{other.name}/plain")
@@ -136,7 +136,6 @@ def test_no_other_host_is_asked(hosts: tuple[Host, Host]) -> None:
     assert (one.connections, other.connections) == (7, 0)
 
 
-@pytest.mark.extended
 def test_answers_that_are_no_file(hosts: tuple[Host, Host]) -> None:
     for path, words in {
         "missing": "404 Not Found",
@@ -165,7 +164,6 @@ def test_a_host_that_stalls(hosts: tuple[Host, Host], monkeypatch: pytest.Monkey
     assert "takes more than 0.1 s" in failure(f"https://{other.name}/stall", other)
 
 
-@pytest.mark.extended
 def test_only_so_many_files_are_held(hosts: tuple[Host, Host]) -> None:
     source, url = CsvDownloads([hosts[0].name], 100), f"https://{hosts[0].name}/plain"
     with ExitStack() as stack:

@@ -100,7 +100,6 @@ def test_a_key_that_was_written_again_outlives_its_first_version() -> None:
     assert not log._latest
 
 
-@pytest.mark.extended
 @settings(deadline=None)
 @given(st.lists(st.tuples(IDS, IDS), max_size=12), st.integers(1, 30), st.integers(0, 12), IDS, IDS)
 def test_no_conflict_is_missed(
@@ -126,7 +125,6 @@ def test_no_conflict_is_missed(
             assert found == expected
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("few", [0, 1, 3, 100])
 @given(theirs=IDS, mine=IDS)
 def test_many_ids_are_compared_like_few(few: int, theirs: set[int], mine: set[int]) -> None:

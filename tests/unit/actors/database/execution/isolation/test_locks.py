@@ -13,6 +13,8 @@ from rayft.actors.database.execution.isolation.locks import WriteLocks
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.writes.conflict_keys import _ATTACHED, _DELETED, opposite
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 KEYS = [0, 1, 2, 3, 4, 5, _ATTACHED, _ATTACHED, _DELETED]
 
 
@@ -47,7 +49,6 @@ def waits_for_itself(owner: Owner, owners: list[Owner]) -> bool:
     return False
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(2))
 def test_random_histories(seed: int) -> None:
     rng, locks, deadlocks = Random(seed), WriteLocks(), 0

@@ -24,6 +24,8 @@ from rayft.graph.cypher.codegen import policy
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 WAITS = "waits"
 
 
@@ -98,7 +100,6 @@ def batch(low: int) -> str:
     return f"MATCH (n:N) WHERE {low} <= n.id < {low + 2} SET n.x = n.x + 100 RETURN sum(n.x)"
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("holder", ["commits", "rolls back", "idles", "goes on", "is blocked"])
 def test_a_batch_waits_for_its_turn_only_while_the_holder_works(
     monkeypatch: Any, holder: str
@@ -213,7 +214,6 @@ def test_an_open_result_goes_on_in_the_newer_state(bench: Bench) -> None:
     assert bench.end(one) == []
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("count", [1, 3, 1_200])
 @pytest.mark.parametrize("ending", [Commit, Rollback])
 def test_merge_waits_for_unique_keys(bench: Bench, count: int, ending: Any) -> None:
@@ -351,7 +351,6 @@ def test_a_transaction_too_large_to_record_waits_but_does_not_move(
     assert bench.answer(waiting) == answer
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("rows", [1, 40])
 @pytest.mark.parametrize(
     ("link", "copies"),
@@ -407,7 +406,6 @@ def replays(monkeypatch: pytest.MonkeyPatch) -> list[int]:
     return numbers
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "statement",
     [
@@ -430,7 +428,6 @@ def test_a_move_runs_only_what_a_change_can_have_affected(statement: str, replay
     assert bench.do("MATCH (n:N) RETURN sum(n.x)") == [[64]]
 
 
-@pytest.mark.extended
 def test_a_move_applies_only_what_was_written_since_the_last_one(monkeypatch: Any) -> None:
     bench = Bench(policy.ALWAYS, False)
     bench.do("UNWIND range(10, 209) AS i CREATE (:N {id: i, x: 0})")
@@ -457,7 +454,6 @@ def test_a_statement_does_not_look_at_the_writes_before_it(bench: Bench, monkeyp
     assert max(seen) <= 1
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("own", "other", "seen"),
     [
@@ -530,7 +526,6 @@ def history(seed: int) -> list[Any]:
     return [*told, bench.end(one), bench.do(graph)]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(3))
 def test_leaving_statements_out_changes_nothing(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(recording, "SHORT_STATEMENTS_MAX", 0)
@@ -574,7 +569,6 @@ def test_an_unread_result_is_told_the_limit(bench: Bench) -> None:
     assert b"limit of 300 seconds" in bench.replies[pull.id].body
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("own", "told"),
     [
@@ -599,7 +593,6 @@ def test_a_long_transaction_fails_if_an_answer_has_become_untrue(own: str, told:
     assert bench.answer(bench.send(one, add(8))) == "Outdated"
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("way", [policy.ALWAYS, policy.NEVER])
 @pytest.mark.parametrize(
     ("told", "other"),

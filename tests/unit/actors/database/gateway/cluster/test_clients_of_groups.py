@@ -18,7 +18,7 @@ from rayft.actors.database.auth.authentication_settings import AuthenticationSet
 from rayft.actors.database.gateway.cluster.router import Router
 from rayft.actors.database.rpc.codec import decode_requests
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.extended(needs="whole servers")
 
 PASSWORD = "a long password"
 ADMIN = ("ada", PASSWORD)

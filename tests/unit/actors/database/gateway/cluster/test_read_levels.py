@@ -171,7 +171,6 @@ def read(cluster: BoltCluster, server: int, **metadata: Any) -> int:
         return number
 
 
-@pytest.mark.extended
 def test_a_server_that_is_cut_off(cluster: BoltCluster, monkeypatch: pytest.MonkeyPatch) -> None:
     leader = cluster.leader()
     follower = next(s for s in cluster.ports if s != leader)

@@ -16,6 +16,8 @@ import pytest
 from bolt_cluster import BoltCluster
 from neo4j.exceptions import DriverError, Neo4jError
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 READS = int(os.environ.get("RAYFT_READS", "400"))
 CUTS = 4
 READERS = 4  # at each server
@@ -60,7 +62,6 @@ class Clients:
                 self.news.notify_all()
 
 
-@pytest.mark.extended
 def test_no_read_misses_an_acknowledged_write() -> None:
     clients = Clients()
     with BoltCluster() as cluster:

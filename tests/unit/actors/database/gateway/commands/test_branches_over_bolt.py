@@ -14,6 +14,8 @@ from tests.unit.actors.database.gateway.commands.test_roles_over_bolt import (
     started_site,
 )
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 NAMES = "MATCH (p:Page) RETURN p.name ORDER BY p.name"
 READS = ("ACCESS ON DATABASE shop", "MATCH {*} ON GRAPH shop")
 BRANCHES = "BRANCH ON DATABASE shop"
@@ -25,7 +27,6 @@ def site() -> Iterator[Site]:
         yield started
 
 
-@pytest.mark.extended
 def test_searches_on_a_branch_find_its_own_state_and_a_merge_hands_that_on(site: Site) -> None:
     for query in (
         "CREATE VECTOR INDEX near FOR (p:Page) ON p.at",
@@ -81,7 +82,6 @@ def test_branches_are_listed_apart_from_databases(site: Site) -> None:
     assert site.code("ada", "RETURN 1", "bank@brief") == "Database.DatabaseNotFound"
 
 
-@pytest.mark.extended
 def test_the_privilege_allows_writes_in_own_branches_alone(site: Site) -> None:
     site.user("agent", *READS, BRANCHES)
     site.user("rival", *READS, BRANCHES)
@@ -120,7 +120,6 @@ def test_the_privilege_allows_writes_in_own_branches_alone(site: Site) -> None:
     site.ask("agent", "DROP BRANCH own FROM shop")
 
 
-@pytest.mark.extended
 def test_what_is_hidden_in_the_parent_is_hidden_in_branch_diff_and_conflicts(site: Site) -> None:
     site.ask("ada", "CREATE (:Staff {name: 'sue', pay: 1}), (:Plan {x: 1})", "bank")
     site.user("intern", "ACCESS ON DATABASE bank", "MATCH {*} ON GRAPH bank NODES Staff")

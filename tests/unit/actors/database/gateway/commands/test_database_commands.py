@@ -68,7 +68,6 @@ def test_a_transaction_that_is_rolled_back_creates_nothing(client):
     assert client.code(COUNT, "sales") == "DatabaseNotFound"
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("name", ["shop", "neo4j"])
 def test_a_replaced_database_is_empty_and_another_one(client, name):
     client.rows("CREATE INDEX FOR (n:A) ON (n.x)", name)
@@ -133,7 +132,6 @@ def test_an_alias_switches_clients_to_another_database(client):
     assert client.code(COUNT, "the shop") == client.code(COUNT, "shop2") == "DatabaseNotFound"
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("condition", "names"),
     [

@@ -49,7 +49,6 @@ def test_so_can_one_that_is_lost_while_it_is_asked() -> None:
     asyncio.run(test())
 
 
-@pytest.mark.extended
 def test_and_one_that_does_not_answer(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "INFORMATION_SECONDS_MAX", 0.0)
 

@@ -10,6 +10,8 @@ from neo4j.exceptions import ClientError, ConstraintError, Forbidden
 import rayft
 from tests.servers.life.site import PASSWORD, Site
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 NODES, EDGES = "ON NODES CONTAINING LABELS", "ON EDGES OF TYPE"
 EVERYTHING = (f"GRANT * {NODES} * TO $r", f"GRANT * {EDGES} * TO $r")
 TRIALS = {
@@ -67,7 +69,6 @@ class Person:
         return {name for name, text in TRIALS.items() if self.tries(text, database) is not None}
 
 
-@pytest.mark.extended
 def test_reading_takes_the_clause_and_the_label(site):
     bob, links = Person(site), "MATCH ()-[r]->() RETURN count(r)"
     assert bob.sees() is None
@@ -83,7 +84,6 @@ def test_reading_takes_the_clause_and_the_label(site):
     assert bob.sees() == []
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("statements", "sees", "may"),
     [
@@ -164,7 +164,6 @@ def test_what_a_user_may_do(site, statements, sees, may):
     assert (user.sees(), user.may()) == (sees, may)
 
 
-@pytest.mark.extended
 def test_a_role_counts_only_in_its_own_databases(site):
     user = Person(site, "REVOKE DATABASE memgraph FROM ROLE $r", "GRANT ALL PRIVILEGES TO $r")
     user.run(*EVERYTHING, "GRANT DATABASE tenant TO $r")
@@ -178,7 +177,6 @@ def test_a_role_counts_only_in_its_own_databases(site):
     assert "users" not in user.may("tenant")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("word", "statement"),
     [
@@ -198,7 +196,6 @@ def test_a_denial_holds_for_an_administrator(site, word, statement):
         user.run("DROP USER $u")  # other tests need the last administrator
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("grantee", ["$u", "$r", "$s", "PUBLIC"])
 def test_a_first_grant_does_not_open_the_default_database_to_a_tenant(site, grantee):
     user = Person(site, "GRANT ALL ON GRAPH * TO $r", "SET ROLE FOR $u TO $r, $s")
@@ -226,7 +223,6 @@ def test_a_users_own_rule_narrows_a_role_in_each_database(site):
     assert (user.sees("tenant"), user.may("tenant")) == ("ps", set())
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("rule", "sees"), [(f"DENY READ {NODES} *", []), (f"GRANT CREATE {NODES} :Secret", "p")]
 )
@@ -238,7 +234,6 @@ def test_a_users_own_rule_does_not_widen_a_role_in_another_database(site, rule, 
     assert user.sees("tenant") == sees
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("script", "sees"),
     [
@@ -308,7 +303,6 @@ def test_what_is_shown(site):
     assert user.run("CLEAR ROLE FOR $u", "SHOW ROLES FOR $u") == []
 
 
-@pytest.mark.extended
 def test_the_commands_that_are_shown_make_and_undo_the_same_role(site):
     user = Person(site, "DENY ALL PRIVILEGES TO $r", "GRANT MATCH TO $r")
     user.run(f"GRANT READ {NODES} :`a b` TO $r", f"GRANT NOTHING {EDGES} * TO $r")
@@ -320,7 +314,6 @@ def test_the_commands_that_are_shown_make_and_undo_the_same_role(site):
     assert sorted(user.run(*made, "SHOW PRIVILEGES FOR $r")) == rows
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("statement", "said"),
     [
@@ -347,7 +340,6 @@ def test_what_is_refused(site, statement, said):
         Person(site, statement)
 
 
-@pytest.mark.extended
 def test_a_backup_keeps_them(tmp_path):
     shown = "SHOW PRIVILEGES FOR clerk"
     with rayft.open() as db:
@@ -376,7 +368,6 @@ def test_a_restore_does_not_take_a_revoked_database_for_a_denial(tmp_path):
         assert db.query(shown).data() == rows
 
 
-@pytest.mark.extended
 def test_drop_graph_empties_a_database_for_those_who_may(site):
     site.run("CREATE DATABASE scratch")
     for text in (

@@ -18,7 +18,7 @@ from tests.unit.actors.database.gateway.commands.test_roles_over_bolt import (
     started_site,
 )
 
-pytestmark = [pytest.mark.drawn, pytest.mark.fixed_ids]
+pytestmark = [pytest.mark.extended(needs="whole servers"), pytest.mark.drawn, pytest.mark.fixed_ids]
 
 UNIQUE = "CREATE CONSTRAINT one FOR (p:P) REQUIRE p.k IS UNIQUE"
 CONFLICT = "Database.MergeConflict"
@@ -55,7 +55,6 @@ def listed(site: Site, name: str, columns: str, user: str = "ada") -> list[list[
     return site.ask(user, f"SHOW BRANCH CONFLICTS b YIELD {columns}", name)
 
 
-@pytest.mark.extended
 def test_all_conflicts_are_listed_with_labels_keys_and_values(site: Site) -> None:
     name = diverged(
         site,
@@ -109,7 +108,6 @@ RESOLUTIONS = {
 
 
 @pytest.mark.undrawn
-@pytest.mark.extended
 @pytest.mark.parametrize("side", ["PARENT", "BRANCH"])
 @pytest.mark.parametrize("case", RESOLUTIONS)
 def test_either_side_can_win(site: Site, side: str, case: str) -> None:
@@ -122,7 +120,6 @@ def test_either_side_can_win(site: Site, side: str, case: str) -> None:
     assert site.ask("ada", GRAPH, name) == site.ask("ada", GRAPH, f"{name}@b") == merged
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("names", [("a", "a"), ("a", "b")])
 @pytest.mark.parametrize(("side", "kept"), [("PARENT", "STRING"), ("BRANCH", "FLOAT")])
 def test_constraints_that_exclude_each_other(
@@ -137,7 +134,6 @@ def test_constraints_that_exclude_each_other(
     assert site.ask("ada", "SHOW CONSTRAINTS YIELD propertyType", name) == [[kept]]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("parent", "kept"),
     [("CREATE INDEX FOR (p:P) ON (p.k)", "one"), (UNIQUE.replace("one", "two"), "two")],
@@ -169,7 +165,6 @@ def test_the_handle_lists_and_resolves_conflicts(site: Site) -> None:
         assert db.query("MATCH (p) RETURN p.price AS price").single()["price"] == 3
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("user", "by_others", "in_parent", "in_branch"),
     [
@@ -196,7 +191,6 @@ def test_a_merge_confirms_no_guess(
 
 
 @pytest.mark.undrawn
-@pytest.mark.extended
 def test_conflicts_show_only_what_their_user_sees(site: Site) -> None:
     name = diverged(
         site,

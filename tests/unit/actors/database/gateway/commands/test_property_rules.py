@@ -14,7 +14,7 @@ from rayft.graph.authorization.property_conditions import USERNAME, PropertyCond
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from tests.unit.actors.database.gateway.commands.test_roles_over_bolt import FORBIDDEN, started_site
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.extended(needs="whole servers")
 
 # There are enough documents for strings to be read as codes, and for verdicts to be cached.
 DOCUMENTS = """

@@ -20,6 +20,8 @@ from rayft.actors.database.gateway.connections.metrics import Metrics
 from rayft.actors.database.gateway.connections.pages import Pages
 from rayft.actors.database.gateway.security.audit import AuditLog
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 FORBIDDEN = "Security.Forbidden"
 
 
@@ -94,7 +96,6 @@ def test_a_tenant_is_at_home_in_its_database(site: Site) -> None:
     assert site.code("sam", "CREATE INDEX FOR (s:Secret) ON (s.of)") == ""
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("name", ["bank", "vault", "neo4j", "memgraph"])
 def test_a_tenant_reaches_no_other_database(site: Site, name: str) -> None:
     for query in (SECRETS, "CREATE ()", "BACKUP DATABASE", "SHOW INDEXES", "EXPLAIN RETURN 1"):
@@ -163,7 +164,6 @@ def test_aliases_are_shown_to_the_users_of_their_database_or_by_privilege(site: 
     assert site.ask("ali", aliases) == []
 
 
-@pytest.mark.extended
 def test_labels_keys_and_names_are_restricted(site: Site) -> None:
     site.ask("ada", "CREATE (:Card {pin: 1, owner: 'x'}), (:Loan {sum: 2})", "bank")
     site.user("clerk", "ACCESS ON DATABASE bank", "MATCH {*} ON GRAPH bank NODES Card")
@@ -225,7 +225,6 @@ def test_a_replaced_database_starts_without_privileges(site: Site) -> None:
     assert site.ask("ada", "SHOW USER ray PRIVILEGES WHERE graph <> '*'") == []
 
 
-@pytest.mark.extended
 def test_a_connector_reads_changes_without_being_an_administrator(site: Site) -> None:
     site.ask("ada", "ALTER DATABASE shop SET OPTION txLogEnrichment 'DIFF'")
     site.user("kafka", "ACCESS ON DATABASE shop, bank", "MATCH {*} ON GRAPH shop, bank")
@@ -244,7 +243,6 @@ def test_a_connector_reads_changes_without_being_an_administrator(site: Site) ->
     assert [site.code("kafka", query, "shop") for query in both] == [FORBIDDEN] * 2
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("privilege", "query", "other"),
     [
@@ -303,7 +301,6 @@ def test_execute_counts_inside_strings_too(site: Site) -> None:
     assert site.code("eve", "CALL db.propertyKeys() YIELD propertyKey RETURN apoc.version()") == ""
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "query",
     [
@@ -325,7 +322,6 @@ def test_execute_counts_in_what_a_gateway_answers(site: Site, query: str) -> Non
     assert site.code("fay", query) == ""
 
 
-@pytest.mark.extended
 def test_privileges_are_shown_as_neo4j_shows_them(site: Site) -> None:
     site.user("ivy", "READ {of} ON GRAPH shop NODES Secret", "ACCESS ON HOME DATABASE")
     assert site.ask("ivy", "SHOW USER PRIVILEGES WHERE role = 'ivy'", "system") == [
@@ -345,7 +341,6 @@ def test_privileges_are_shown_as_neo4j_shows_them(site: Site) -> None:
     assert site.ask("ada", "SHOW PRIVILEGES AS COMMANDS") == before
 
 
-@pytest.mark.extended
 def test_impersonation(site: Site) -> None:
     site.user("app", "IMPERSONATE (sam, nobody) ON DBMS")
     assert site.ask("app", SECRETS, acting="sam") == [["shop"]]
@@ -375,7 +370,6 @@ def test_impersonation(site: Site) -> None:
     assert site.ask("sam", "MATCH (n:Lost) RETURN n") == []
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "query",
     [

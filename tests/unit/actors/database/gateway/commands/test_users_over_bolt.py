@@ -105,7 +105,6 @@ def test_the_processes_of_a_gateway_count_wrong_passwords_together(cluster: Bolt
     assert cluster.wait(test()) == [name, *refused, name]
 
 
-@pytest.mark.extended
 def test_users_list_and_close_their_own_connections_only(cluster: BoltCluster) -> None:
     owner, other = new_user(cluster, "owner", "reader"), new_user(cluster, "other", "reader")
     listed = "CALL dbms.listConnections() YIELD connectionId, username, userAgent AS agent"
@@ -175,7 +174,6 @@ def test_nobody_else_comes_in(cluster: BoltCluster, auth: Any) -> None:
     assert caught.value.code == "Neo.ClientError.Security.Unauthorized"
 
 
-@pytest.mark.extended
 def test_roles(cluster: BoltCluster) -> None:
     reader = new_user(cluster, "reader_1", "reader")
     editor = new_user(cluster, "editor_1", "editor")
@@ -345,7 +343,6 @@ def test_a_remembered_password_cannot_be_guessed_during_the_wait(
     assert logins.attempt("secret") == ("accepted", 0)
 
 
-@pytest.mark.extended
 def test_guesses_from_an_applications_address_take_turns_with_it(
     cluster: BoltCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -373,7 +370,6 @@ def test_a_new_password_ends_what_was_opened_with_the_old_one(cluster: BoltClust
     assert code(cluster, ("kay", "other"), server=3) == ""
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("change", ["ALTER USER lee SET STATUS SUSPENDED", "DROP USER lee"])
 def test_who_is_suspended_or_dropped_does_nothing_more(cluster: BoltCluster, change: str) -> None:
     ask(cluster, ADMIN, "DROP USER lee IF EXISTS")
@@ -432,7 +428,6 @@ def test_one_connection_and_two_users(cluster: BoltCluster) -> None:
                 assert found == (name,)
 
 
-@pytest.mark.extended
 def test_transactions_of_others_are_their_own(cluster: BoltCluster) -> None:
     one, other = new_user(cluster, "one_1", "editor"), new_user(cluster, "two_1", "editor")
     show = "SHOW TRANSACTIONS YIELD currentQuery, transactionId, username RETURN *"
@@ -447,7 +442,6 @@ def test_transactions_of_others_are_their_own(cluster: BoltCluster) -> None:
         assert ask(cluster, ADMIN, end) == [["Transaction terminated."]]
 
 
-@pytest.mark.extended
 def test_users_and_their_roles_can_be_made_again_from_their_commands(cluster: BoltCluster) -> None:
     odd = "a-b@c.org;--"
     ask(cluster, ADMIN, "CREATE USER $u SET PASSWORD 'secret' CHANGE NOT REQUIRED", u=odd)
@@ -522,7 +516,6 @@ def test_a_lost_password_is_replaced_where_nobody_is_asked(cluster: BoltCluster)
     assert [code(cluster, ("ivy", "new"), server=i) for i in (1, 2, 3)] == ["", "", ""]
 
 
-@pytest.mark.extended
 def test_a_reader_has_projections_of_its_own_and_writes_no_results(cluster: BoltCluster) -> None:
     ask(cluster, ADMIN, "CREATE (:Projected)")
     first, second = ("analyst1", "password"), ("analyst2", "password")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
 from client_fakes import FAILURE, HANDSHAKE, HELLO, LOGON, RESET, SUCCESS, Client, connected
 from router_fakes import Servers, run
 
@@ -26,7 +25,6 @@ async def ended(servers, *clients):
         assert type(servers.arrived.get_nowait()[1]) is Cancel
 
 
-@pytest.mark.extended
 def test_a_defect_in_one_connection_ends_only_that_one(monkeypatch):
     async def test(servers: Servers):
         servers.elect(2, 5)

@@ -13,6 +13,8 @@ from tests.unit.actors.database.gateway.commands.test_roles_over_bolt import (
     started_site,
 )
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 READS = ("ACCESS ON DATABASE shop", "MATCH {*} ON GRAPH shop")
 BRANCHES = "BRANCH ON DATABASE shop"
 PASSWORD = "SET PASSWORD 'secret' CHANGE NOT REQUIRED"
@@ -29,7 +31,6 @@ def administer(site: Site, *statements: str) -> None:
         site.ask("ada", statement)
 
 
-@pytest.mark.extended
 def test_a_merge_needs_what_a_reset_needs(site: Site) -> None:
     administer(site, "CREATE BRANCH adas FROM shop", "USE `shop@adas` CREATE (:Draft)")
     site.user("writer", "ALL ON DATABASE shop", "ALL ON GRAPH shop")
@@ -39,7 +40,6 @@ def test_a_merge_needs_what_a_reset_needs(site: Site) -> None:
     assert site.code("writer", "MERGE BRANCH adas INTO shop") == ""
 
 
-@pytest.mark.extended
 def test_a_read_only_branch_keeps_its_graph(site: Site) -> None:
     site.user("keeper", *READS, BRANCHES)
     site.ask("keeper", "CREATE BRANCH frozen FROM shop")
@@ -51,7 +51,6 @@ def test_a_read_only_branch_keeps_its_graph(site: Site) -> None:
     administer(site, "DROP BRANCH `shop@frozen`")
 
 
-@pytest.mark.extended
 def test_privileges_that_name_a_user_follow_that_user(site: Site) -> None:
     site.user("boss", *READS)
     site.user("wide", READS[0], "IMPERSONATE (*) ON DBMS")
@@ -64,7 +63,6 @@ def test_privileges_that_name_a_user_follow_that_user(site: Site) -> None:
     assert site.code("narrow", "RETURN 1", "shop", "chief") == FORBIDDEN
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("name", "removal", "owner"),
     [
@@ -98,7 +96,6 @@ def test_a_namesake_inherits_nothing(site: Site, name: str, removal: str, owner:
     assert site.ask("ada", drop, "shop", n=name, o=owner) == [[owner]]
 
 
-@pytest.mark.extended
 def test_privileges_on_the_home_database_open_no_later_one_of_its_name(site: Site) -> None:
     site.user("tenant", "ACCESS ON HOME DATABASE", "MATCH {*} ON HOME GRAPH")
     fill, read = "CREATE ({name: 'a', pay: 1})", "MATCH (n) RETURN n.name, n.pay"
@@ -147,7 +144,6 @@ def test_free_memory_is_for_those_who_manage_servers(site: Site) -> None:
     assert site.code("nobody", "FREE MEMORY") == site.code("sam", "FREE MEMORY") == FORBIDDEN
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("in_transaction", [False, True])
 def test_a_statement_without_effect_reports_no_change(site: Site, in_transaction: bool) -> None:
     def updates(statement: str) -> int:

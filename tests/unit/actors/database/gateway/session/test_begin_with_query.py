@@ -88,7 +88,6 @@ def test_a_terminated_transaction_that_only_reads_is_not_committed(asked):
             transaction.commit()
 
 
-@pytest.mark.extended
 def test_a_large_result_goes_on(asked: tuple[BoltCluster, list[Request]]) -> None:
     cluster, _ = asked
     with cluster.driver() as driver:

@@ -11,6 +11,8 @@ from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Pull
 from rayft.bolt.records import decode_messages, encode_records
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 # The last row takes several chunks, and has zeros that look like the end of a message.
 VALUES = [*range(2_000), "\0" * 70_000]
 
@@ -38,7 +40,6 @@ def fetch(ahead, cursor, rows):
     return ahead.take(rows)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("reply_rows", [10_000, 77])
 @pytest.mark.parametrize("page", [1, 10, 667, 2_001, -1])
 def test_the_client_gets_the_pages_that_it_asks_for(page, reply_rows):
@@ -81,7 +82,6 @@ def test_a_discard_needs_the_server_only_while_that_has_rows(pages, has_summary)
     assert ahead.held is None
 
 
-@pytest.mark.extended
 def test_a_transaction_is_not_idle_while_its_client_reads_held_rows(monkeypatch):
     monkeypatch.setattr(limits, "TRANSACTION_IDLE_SECONDS_MAX", 2.0)
     monkeypatch.setattr(Pace, "note", lambda pace, _: setattr(pace, "scale", 64))

@@ -41,6 +41,8 @@ from rayft.graph.storage.digest import digest
 from tests.servers.life.site import Site
 from tests.support.checkers.integrity import check_integrity
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 NUMBER = 0x1122334455667788
 SECRETS = b"secret", struct.pack("<q", NUMBER)
 FILL = (
@@ -83,7 +85,6 @@ def cluster(tmp_path: Path) -> LittleCluster:
     return LittleCluster(1, {1: FileDisk(tmp_path)}, log_size_snapshot_threshold=1_000)
 
 
-@pytest.mark.extended
 def test_deleted_values_leave_all_files_while_writes_go_on(
     cluster: LittleCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -107,7 +108,6 @@ def test_deleted_values_leave_all_files_while_writes_go_on(
     assert digest(server.view()) == digest(server.start().view()) == expected
 
 
-@pytest.mark.extended
 def test_a_witness_erases_its_copy(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "SNAPSHOT_LEASE_SECONDS", 7.0)
     cluster = LittleCluster(2, log_size_snapshot_threshold=1_000)
@@ -129,7 +129,6 @@ def test_a_witness_erases_its_copy(monkeypatch: pytest.MonkeyPatch) -> None:
     assert not any(b"secret" in data for data in witness.disk.files.values())
 
 
-@pytest.mark.extended
 def test_the_statement_names_what_still_holds_values(tmp_path: Path) -> None:
     with rayft.open(tmp_path) as db:
 
@@ -167,7 +166,6 @@ def test_the_statement_names_what_still_holds_values(tmp_path: Path) -> None:
     assert not secrets_in(tmp_path)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("restarts", [False, True])
 def test_a_drop_frees_a_full_disk(cluster: LittleCluster, tmp_path: Path, restarts: bool) -> None:
     def used() -> int:
@@ -219,7 +217,6 @@ def test_a_drop_amid_the_emptying_of_other_files_frees_its_own_file(
     assert sum(server.assembly.snapshots.blocks.base.manifest.lengths.values()) < 100_000
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("days", [0, 2])
 def test_an_archive_keeps_the_log_unless_it_was_given_up(
     cluster: LittleCluster, tmp_path: Path, days: int, monkeypatch: pytest.MonkeyPatch
@@ -234,7 +231,6 @@ def test_an_archive_keeps_the_log_unless_it_was_given_up(
     assert ("archived" in str(holders)) == bool(secrets_in(tmp_path)) == (not days)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("is_killed", [False, True])
 def test_no_server_waits_for_an_archive_that_has_stopped(
     is_killed: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -274,7 +270,6 @@ def test_no_server_waits_for_an_archive_that_has_stopped(
     assert not waits
 
 
-@pytest.mark.extended
 def test_without_holes_the_first_erasure_writes_a_graph_once_and_the_next_one_little(
     cluster: LittleCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -299,7 +294,6 @@ def test_without_holes_the_first_erasure_writes_a_graph_once_and_the_next_one_li
     assert not secrets_in(tmp_path) and check_integrity(cluster.leader().start().view()).valid
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("fault", ["crash", "full disk"])
 def test_an_interrupted_erasure_leaves_no_file_behind(
     fault: str, monkeypatch: pytest.MonkeyPatch
@@ -358,7 +352,6 @@ def erase_and_check(cluster: LittleCluster, folder: Path) -> None:
         assert not any(syndrome_of(file.read_bytes, file.size))  # no trace is in the parity
 
 
-@pytest.mark.extended
 def test_an_erasure_copies_no_live_block(
     cluster: LittleCluster, tmp_path: Path, large: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -375,7 +368,6 @@ def test_an_erasure_copies_no_live_block(
     assert largest.exists() or not has_holes(tmp_path)
 
 
-@pytest.mark.extended
 def test_an_erasure_waits_for_a_digest_rather_than_copy_its_files(
     cluster: LittleCluster, tmp_path: Path, large: Path
 ) -> None:
@@ -403,7 +395,6 @@ sys.exit(view != before)
 """
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("user", ["old state", "process", "hard link", "late hard link"])
 def test_a_file_that_others_use_is_copied_and_stays_as_it_is(
     cluster: LittleCluster, tmp_path: Path, large: Path, user: str, monkeypatch: pytest.MonkeyPatch
@@ -435,7 +426,6 @@ def test_a_file_that_others_use_is_copied_and_stays_as_it_is(
         assert hash(copy.read_bytes()) == hash(before)  # a diff of the bytes takes minutes
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("fault", ["no holes", "refused", "ignored", "stopped"])
 def test_an_erasure_is_complete_although_punching_has_failed(
     cluster: LittleCluster, tmp_path: Path, large: Path, fault: str, monkeypatch: pytest.MonkeyPatch
@@ -456,7 +446,6 @@ def test_an_erasure_is_complete_although_punching_has_failed(
     erase_and_check(cluster, tmp_path)
 
 
-@pytest.mark.extended
 def test_a_file_whose_new_name_cannot_be_locked_is_copied(
     cluster: LittleCluster, tmp_path: Path, large: Path
 ) -> None:
@@ -481,7 +470,6 @@ def test_a_file_that_gets_holes_before_it_is_locked_counts_as_removed(
         assert bytes(files.map("old").view) == b"deadlive"
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("isolation", ["snapshot", "serializable"])
 @pytest.mark.parametrize("statement_count", [1, 40])
 def test_open_transactions_outlast_an_erasure_and_keep_their_conflicts(
@@ -514,7 +502,6 @@ def test_open_transactions_outlast_an_erasure_and_keep_their_conflicts(
     assert not secrets_in(tmp_path)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("has_old_holes", [False, True])
 def test_a_file_on_btrfs_is_copied(cluster, tmp_path, large, has_old_holes, monkeypatch):
     with large.open("rb") as file:

@@ -39,6 +39,8 @@ from tests.servers.life.disks import damaged_places, flip, places_of, scrub
 from tests.support.checkers.integrity import check_integrity
 from tests.unit.actors.database.state_machine.test_many_databases import values
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 NAMES = "one", "two", "three"
 
 
@@ -98,7 +100,6 @@ def digests(server: Server) -> dict[str, bytes]:
     return {one.name: digest(one.view()) for one in server.machine.replica.databases}
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("part", ["top", "texts"])
 @pytest.mark.parametrize("moments", ["same", "same, and a logged write", "different"])
 def test_three_damaged_servers_repair_each_other(
@@ -121,7 +122,6 @@ def test_three_damaged_servers_repair_each_other(
     assert all(digests(server.start()) == expected for server in cluster.all)
 
 
-@pytest.mark.extended
 def test_a_database_that_is_damaged_everywhere_heals_block_by_block() -> None:
     cluster = Cluster()
     cluster.add("one")
@@ -133,7 +133,6 @@ def test_a_database_that_is_damaged_everywhere_heals_block_by_block() -> None:
     assert all(digests(server) == expected for server in cluster.all)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("size", [1, 3])
 @pytest.mark.parametrize("part", ["top", "texts"])
 def test_a_block_that_no_other_server_has_is_restored_by_parity(part: str, size: int) -> None:
@@ -180,7 +179,6 @@ def journal_place(server):
     return next(p for p in places_of(server, "one") if p not in present and b"Event" in read(p))
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("size", [1, 3])
 def test_a_past_that_is_damaged_at_the_start_is_restored_by_parity(size):
     cluster, bookmarks = with_past(size)
@@ -221,7 +219,6 @@ def test_a_past_that_is_mended_before_a_checkpoint_gets_the_missed_writes():
     assert values(events_at(cluster, missed)) == [3]
 
 
-@pytest.mark.extended
 def test_a_past_that_lacks_writes_of_a_checkpoint_does_not_come_back():
     cluster, missed, mend = without_past()
     (server,) = cluster.all
@@ -243,7 +240,6 @@ def test_a_past_that_lacks_writes_of_a_checkpoint_does_not_come_back():
     cluster.await_repair()
 
 
-@pytest.mark.extended
 def test_a_lost_past_does_not_hinder_the_repair_of_the_present():
     cluster, _, _ = without_past()
     (server,) = cluster.all
@@ -278,7 +274,6 @@ def harm(server: Server, what: str) -> None:
         disk.remove(manifest if what == "no manifest" else newest)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("size", [1, 3])
 @pytest.mark.parametrize("what", ["head", "manifest", "no manifest", "table", "catalog"])
 def test_what_all_databases_need_is_stored_twice(
@@ -302,7 +297,6 @@ def test_what_all_databases_need_is_stored_twice(
         assert server.start().assembly.case is None
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("copies_bytes_max", [0, 2**20])
 @pytest.mark.parametrize("what", ["short file", "no file"])
 def test_servers_that_have_each_lost_a_file_repair_each_other(
@@ -340,7 +334,6 @@ def test_a_lost_file_costs_a_server_alone_only_the_databases_in_it() -> None:
     assert not any(file.loss for file in server.assembly.snapshots.blocks.base.files.values())
 
 
-@pytest.mark.extended
 def test_the_only_good_copy_may_come_back_late() -> None:
     cluster = Cluster()
     cluster.add("one")
@@ -357,7 +350,6 @@ def test_the_only_good_copy_may_come_back_late() -> None:
     assert digests(a) == digests(b) == digests(away)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("part", ["top", "texts"])
 def test_a_server_alone_starts_though_a_logged_write_needs_a_damaged_block(part: str) -> None:
     cluster = Cluster(1)
@@ -379,7 +371,6 @@ def test_a_server_alone_starts_though_a_logged_write_needs_a_damaged_block(part:
     assert not any(b"needle 1 " in base.read(row[0]) for row in base.table.rows().tolist())
 
 
-@pytest.mark.extended
 def test_a_fault_that_passes_costs_no_logged_write() -> None:
     cluster = Cluster(1)
     (server,) = cluster.all
@@ -412,7 +403,6 @@ WORDS = "CREATE FULLTEXT INDEX words FOR (n:N) ON EACH [n.one]"
 NEEDLES = "CALL db.index.fulltext.queryNodes('words', 'needle') YIELD node RETURN count(*)"
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("block", [0, 2, 3, 4], ids=["list", "segment", "documents", "terms"])
 @pytest.mark.parametrize("is_used", [False, True])
 def test_a_damaged_search_index_without_any_copy_is_built_again(block: int, is_used: bool) -> None:
@@ -491,7 +481,6 @@ def test_a_server_starts_after_the_base_of_a_restored_branch_was_damaged() -> No
     assert server.start().machine.replica.databases.suspended == {branch.record.number}
 
 
-@pytest.mark.extended
 def test_a_new_server_gets_the_other_databases_of_a_damaged_one() -> None:
     cluster = Cluster(1)
     (server,) = cluster.all
@@ -506,7 +495,6 @@ def test_a_new_server_gets_the_other_databases_of_a_damaged_one() -> None:
     assert new.machine.replica.databases.named("two").view().node_count == 650
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(("is_suspended", "restarts"), [(False, True), (True, False)])
 def test_a_last_good_copy_that_lags_is_brought_up_to_date(
     is_suspended: bool, restarts: bool
@@ -539,7 +527,6 @@ def test_a_last_good_copy_that_lags_is_brought_up_to_date(
     assert digests(a)["one"] == expected
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("is_suspended", [False, True])
 def test_a_server_that_is_behind_does_not_give_up_the_last_good_copy(is_suspended: bool) -> None:
     cluster = Cluster()
@@ -575,7 +562,6 @@ def test_a_superseded_checkpoint_with_damage_is_not_sent_further(
     assert snapshots.lend(2, *mark_of(old)) == snapshots.newest() != old
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("size", [1, 3])
 def test_a_block_that_rots_while_it_is_in_use_restarts_the_server(size: int) -> None:
     cluster = Cluster(size)

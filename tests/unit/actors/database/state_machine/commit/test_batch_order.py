@@ -17,6 +17,8 @@ from tests.unit.actors.database.state_machine.commit.test_distant_majority impor
     in_flight,
 )
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 ROWS = 12
 LOAD = (
     f"UNWIND range(1, {ROWS}) AS i CALL (i) {{ CREATE (:N {{i: i}}) }} "
@@ -53,7 +55,6 @@ def test_no_batch_follows_one_that_raft_has_refused(reason):
     assert (told(servers.reply(request)), stored(servers)) == (2, [1, 2])
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seeds", [range(20), pytest.param(range(20, 400), marks=pytest.mark.slow)])
 def test_the_committed_batches_are_the_first_ones_under_random_faults(monkeypatch, seeds):
     counts = set()

@@ -11,6 +11,8 @@ from rayft.graph.storage.write_set import WriteSet
 from tests.unit.actors.database.state_machine.commit import test_change_log as capture
 from tests.unit.actors.database.state_machine.commit.test_long_writes import Bench
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 # Half of the nodes have the score that the transactions set. Each node has the degree 1.
 SETUP = (
     "UNWIND range(0, 99) AS i CREATE (s:S {id: i, score: i % 2 * 5.0, kind: 'a'})-[:R]->(s)",
@@ -36,7 +38,6 @@ def scores(bench, key="score"):
     return root.node_property(root.scan_nodes("S", 0, 1000)[0], key).to_list()
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("way", ["short", "long", "long and begun"])
 @pytest.mark.parametrize(
     ("statements", "expected"),

@@ -205,7 +205,6 @@ def test_identifiers_that_are_not_valid() -> None:
         assert error.value.code == "Neo.ClientError.ChangeDataCapture.InvalidIdentifier"
 
 
-@pytest.mark.extended
 def test_the_log_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("rayft.graph.storage.cdc.change_log.CHANGE_LOG_BYTES_MAX", 50_000)
     machines = started()

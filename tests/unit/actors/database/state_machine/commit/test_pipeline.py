@@ -27,6 +27,8 @@ from tests.support.make_request import Autocommit
 from tests.unit.actors.database.state_machine.forks.test_branches import TRIAL, Branches
 from tests.unit.actors.database.state_machine.test_many_databases import code, values
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 # The steps that every write passes. Nothing may fail once its keys are published.
 STEPS = [("_prepare", False), ("_prepare", True), ("_publish_keys", False)]
 WRITE = "MATCH (h:Hub) SET h.n = h.n + 1 CREATE (h)-[:R]->(:Victim {id: h.n, text: 'victim'})"
@@ -88,8 +90,7 @@ def assert_head_is_the_log(bench: Branches) -> None:
     assert (head.changes.next, head.changes.mode) == (replayed.changes.next, replayed.changes.mode)
 
 
-@pytest.mark.extended
-@pytest.mark.parametrize("capture", ["OFF", pytest.param("FULL", marks=pytest.mark.extended)])
+@pytest.mark.parametrize("capture", ["OFF", "FULL"])
 @pytest.mark.parametrize("kind", KINDS)
 def test_the_head_equals_the_replayed_log(
     monkeypatch: pytest.MonkeyPatch, kind: str, capture: str

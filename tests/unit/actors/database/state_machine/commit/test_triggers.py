@@ -21,7 +21,7 @@ from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from tests.support.checkers.integrity import check_integrity
 from tests.support.make_request import Autocommit, make_request
 
-pytestmark = [pytest.mark.drawn, pytest.mark.fixed_ids]
+pytestmark = [pytest.mark.extended(needs="whole servers"), pytest.mark.drawn, pytest.mark.fixed_ids]
 
 PHASES = ("BEFORE", "AFTER")
 AUDIT = "UNWIND createdVertices AS v CREATE (:Audit {of: v.id})"
@@ -132,7 +132,6 @@ VARIABLES = [
 ]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("phase", PHASES)
 def test_the_variables_have_the_net_changes_of_a_transaction(phase: str) -> None:
     bench = Bench(GRAPH)
@@ -159,7 +158,6 @@ def test_only_its_own_event_fires_a_trigger_and_no_trigger_does(phase: str) -> N
     assert bench.rows("MATCH (l:Log) RETURN l.by ORDER BY l.by") == ["any", "node"]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("statement", "reason"),
     [
@@ -191,7 +189,6 @@ def test_a_wrong_definition_is_refused(statement: str, reason: bytes) -> None:
     assert bench.rows("SHOW TRIGGERS YIELD `trigger name`") == ["taken"]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("phase", ["before", "afterAsync"])
 @pytest.mark.parametrize(
     ("value", "expected"),
@@ -235,7 +232,6 @@ def test_the_parameters_and_helpers_of_apoc(phase: str, value: str, expected: An
 NOTE = "(:RayftWrite {write: 'w', task: 0})"
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("event", "queries", "count"),
     [
@@ -251,7 +247,6 @@ def test_only_a_note_of_progress_fires_nothing(event: str, queries: list[str], c
     assert bench.rows("MATCH (l:Log) RETURN count(l)") == [count]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("kind", ["statement", "snapshot", "serializable", "long", "long commit"])
 def test_triggers_supply_what_constraints_require(
     kind: str, monkeypatch: pytest.MonkeyPatch
@@ -340,7 +335,6 @@ def test_a_trigger_fires_for_the_writes_behind_it_in_its_own_batch() -> None:
 REFUSING = "UNWIND createdVertices AS v CREATE (:Audit {of: v.id}) WITH v SET v.part = 6 / v.id"
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("kind", ["statement", "snapshot", "serializable", "long"])
 def test_an_error_before_the_commit_refuses_its_transaction_alone(
     kind: str, monkeypatch: pytest.MonkeyPatch
@@ -370,7 +364,6 @@ def test_a_constraint_that_a_trigger_breaks_is_not_offered_for_a_retry() -> None
     assert bench.reply(bench.commit("CREATE ({id: 1})")).head == HOOK_FAILED
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("is_long", [False, True])
 def test_an_error_after_the_commit_is_shown_and_stops_nothing(
     is_long: bool, monkeypatch: pytest.MonkeyPatch
@@ -385,7 +378,6 @@ def test_an_error_after_the_commit_is_shown_and_stops_nothing(
     assert "/ by zero" in bench.rows("SHOW TRIGGERS YIELD `last error`")[0]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("phase", PHASES)
 @pytest.mark.parametrize(
     ("statement", "reason"),
@@ -446,7 +438,6 @@ def room_refusal() -> None:
 COUNTING = "MATCH (c:Counter) SET c.n = c.n + size(createdVertices)"
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("phase", PHASES)
 @pytest.mark.parametrize("serializable", [False, True])
 def test_the_triggers_of_open_transactions_lose_no_update(phase: str, serializable: bool) -> None:
@@ -466,7 +457,6 @@ def test_a_transaction_does_not_overwrite_what_a_trigger_has_written() -> None:
     assert bench.rows("MATCH (c:Counter) RETURN c.n") == [11]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("explicit", [False, True])
 @pytest.mark.parametrize(
     ("phase", "statement", "holds"), [("BEFORE", COUNTING, True), ("AFTER", COUNTING, False)]
@@ -568,7 +558,6 @@ def test_an_entity_that_is_gone_when_its_trigger_runs_is_left_out() -> None:
 
 
 @pytest.mark.undrawn
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(2))
 def test_each_committed_change_has_one_record_whichever_leaders_die(seed: int) -> None:
     rng, cluster = Random(seed), LittleCluster(log_size_snapshot_threshold=25)
@@ -609,7 +598,6 @@ def test_each_committed_change_has_one_record_whichever_leaders_die(seed: int) -
     assert acknowledged and inherited and len(written) < len(sent), "the leaders died amid work"
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("phase", PHASES)
 def test_a_predefined_variable_shows_what_its_trigger_has_written(phase: str) -> None:
     adds = "UNWIND createdVertices AS v UNWIND [1, 2, 3] AS i SET v.k = createdVertices[0].k + 1"

@@ -25,6 +25,8 @@ from rayft.bolt.records import decode_messages
 from rayft.graph.storage.digest import digest
 from tests.unit.actors.database.state_machine.test_many_databases import Bench, code, values
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 TRIAL = "one@trial"
 DIFF = "CALL rayft.branch.diff() YIELD change, entity, before, after RETURN *"
 
@@ -190,7 +192,6 @@ def test_a_merge_that_raft_refuses_is_undone(bench: Branches) -> None:
     assert (bench.names("one"), bench.names(TRIAL)) == (["a", "b", "d"], ["a", "b", "c"])
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("database", "meanwhile", "attempts", "outcome"),
     [
@@ -420,7 +421,6 @@ def run_history(seed: int, steps: int) -> None:
         assert contents(bench, f"one@{bookmark}") == dump, (seed, bookmark)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(2))
 def test_branches_equal_databases_built_alone_and_past_states_their_dumps(seed: int) -> None:
     run_history(seed, 80)

@@ -36,6 +36,8 @@ from tests.support.make_request import Autocommit
 from tests.unit.actors.database.state_machine.forks.test_branches import Branches, rows
 from tests.unit.actors.database.state_machine.test_many_databases import NAMES, code, values
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 HOUR = 3_600
 
 
@@ -109,7 +111,6 @@ def bench() -> History:
     return History()
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("work", [0, 100, past.WORK_MAX])
 def test_each_write_leaves_a_state_that_outlasts_restarts_and_leaders(
     bench: History, work: int, monkeypatch: pytest.MonkeyPatch
@@ -250,7 +251,6 @@ def test_a_reset_brings_a_state_back_and_can_be_undone(bench: History) -> None:
     assert bench.names("one") == ["c"]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("on_error", ["FAIL", "CONTINUE"])
 def test_a_reset_ends_a_statement_that_commits_in_batches(bench: History, on_error: str) -> None:
     _, first = bench.write_at("UNWIND ['a', 'b', 'c'] AS name CREATE (:P {name: name})")
@@ -328,7 +328,6 @@ def test_a_log_with_a_reset_replays_on_a_backup_from_before_its_state(bench: His
         replayed(*backups[2])
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("end", ["time", "erase", "off", "drop"])
 def test_deleted_data_leaves_the_checkpoints_with_its_past(bench: History, end: str) -> None:
     secret = 0x0123456789ABCDEF
@@ -377,7 +376,6 @@ def test_a_past_state_cannot_be_named_while_a_restore_is_on_its_way(bench: Histo
     assert b"is being restored" in bench.leader.take()[reset.id].body
 
 
-@pytest.mark.extended
 def test_the_oldest_states_go_when_the_past_outgrows_its_limit(bench: History) -> None:
     bench.write_at("UNWIND range(1, 8000) AS i CREATE ()")
     states = []
@@ -415,7 +413,6 @@ def test_a_database_without_the_option_stores_no_past() -> None:
     assert not replica.pasts and list(replica.capture()[1]) == [0, 1]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("work", [0, past.WORK_MAX])
 def test_a_past_has_the_backlogs_from_the_end_of_an_upgrade_on(
     work: int, monkeypatch: pytest.MonkeyPatch

@@ -9,6 +9,8 @@ from tests.unit.actors.database.state_machine.forks.test_branches import rows
 from tests.unit.actors.database.state_machine.forks.test_past import HOUR, History
 from tests.unit.actors.database.state_machine.test_many_databases import code, values
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 YEARS = 10 * 365 * 24 * HOUR
 WRONG = pytest.mark.parametrize("wrong", [-YEARS, -2 * HOUR, 2 * HOUR, YEARS])
 
@@ -44,7 +46,6 @@ def write_once_wrongly(bench: History, change, wrong: int) -> dict[str, tuple[st
     return states
 
 
-@pytest.mark.extended
 @WRONG
 def test_each_moment_names_its_state_after_a_measured_step(bench: History, wrong: int) -> None:
     states = write_once_wrongly(bench, step, wrong)
@@ -56,7 +57,6 @@ def test_each_moment_names_its_state_after_a_measured_step(bench: History, wrong
     assert bench.names("one") == list("abcd")
 
 
-@pytest.mark.extended
 @WRONG
 def test_an_ambiguous_moment_is_refused_with_its_bookmarks(bench: History, wrong: int) -> None:
     states = write_once_wrongly(bench, hand_over, wrong)
@@ -99,7 +99,6 @@ def test_skew_between_leaders_refuses_no_moment(bench: History, skew: int) -> No
     assert values(bench.at(bench.moment())) == list("abcde")
 
 
-@pytest.mark.extended
 @WRONG
 @pytest.mark.parametrize("change", [step, hand_over])
 def test_a_wrong_clock_deletes_no_past_and_keeps_none(bench: History, change, wrong: int) -> None:
@@ -117,7 +116,6 @@ def test_a_wrong_clock_deletes_no_past_and_keeps_none(bench: History, change, wr
     assert [code(bench.at(one)) for one in (first, second)] == ["PastUnavailable"] * 2
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("clocks", [[120], [2 * HOUR], [YEARS], [YEARS, 0]], ids=str)
 def test_states_expire_on_time_after_steps(bench: History, clocks: list[int]) -> None:
     first = bench.put("a")
@@ -137,7 +135,6 @@ def test_states_expire_on_time_after_steps(bench: History, clocks: list[int]) ->
     assert code(bench.at(second)) == "PastUnavailable"
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("wrong", [0, YEARS])
 def test_a_step_brings_no_state_back_for_another_leader(bench: History, wrong: int) -> None:
     _, first = bench.put("a")
@@ -149,7 +146,6 @@ def test_a_step_brings_no_state_back_for_another_leader(bench: History, wrong: i
     assert (code(bench.at(first)), values(bench.at(second))) == ("PastUnavailable", ["a", "b"])
 
 
-@pytest.mark.extended
 @WRONG
 @pytest.mark.parametrize(("there", "back"), [(step, hand_over), (hand_over, step)])
 def test_half_of_a_detour_expires_nothing(bench: History, there, back, wrong: int) -> None:
@@ -161,7 +157,6 @@ def test_half_of_a_detour_expires_nothing(bench: History, there, back, wrong: in
     assert [code(bench.at(one)) for one in bookmarks] == [""] * 6
 
 
-@pytest.mark.extended
 def test_a_former_leaders_step_expires_no_later_state(bench: History) -> None:
     step(bench, YEARS)
     hand_over(bench, 0)

@@ -19,6 +19,8 @@ from rayft.actors.tools.backup.standby.database import NotFollowing, Standby
 from rayft.actors.tools.backup.standby.take_over import take_over
 from rayft.graph.library.procedures.cdc_procedures import INVALID
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 
 @pytest.fixture(autouse=True)
 def no_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -33,7 +35,6 @@ def catch_up(standby: StandbyCluster, *, replace: bool = False) -> list[str]:
     return said
 
 
-@pytest.mark.extended
 def test_a_second_cluster_follows() -> None:
     query = (
         "MATCH (a) OPTIONAL MATCH (a)-[r]->(b) RETURN elementId(a), a.x, r.y, b.x ORDER BY id(a)"
@@ -110,7 +111,6 @@ def nodes(driver: neo4j.Driver) -> int:
     return int(driver.execute_query("MATCH (n) RETURN count(n)").records[0][0])
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "error", [SessionExpired("no reader"), refusal(INVALID)], ids=["dead", "behind"]
 )
@@ -127,7 +127,6 @@ def test_the_leaders_answer_if_the_readers_do_not(drivers: Any, error: Exception
         assert not any("trying again" in line for line in said)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "error",
     [
@@ -155,7 +154,6 @@ def test_each_step_is_tried_again(drivers: Any, error: Exception) -> None:
     assert {"BACKUP DATABASE", "RESTORE DATABASE PART"} < set(failed)
 
 
-@pytest.mark.extended
 def test_a_batch_that_was_committed_late_is_passed_over(drivers: Any) -> None:
     source, target = drivers
 
@@ -177,7 +175,6 @@ def test_a_refusal_of_the_leader_ends_it(drivers: Any, code: str) -> None:
         catch_up(StandbyCluster(Faulty(drivers[0], refuse), "there", drivers[1]))
 
 
-@pytest.mark.extended
 def test_a_cluster_that_took_over_meanwhile_is_not_replaced(drivers: Any) -> None:
     source, target = drivers
 
@@ -192,7 +189,6 @@ def test_a_cluster_that_took_over_meanwhile_is_not_replaced(drivers: Any) -> Non
     catch_up(StandbyCluster(source, "there", target), replace=True)
 
 
-@pytest.mark.extended
 def test_all_databases_are_followed(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(standby_cluster, "DIRECTORY_SECONDS", 0.0)
 

@@ -24,6 +24,8 @@ from rayft.actors.tools.backup.standby.take_over import take_over
 from rayft.actors.tools.backup.upload import Uploader
 from tests.servers.life.site import ADMINISTRATOR, PASSWORD, Site
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 Capture = pytest.CaptureFixture[str]
 
 
@@ -78,7 +80,6 @@ def before_each_upload(monkeypatch: pytest.MonkeyPatch, act: Callable[[], object
     monkeypatch.setattr(Uploader, "send", lambda *given: (act(), send(*given)))
 
 
-@pytest.mark.extended
 def test_a_database_is_copied_anew(
     pair: Pair, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
@@ -110,7 +111,6 @@ def test_a_database_is_copied_anew(
     assert seen[-1][0] == pair.count("older") == 3
 
 
-@pytest.mark.extended
 def test_stopped_databases_are_whole(pair: Pair, capsys: Capture) -> None:
     pair.source.run("CREATE DATABASE archive")
     for name in ("archive", "sales"):
@@ -127,7 +127,6 @@ def test_stopped_databases_are_whole(pair: Pair, capsys: Capture) -> None:
     pair.until(lambda _: pair.count("archive") == 9001)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("is_lost", [False, True])
 def test_what_is_behind_is_said(pair: Pair, capsys: Capture, is_lost: bool) -> None:
     pair.target.run("ALTER DATABASE neo4j SET ACCESS READ ONLY")
@@ -147,7 +146,6 @@ def test_what_is_behind_is_said(pair: Pair, capsys: Capture, is_lost: bool) -> N
     assert warning in said.err and not pair.problems()
 
 
-@pytest.mark.extended
 def test_later_denials_hold_on_the_standby(pair: Pair, capsys: Capture) -> None:
     def on(site: Site, *statements: str) -> None:
         for statement in statements:
@@ -175,7 +173,6 @@ def test_later_denials_hold_on_the_standby(pair: Pair, capsys: Capture) -> None:
     assert seen("neo4j") == 0 and "without CREATE ROLE late" in capsys.readouterr().err
 
 
-@pytest.mark.extended
 def test_denials_that_an_older_release_cannot_send_are_named(
     pair: Pair, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -199,7 +196,6 @@ def refusal_code(pair: Pair, reason: str) -> str:
     return re.findall(r"--confirm (\w+)", str(refusal.value))[0]
 
 
-@pytest.mark.extended
 def test_an_empty_source_needs_a_decision(pair: Pair) -> None:
     with Site(1) as pair.source:
         refusal_code(pair, "is another cluster")
@@ -211,7 +207,6 @@ def test_an_empty_source_needs_a_decision(pair: Pair) -> None:
         refusal_code(pair.restart(replace=True, confirmed=code), "is another cluster")
 
 
-@pytest.mark.extended
 def test_writes_after_a_take_over_need_a_decision(pair: Pair) -> None:
     take_over(pair.target.driver_of())
     pair.restart(replace=True).until()  # nothing was written
@@ -224,7 +219,6 @@ def test_writes_after_a_take_over_need_a_decision(pair: Pair) -> None:
     assert (pair.count("sales"), pair.problems()) == (2, "")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("hours", [-1, 1])
 def test_no_clock_decides_which_take_over_was_the_last(pair: Pair, hours: int) -> None:
     runtime = pair.target.servers[0].machine.executor.runtime
@@ -240,7 +234,6 @@ def test_no_clock_decides_which_take_over_was_the_last(pair: Pair, hours: int) -
     assert pair.count("sales") == 3
 
 
-@pytest.mark.extended
 def test_a_user_who_may_not_restore_the_source_can_follow_it(pair: Pair) -> None:
     source = pair.source
     source.run(f"CREATE USER copier SET PASSWORD '{PASSWORD}' CHANGE NOT REQUIRED")
@@ -252,7 +245,6 @@ def test_a_user_who_may_not_restore_the_source_can_follow_it(pair: Pair) -> None
     pair.restart().until(lambda _: pair.count("sales") == 2)
 
 
-@pytest.mark.extended
 def test_no_copy_arrives_after_a_take_over(pair: Pair, monkeypatch: pytest.MonkeyPatch) -> None:
     pair.source.run("CREATE OR REPLACE DATABASE neo4j")
     before_each_upload(monkeypatch, lambda: take_over(pair.target.driver_of()))

@@ -19,6 +19,8 @@ from rayft.actors.tools.client.handle_result import Result
 from rayft.bolt import status as codes
 from rayft.graph.algorithms import array_procedures
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 GRAPH = """
 CREATE (o:Other), (a:P {name: 'a', age: 1, x: [0.5, 1.0], odd: [1], rare: [1.0, 2.0]}),
   (b:P {name: 'b', age: 2, x: [1.5, 2.0], odd: [1, 2]}), (c:P {name: 'c', x: [2.5, 3.0], odd: [1]}),
@@ -49,7 +51,6 @@ def subgraph(request, db, monkeypatch):
     return lambda **features: db.subgraph("P", "R", **features)
 
 
-@pytest.mark.extended
 def test_a_subgraph_and_the_way_back(db, subgraph):
     graph = subgraph(
         features={"name": None, "age": -1, "x": None, "rare": (0, 0)}, edge_features="w"
@@ -67,7 +68,6 @@ def test_a_subgraph_and_the_way_back(db, subgraph):
     assert graph.edge_features["w"].tolist() == [weights[i] for i in graph.relationship_ids]
 
 
-@pytest.mark.extended
 def test_features_that_make_no_array(subgraph, monkeypatch):
     for features, message in [
         ("age", "has no property 'age'"),
@@ -102,7 +102,6 @@ def test_a_misspelt_name_gets_a_warning(db, caplog):
         assert words.replace("`", "") in caplog.text.replace("`", "")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("length", [2, 64])
 @pytest.mark.parametrize(
     ("dtype", "stored"),
@@ -148,7 +147,6 @@ def test_a_column_as_an_array(db, values, expected, dtype):
         assert_array_equal(result.to_numpy()["x"], np.array(expected, dtype), strict=True)
 
 
-@pytest.mark.extended
 def test_all_blocks_of_a_dataset_have_the_same_matrices(db):
     from ray.data.block import BlockAccessor
 
@@ -177,7 +175,6 @@ def drawn(sampler):
     return [one.tolist() for one in (*arrays, sampler.walks(ids, 5, seed=4))]
 
 
-@pytest.mark.extended
 def test_one_state_on_all_servers_despite_writes_and_a_failover():
     with BoltCluster() as cluster:
         leader = cluster.leader()
@@ -239,7 +236,6 @@ def test_an_epoch_starts_at_each_node_once(db):
     asyncio.run(run())
 
 
-@pytest.mark.extended
 def test_a_user_samples_only_what_the_user_may_see():
     settings = AuthenticationSettings(True, ("ada", passwords.hash_password("her password")))
     with BoltCluster(1, settings) as cluster:

@@ -16,6 +16,8 @@ import rayft
 from rayft.actors.tools.client.bulk.batch_writer import BatchWriter
 from rayft.actors.tools.transfer import importer
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 ROWS = [{"a": n % 5, "b": n // 5, "line": n, "text": f"t{n}"} for n in range(20)]
 ENDS: dict[str, Any] = {"start": ("N", "a"), "end": ("N", "b")}
 NEW_ENDS: dict[str, Any] = {"start": ("M", "a"), "end": ("M", "b"), "missing_nodes": "create"}
@@ -81,7 +83,6 @@ IMPORTS: dict[str, tuple[Callable[[rayft.Database], Any], list[int]]] = {
 }
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("kind", IMPORTS)
 def test_the_same_rows_are_created_once(db: rayft.Database, intrude: Intrude, kind: str) -> None:
     call, expected = IMPORTS[kind]
@@ -122,7 +123,6 @@ def test_a_deleted_match_is_created(db: rayft.Database, intrude: Intrude) -> Non
     assert db.import_relationships(ROWS, "R", key="line", **ENDS).relationships_created == 1
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("write", range(3))
 @pytest.mark.parametrize("is_same_import", [False, True])
 def test_a_foreign_key_has_one_relationship(
@@ -140,7 +140,6 @@ def test_a_foreign_key_has_one_relationship(
     assert (pairs, counts(db)) == ([[11, 1], [12, 2]], [4, 2])
 
 
-@pytest.mark.extended
 def test_threads_with_many_batches(db: rayft.Database, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(importer, "BATCH_BYTES", 300)
     barrier = Barrier(4)

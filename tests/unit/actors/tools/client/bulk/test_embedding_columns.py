@@ -17,6 +17,8 @@ from rayft.graph.storage.write_set_codec import decode, has_matrices
 from rayft.graph.values.nested.float_lists import FloatLists
 from rayft.graph.values.nested.list_tables import ObjectLists
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 ROWS, WIDTH = 200, 12
 MATRIX = np.random.default_rng(0).random((ROWS, WIDTH)).astype(np.float16).astype(np.float32)
 ARRAYS = [None if row % 7 == 3 else MATRIX[row] for row in range(ROWS)]
@@ -70,7 +72,6 @@ def values(db):
     return [row[0] for row in db.query(VALUES)]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("kind", FRAMES)
 def test_no_number_becomes_an_object(db, unpacked, kind):
     db.import_nodes(FRAMES[kind](), "Chunk", key="id")
@@ -78,7 +79,6 @@ def test_no_number_becomes_an_object(db, unpacked, kind):
     assert values(db) == LISTS
 
 
-@pytest.mark.extended
 def test_a_later_import_and_a_refresh_replace_embeddings(db):
     db.import_nodes(table(LISTS[:0:-1]), "Chunk", key="id")
     db.import_nodes(table(FIXED), "Chunk", key="id")
@@ -90,7 +90,6 @@ def test_a_later_import_and_a_refresh_replace_embeddings(db):
         db.import_nodes(table(FIXED), "Chunk", key="e")
 
 
-@pytest.mark.extended
 def test_lists_that_are_no_matrix_keep_their_values(db):
     frame = {"id": [0, 1], "a": [[0.5] * 8, [0.5] * 10], "b": [[1] * 8] * 2}
     for source in (pa.table(frame), pa.table(frame).to_pandas()):
@@ -99,7 +98,6 @@ def test_lists_that_are_no_matrix_keep_their_values(db):
         assert repr(list(found.single())) == repr([frame["a"], frame["b"]])
 
 
-@pytest.mark.extended
 def test_a_parquet_file_is_read_as_a_matrix(db, unpacked, tmp_path):
     pq.write_table(table(pa.array(ARRAYS)), tmp_path / "chunks.parquet")
     db.import_files(tmp_path / "chunks.parquet")
@@ -138,7 +136,6 @@ def listed(monkeypatch, unpacked):
     return unpacked
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "statement",
     [
@@ -167,7 +164,6 @@ LAST_ROWS = [
 ]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("last", LAST_ROWS)
 @pytest.mark.parametrize("other", [0, LONG])
 def test_rows_with_embeddings_keep_their_values(db, last, other):

@@ -16,6 +16,8 @@ from rayft.actors.tools.client.bulk.batch_writer import BatchWriter
 from rayft.actors.tools.client.display import warned
 from tests.unit.actors.tools.client.both_kinds import KINDS, Servers, new_handle, started
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 
 @pytest.fixture(scope="module", params=KINDS)
 def servers(request: pytest.FixtureRequest) -> Iterator[Servers]:
@@ -40,7 +42,6 @@ def size(db: rayft.Database) -> list[int]:
     return db.query("RETURN COUNT { () }, COUNT { ()-->() }").single().values()
 
 
-@pytest.mark.extended
 def test_a_folder_is_imported_once(db: rayft.Database) -> None:
     done = db.import_files("club")
     assert (done.nodes_created, done.relationships_created) == (5, 3)
@@ -50,7 +51,6 @@ def test_a_folder_is_imported_once(db: rayft.Database) -> None:
     assert re.search(r"neo4j.*5 nodes, 3 relationships.*bolt://127", db._repr_html_())
 
 
-@pytest.mark.extended
 def test_a_mapping_of_the_command(servers: Servers, db: rayft.Database) -> None:
     with pytest.raises(SystemExit, match="0"):
         main(["import", "club", "--save-mapping", "club.yaml", "-a", servers.address()])
@@ -58,7 +58,6 @@ def test_a_mapping_of_the_command(servers: Servers, db: rayft.Database) -> None:
     assert size(db) == [5, 3]
 
 
-@pytest.mark.extended
 def test_vectors_of_the_wrong_length_are_warned_of(
     servers: Servers, db: rayft.Database, capsys: Any, caplog: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -76,7 +75,6 @@ def test_vectors_of_the_wrong_length_are_warned_of(
         assert capsys.readouterr().err.count("warning: The vector index") == 1
 
 
-@pytest.mark.extended
 def test_the_command_refreshes(
     servers: Servers, db: rayft.Database, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -97,7 +95,6 @@ def test_the_command_refreshes(
     assert size(db) == [3, 1]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("by_mapping", [False, True])
 def test_files_of_neptune(servers: Servers, db: rayft.Database, by_mapping: bool) -> None:
     Path("v.csv").write_text(
@@ -127,7 +124,6 @@ def test_files_of_neptune(servers: Servers, db: rayft.Database, by_mapping: bool
     assert db.refresh_files(*paths, column="e.~id=:IGNORE").unchanged == 5
 
 
-@pytest.mark.extended
 def test_flags_still_describe_a_file_of_neptune(db: rayft.Database) -> None:
     Path("v.csv").write_text("~id,~label\n1,airport\n")
     db.import_files(nodes={"Place": "v.csv"}, id="~id")
@@ -135,7 +131,6 @@ def test_flags_still_describe_a_file_of_neptune(db: rayft.Database) -> None:
     assert found == [["Place"], {"~id": 1, "~label": "airport"}]
 
 
-@pytest.mark.extended
 def test_an_open_question_names_the_arguments_that_answer_it(db: rayft.Database) -> None:
     Path("days.csv").write_text("id,day\n1,01/02/2024\n2,03/04/2024\n")
     with pytest.raises(rayft.FrameError, match="add dates='dmy'"):
@@ -150,7 +145,6 @@ def test_rows_that_are_left_out_cause_a_warning(db: rayft.Database) -> None:
         assert db.import_files("ages.csv").rows_skipped == 1
 
 
-@pytest.mark.extended
 def test_a_script_goes_on_after_its_correction(db: rayft.Database) -> None:
     start = "CREATE INDEX FOR (n:N) ON (n.i);\nCALL () { CREATE (:N) } IN TRANSACTIONS;\n"
     Path("a.cypher").write_text(f"{start}UNWIND [0] AS i CREATE (:N {{i: 1 / i}});")
@@ -161,7 +155,6 @@ def test_a_script_goes_on_after_its_correction(db: rayft.Database) -> None:
     assert size(db) == [2, 0]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("undoes", [False, True])
 def test_an_interrupted_import_goes_on_or_is_undone(
     db: rayft.Database, monkeypatch: pytest.MonkeyPatch, undoes: bool

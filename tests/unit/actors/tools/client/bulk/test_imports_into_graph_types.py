@@ -10,7 +10,7 @@ import pytest
 import rayft
 from rayft.actors.tools.transfer.files import name_of
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.extended(needs="whole servers")
 
 DECLARE = """ALTER CURRENT GRAPH TYPE SET {
   (:Package => :Item {id :: STRING IS KEY, size :: FLOAT, stars :: INT, day :: DATE,

@@ -18,6 +18,8 @@ import rayft
 from rayft.actors.cli.transfer.import_command import import_files
 from rayft.actors.tools.transfer.refresh import writer
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 
 @pytest.fixture(scope="module")
 def address():
@@ -47,7 +49,6 @@ def values(db, expression="n.v", pattern="(n:Item)"):
     return [row[0] for row in db.query(f"MATCH {pattern} RETURN {expression} ORDER BY id(n)")]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("first", "second", "expected"),
     [
@@ -69,7 +70,6 @@ def test_a_refresh_keeps_the_types_of_the_graph(db, first, second, expected):
     assert db.refresh_files("items.csv").unchanged == len(expected)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("cells", ['1 2 3 "7" "1.10"', '1 "x" "NA"', 'true false "yes"'])
 def test_a_refresh_from_the_same_typed_file_changes_nothing(db, cells):
     rows = " ".join(f'{{"id":{n},"v":{cell}}}' for n, cell in enumerate(cells.split()))
@@ -77,7 +77,6 @@ def test_a_refresh_from_the_same_typed_file_changes_nothing(db, cells):
     assert db.refresh_files("items.jsonl").changed == 0
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("first", "expected"), [("a b c", ["1.10", "2", "3"]), ("0,5 1,5 2,5", [1.1, 2.0, 3.0])]
 )
@@ -88,14 +87,12 @@ def test_one_stray_integer_does_not_decide_the_type(db, first, expected):
     assert repr(values(db)) == repr(expected)
 
 
-@pytest.mark.extended
 def test_a_version_among_integers_keeps_its_digits(db):
     db.import_files(write("id,version 1,1"))
     db.import_files(write("id,version 2,1.10 3,2"))
     assert values(db, "n.version") == [1, "1.10", 2]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("key", ["id", "name"])
 def test_another_unique_property_does_not_replace_the_key(db, key):
     db.query("CREATE INDEX FOR (n:Item) ON (n.id)")
@@ -106,7 +103,6 @@ def test_another_unique_property_does_not_replace_the_key(db, key):
     assert (done.added, done.changed, done.removed) == (0, 1, 0)
 
 
-@pytest.mark.extended
 def test_a_second_import_and_a_type_constraint_keep_types(db):
     db.query("CREATE CONSTRAINT FOR (n:Item) REQUIRE n.v IS :: STRING")
     db.import_files(write("id,v,w 1,1.10,a"))
@@ -114,7 +110,6 @@ def test_a_second_import_and_a_type_constraint_keep_types(db):
     assert values(db, "[n.v, n.w]") == [["1.10", "a"], ["1.20", "1.30"]]
 
 
-@pytest.mark.extended
 def test_an_id_that_does_not_fit_is_named_and_changes_no_other(db):
     write("id,item_id 7,1 8,2", "sales.csv")
     db.import_files(write("id,v 1,a 2,b"), "sales.csv")
@@ -128,7 +123,6 @@ def test_an_id_that_does_not_fit_is_named_and_changes_no_other(db):
     assert values(db, "n.id", "(:Sale)-->(n)") == ["1", "x5"]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("stored", "given"),
     [([1, 2], ["1", "2"]), (["1", "2"], [1, 2]), ([date(2024, 1, 2), 7], ["2024-01-02", "7"])],
@@ -151,7 +145,6 @@ def test_a_refresh_leaves_the_keys_by_which_it_finds_rows(db, stored, given, key
         assert values(db, "n.v", pattern) == [0, 5]
 
 
-@pytest.mark.extended
 def test_a_refresh_from_a_typed_file_leaves_text_keys(db):
     db.query("CREATE (:Item {id: '1'}), (:Item {id: '2'})")
     pq.write_table(pa.table({"id": [1, 2], "v": [3, 4]}), "items.parquet")
@@ -159,7 +152,6 @@ def test_a_refresh_from_a_typed_file_leaves_text_keys(db):
     assert values(db, "[n.id, n.v]") == [["1", 3], ["2", 4]]
 
 
-@pytest.mark.extended
 def test_edge_lists_keep_their_types(db):
     db.import_files(write("source,target,needs 1,2,>1", "edges.csv"))
     db.refresh_files(write("source,target,needs 1,2,1.10 3,x,2 y,4,3", "edges.csv"))
@@ -167,7 +159,6 @@ def test_edge_lists_keep_their_types(db):
     assert found == [[1, 2, "1.10"], [3, "x", "2"], ["y", 4, "3"]]
 
 
-@pytest.mark.extended
 def test_an_interrupted_import_takes_no_types_from_its_own_rows(db, monkeypatch):
     rows = '{"source":1,"target":2,"v":1} {"source":2,"target":1,"v":"x"}'
     with monkeypatch.context() as patch:
@@ -176,7 +167,6 @@ def test_an_interrupted_import_takes_no_types_from_its_own_rows(db, monkeypatch)
     assert "imported before" in str(db.import_files("edges.jsonl"))
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("key", ["name", "name,town"])
 def test_a_refresh_takes_its_key_from_a_constraint(db, key):
     db.query("CREATE CONSTRAINT FOR (n:Item) REQUIRE n.mail IS UNIQUE")
@@ -185,7 +175,6 @@ def test_a_refresh_takes_its_key_from_a_constraint(db, key):
     assert (done.added, done.changed, done.removed) == (0, 2, 0)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("first", "flags", "second", "expected"),
     [
@@ -213,7 +202,6 @@ def test_a_mapping_without_a_decimal_separator_does_not_guess_one(db):
     assert values(db) == [2000]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("table", "file"), [("data", "part-0"), (f"3_{'9f' * 16}_000000_000000",) * 2]
 )
@@ -239,7 +227,6 @@ def test_a_mapping_names_a_data_set_and_not_its_parts(db, address):
     assert db.refresh_files(mapping="m.yaml").added == 3
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("rule", "rows", "message"),
     [
@@ -276,7 +263,6 @@ def test_a_trigger_may_supply_a_required_property(db):
     assert db.refresh_nodes([{"id": 1}], "Item", key="id").added == 1
 
 
-@pytest.mark.extended
 def test_unique_values_may_change_hands(db, monkeypatch):
     monkeypatch.setattr(writer, "BLOCK_ROWS", 1)
     db.run_script("""CREATE CONSTRAINT FOR (n:Item) REQUIRE n.v IS KEY;
@@ -292,7 +278,6 @@ def test_unique_values_may_change_hands(db, monkeypatch):
         assert sorted(values(db, "[a.id, n.v]", "(a)-[n]->()")) == [row[:2] for row in rows]
 
 
-@pytest.mark.extended
 def test_a_missing_row_may_cost_only_the_label(db, address):
     db.query("CREATE CONSTRAINT FOR (n:Pilot) REQUIRE n.v IS UNIQUE")
     db.query("CREATE (:Pilot:Person {id: 1, v: 7})-[:KNOWS]->(:Person {id: 2})")
@@ -305,7 +290,6 @@ def test_a_missing_row_may_cost_only_the_label(db, address):
     assert values(db, "n:Pilot", "(n:Person)") == [True, False]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("marker", ["_delta_log/0.json", ".hoodie/x", "metadata/v1.metadata.json"])
 def test_the_files_of_a_lake_are_never_read_without_its_metadata(db, marker):
     for name in (marker, "day=1/part-0.parquet"):
@@ -316,7 +300,6 @@ def test_the_files_of_a_lake_are_never_read_without_its_metadata(db, marker):
             db.import_files(path)
 
 
-@pytest.mark.extended
 def test_parquet_of_ray_data(db, address):
     import numpy as np
     from ray.data.datasource import FilenameProvider
@@ -336,7 +319,6 @@ def test_parquet_of_ray_data(db, address):
     assert b"2 unchanged" in subprocess.check_output([sys.executable, "-c", without_ray])
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("key", [timedelta(1, 2.5), time(8, 30), CartesianPoint((1.0, 2.0))])
 def test_values_of_any_type_are_keys(db, key):
     frame = pd.DataFrame({"k": [key], "other": [key]})
@@ -346,7 +328,6 @@ def test_values_of_any_type_are_keys(db, key):
     assert done.relationships_created == 1
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("zone", [None, "UTC", "Europe/Berlin"])
 def test_a_year_that_cannot_be_stored_is_named(db, zone):
     moments = pa.array([253402300800], pa.timestamp("s", zone))

@@ -22,6 +22,8 @@ from rayft.actors.tools.client import handle_result
 from rayft.actors.tools.client.display import running, warned
 from tests.unit.actors.tools.client.both_kinds import KINDS, Servers, new_handle, started
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 MARKUP = "'\"></script></iframe><img src=x onerror=a()>&amp;"
 
 
@@ -63,7 +65,6 @@ def test_print_gives_a_table_and_reads_no_row(db: rayft.Database) -> None:
     assert repr(result) == "<Result fields=['number', 'text', 'list']>"
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("show", [str, lambda result: result._repr_html_()], ids=["text", "html"])
 def test_showing_swallows_no_error(db: rayft.Database, show: Any) -> None:
     result = db.query("PROFILE UNWIND range(-9000, 0) AS x RETURN 1 / x")
@@ -81,7 +82,6 @@ def test_print_waits_for_no_server(db: rayft.Database, monkeypatch: pytest.Monke
         assert len(result.all()) == 9_000
 
 
-@pytest.mark.extended
 def test_a_large_result_is_cut(db: rayft.Database) -> None:
     result = db.query("UNWIND range(1, 400) AS x CREATE (n {x: range(1, 900)}) RETURN n")
     assert len(str(result)) < 7_000 and "the first 25 of 400 rows" in str(result)
@@ -91,7 +91,6 @@ def test_a_large_result_is_cut(db: rayft.Database) -> None:
     assert len(result.all()) == 400
 
 
-@pytest.mark.extended
 def test_plans(db: rayft.Database, monkeypatch: pytest.MonkeyPatch) -> None:
     explained = db.query("EXPLAIN MATCH (c:Customer) RETURN c")
     for shown in (str(explained), explained._repr_html_()):
@@ -133,7 +132,6 @@ def test_a_warning_is_shown_and_logged_once(
     assert record.levelno == logging.WARNING and record.getMessage().startswith(__file__)
 
 
-@pytest.mark.extended
 def test_warnings_on_all_ways(db: rayft.Database, caplog: pytest.LogCaptureFixture) -> None:
     with db.transaction() as tx:
         tx.query("MATCH (n:A) RETURN n")
@@ -182,7 +180,6 @@ def test_json_data(db: rayft.Database) -> None:
     assert (row["moment"], row["list"]) == ("2026-01-31T10:00:00+01:00", ["P1D"])
 
 
-@pytest.mark.extended
 def test_json_data_is_that_of_the_query_api() -> None:
     with rayft.open() as db:
         db.query(VALUES, bytes=b"a")

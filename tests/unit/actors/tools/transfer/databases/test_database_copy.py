@@ -32,6 +32,8 @@ from rayft.graph.cypher.syntax.literals import cypher_name
 from tests.unit.actors.tools.transfer.graph_stand_in import Crash
 from tests.unit.actors.tools.transfer.test_round_trip import NAMES, NESTED_VALUES, VALUES
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 NEO4J = os.environ.get("NEO4J", "")
 MORE_VALUES = {
     "last date": "date('9999-12-31')",
@@ -142,7 +144,6 @@ def run(target: Database, capsys: pytest.CaptureFixture[str]) -> Run:
     return run
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("source", ["Rayft", "Neo4j"], indirect=True)
 def test_all_values_names_indexes_and_constraints(
     source: Database, target: Database, run: Run, monkeypatch: pytest.MonkeyPatch
@@ -198,8 +199,6 @@ def test_swapped_addresses(source: Database, target: Database, run: Run) -> None
     assert source.contents() == [[], []]
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize("form", ["jsonl", "csv", "graphml", "cypher"])
 def test_an_export_keeps_local_times(
     source: Database, target: Database, run: Run, tmp_path: Path, form: str
@@ -212,8 +211,6 @@ def test_an_export_keeps_local_times(
     assert target(shown) == source(shown)
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_what_cannot_be_copied_is_said_first(
     source: Database, target: Database, run: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -232,8 +229,6 @@ def test_what_cannot_be_copied_is_said_first(
     assert target.contents() == source.contents()
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_nested_values_are_copied_into_a_database_with_the_option(
     source: Database, target: Database, run: Run
 ) -> None:
@@ -251,8 +246,6 @@ def test_nested_values_are_copied_into_a_database_with_the_option(
         target(f"{option} false")
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_a_second_copy_needs_a_flag(source: Database, target: Database, run: Run) -> None:
     source("CREATE (:A)-[:R]->(:B)")
     source("CREATE INDEX FOR (n:A) ON (n.a)")
@@ -262,8 +255,6 @@ def test_a_second_copy_needs_a_flag(source: Database, target: Database, run: Run
     assert target("MATCH (:A)-[r:R]->(:B) RETURN count(r)") == [[2]]
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_counts_that_differ_are_shown(source: Database, target: Database, run: Run) -> None:
     source("CREATE (:A {a: 1})-[:R]->(:B), (:A {a: 1})")
     target("CREATE CONSTRAINT FOR (n:A) REQUIRE n.a IS UNIQUE")
@@ -271,7 +262,6 @@ def test_counts_that_differ_are_shown(source: Database, target: Database, run: R
     assert "2 :A nodes in the source, 1 here" in said and "1 row was left out" in said
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("changes", [False, True])
 def test_a_copy_that_was_cut_off(
     source: Database, target: Database, run: Run, monkeypatch: pytest.MonkeyPatch, changes: bool
@@ -298,8 +288,6 @@ def test_a_copy_that_was_cut_off(
     assert target.contents() == source.contents()
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_the_source_has_a_login_of_its_own(
     target: Database, run: Run, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
@@ -399,8 +387,6 @@ def test_a_source_can_only_have_indexes_and_constraints_created() -> None:
     assert len(schema.problems) == 4
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_the_offset_z_and_the_zone_utc_stay_apart(
     source: Database, target: Database, run: Run
 ) -> None:

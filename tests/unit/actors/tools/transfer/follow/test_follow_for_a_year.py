@@ -14,7 +14,10 @@ from tests.support import sql_servers
 from tests.support.follow_migrations import SCHEMA, Migrations
 from tests.support.follow_workload import ACCOUNTS, Workload, dump, fresh_import, rows
 
-pytestmark = pytest.mark.filterwarnings("ignore:the graph lacks")
+pytestmark = [
+    pytest.mark.extended(needs="other programs"),
+    pytest.mark.filterwarnings("ignore:the graph lacks"),
+]
 
 SHORT = ["restore", "switchover"]
 ALL = ["restore", "switchover", "crash", "restart", "stopped migration"]
@@ -116,7 +119,7 @@ class Scene:
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize(
     ("seed", "faults"),
-    [pytest.param(0, SHORT, marks=pytest.mark.extended, id="short")]
+    [pytest.param(0, SHORT, id="short")]
     + [pytest.param(seed, ALL, marks=pytest.mark.slow, id=str(seed)) for seed in range(1, 9)],
 )
 def test_the_graph_equals_a_fresh_import_and_no_statement_fails(psycopg, graph, seed, faults):

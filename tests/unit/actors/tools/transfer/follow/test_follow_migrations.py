@@ -9,7 +9,7 @@ from rayft.actors.tools.transfer.follow import position, replication, steps
 from rayft.actors.tools.transfer.follow.errors import Interrupted
 from tests.support.follow_workload import SHOP, dump, fresh_import, rows, until
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.extended(needs="other programs")
 
 MORE = """
 CREATE TABLE tags (id int PRIMARY KEY, word text NOT NULL); INSERT INTO tags VALUES (1, 'x');

@@ -21,7 +21,7 @@ from rayft.actors.tools.transfer.follow import applier, job, position, stream, t
 from tests.support import sql_servers
 from tests.support.follow_workload import SHOP, SLOT, Workload, dump, fresh_import, rows, until
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.extended(needs="other programs")
 
 
 def left_in(source):

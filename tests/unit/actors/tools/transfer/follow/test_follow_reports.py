@@ -6,7 +6,7 @@ import rayft
 from rayft.actors.tools import job_reporter
 from tests.support.follow_workload import SHOP, until
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.extended(needs="other programs")
 
 
 def jobs(db, *columns):

@@ -11,7 +11,7 @@ from rayft.actors.tools.transfer.sources.spool import Spool
 from tests.support import sql_servers
 from tests.support.follow_workload import SHOP, SLOT, dump, fresh_import, rows, until
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.extended(needs="other programs")
 
 
 @pytest.fixture

@@ -6,7 +6,10 @@ from rayft.actors.tools.transfer.follow import screening
 from rayft.actors.tools.transfer.sources import spool
 from tests.support.follow_workload import SHOP, dump, fresh_import, rows, until
 
-pytestmark = [pytest.mark.extended, pytest.mark.filterwarnings("ignore:the graph lacks")]
+pytestmark = [
+    pytest.mark.extended(needs="other programs"),
+    pytest.mark.filterwarnings("ignore:the graph lacks"),
+]
 
 LOOSE = """
 CREATE TABLE logs (id int PRIMARY KEY, customer_id int);

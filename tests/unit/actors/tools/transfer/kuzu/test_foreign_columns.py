@@ -44,8 +44,6 @@ def test_int96_keeps_years_and_nanoseconds(
     assert list(map(list, block.columns)) == [[None, one] for one in expected]
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_uuids_and_intervals_within_values_of_ladybug() -> None:
     uid, wait = UUID("a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"), Duration(months=2, days=3, hours=4)
     with rayft.open() as db:

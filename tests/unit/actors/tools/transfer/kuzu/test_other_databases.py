@@ -14,6 +14,8 @@ from neo4j.time import Date, DateTime, Duration
 from rayft.actors.tools.transfer.kuzu.values import parser_of
 from tests.unit.actors.tools.transfer.import_run import Command, command
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 __all__ = ["command"]
 
 EXPORTS = Path(__file__).parent / "kuzu_exports"
@@ -43,8 +45,6 @@ def links(command: Command) -> list[Any]:
     return command.graph.values(f"{query} ORDER BY x")
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize("folder", FOLDERS)
 def test_an_export_of_kuzu_keeps_its_keys_and_types(command: Command, folder: str) -> None:
     shutil.copytree(EXPORTS / folder, "x")
@@ -66,8 +66,6 @@ def test_an_export_of_kuzu_keeps_its_keys_and_types(command: Command, folder: st
     assert keys == {("Person", "id"), ("Post", "id"), ("Big City", "name"), ("Nothing", "id")}
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize(
     ("file", "text", "said"),
     [
@@ -120,8 +118,6 @@ def test_values_in_the_csv_of_kuzu(kind: str, text: str, value: Any) -> None:
 GROUPS = {"p.csv": "id:ID(P),name\n007,Ada\n8,Bo\n", "k.csv": ":START_ID(P),:END_ID(P)\n7,08\n"}
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize(
     "arguments",
     [
@@ -137,8 +133,6 @@ def test_ids_of_neo4j_admin_may_be_integers(command: Command, arguments: str) ->
     assert links(command) == [[7, "R", {}, "A", 8]]
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize(
     ("flags", "row", "wanted"),
     [
@@ -210,8 +204,6 @@ UNWIND $rows AS row MATCH (a {text: "$rows"}) CREATE (a)-[:R]->(n:A) SET n += ro
 """
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize(
     "script",
     [NEO4J_SHELL, NEO4J_SHELL.replace("\n", "\r\n"), DUMP, NEO4J_4],
@@ -244,8 +236,6 @@ def test_an_error_in_an_older_script_has_its_line(command: Command) -> None:
     assert "old.cypher:5: " in command.said
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize(
     ("more", "wanted"),
     [
@@ -271,8 +261,6 @@ def test_links_of_d3_name_positions_unless_ids(command: Command, more: Any, want
     ]
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize("odd", [None, "n/a", 1.0, "1"])
 def test_one_odd_link_of_d3_costs_no_others(command: Command, odd: Any) -> None:
     pairs = [{"source": 0, "target": 1}, {"source": 0, "target": 2}, {"source": odd, "target": 2}]
@@ -300,8 +288,6 @@ def test_a_mapping_need_not_list_the_positions(command: Command) -> None:
     assert command.nodes() == graph["nodes"]
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize(("flags", "last"), [("", " b"), ("--trim-strings", "b")])
 def test_members_of_lists_keep_their_blanks(command: Command, flags: str, last: str) -> None:
     command.write({"p.csv": "id,tags:string[]\n1,a; b\n"})

@@ -10,6 +10,8 @@ import pytest
 from tests.unit.actors.tools.transfer.graph_stand_in import Crash, Graph
 from tests.unit.actors.tools.transfer.import_run import Command, command
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 __all__ = ["command"]
 
 SHOP = {
@@ -44,8 +46,6 @@ NODES = "--nodes Person=c/people.csv --nodes Film=c/films.csv --id id"
 SAW = "--relationships SAW=c/saw.csv --from person --to film"
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_eight_tables_by_one_command_and_again(command: Command) -> None:
     command.write(SHOP)
     for _ in range(2):
@@ -60,8 +60,6 @@ def test_eight_tables_by_one_command_and_again(command: Command) -> None:
     assert len(command.graph.run("SHOW CONSTRAINTS", {})) == 7
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize(
     ("header", "shape"),
     [
@@ -100,8 +98,6 @@ def test_numbered_tables_are_one_label_if_their_columns_agree(command: Command) 
     ]
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_an_older_server_is_named(command: Command, monkeypatch: pytest.MonkeyPatch) -> None:
     for module in ("importer", "checked_writes"):
         monkeypatch.setattr(f"rayft.actors.tools.transfer.{module}.MERGE_ROWS", "rayft.unknown")
@@ -111,8 +107,6 @@ def test_an_older_server_is_named(command: Command, monkeypatch: pytest.MonkeyPa
     assert "an older version" in command.said and len(command.nodes()) == 4
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_changed_rows_update_the_graph(command: Command) -> None:
     command.write(SHOP)
     command("shop")
@@ -128,7 +122,6 @@ def test_changed_rows_update_the_graph(command: Command) -> None:
     assert command.graph.values("MATCH ()-[l:ORDER_LINES]->() RETURN sum(l.Quantity)") == [13]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("before", ["", "c/people.csv"])
 def test_it_is_killed_after_any_statement(command: Command, before: str) -> None:
     command.write({**CINEMA, "c/saw.csv": "person,film\n1,2\n1,2\n2,1\n"})
@@ -146,8 +139,6 @@ def test_it_is_killed_after_any_statement(command: Command, before: str) -> None
     assert 10 < crash < 98
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize(
     "commands",
     [["c"], [f"{NODES} {SAW}"], [NODES, SAW], ["c/people.csv c/films.csv", "c/saw.csv"]],
@@ -175,8 +166,6 @@ def test_ends_may_be_in_any_table_whose_ids_differ(command: Command) -> None:
     assert command.relationships() == ["Ada SAW Bob", "Ada SAW Dune"]
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_files_for_neo4j_twice_and_in_two_commands(command: Command) -> None:
     command.write(
         {
@@ -189,8 +178,6 @@ def test_files_for_neo4j_twice_and_in_two_commands(command: Command) -> None:
     assert (len(command.nodes()), command.relationships()) == (2, ["Ada KNOWS Bob"])
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize(
     ("header", "arguments"),
     [
@@ -208,8 +195,6 @@ def test_an_edge_list_creates_its_nodes(command: Command, header: str, arguments
         assert len(command.nodes()) == 3
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_rows_without_a_key_are_not_doubled_unless_that_is_wanted(command: Command) -> None:
     command.write({"readings.csv": "place,celsius\nOslo,1.5\nOslo,1.5\nRome,9.0\n"})
     for flag, count in (("", 3), ("", 3), ("--append", 6)):
@@ -217,8 +202,6 @@ def test_rows_without_a_key_are_not_doubled_unless_that_is_wanted(command: Comma
         assert len(command.nodes("Reading")) == count
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize(
     ("files", "flag"),
     [
@@ -245,8 +228,6 @@ def test_without_a_terminal_it_says_what_to_add(
     command(f"c {flag}")
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_on_a_terminal_it_asks(command: Command, monkeypatch: pytest.MonkeyPatch) -> None:
     command.write({**CINEMA, "c/tickets.csv": "id,thing_id\n7,1\n"})
     monkeypatch.setattr("rayft.actors.cli.transfer.import_plan.has_terminal", lambda: True)
@@ -258,8 +239,6 @@ def test_on_a_terminal_it_asks(command: Command, monkeypatch: pytest.MonkeyPatch
     assert "Next time, add: --reference tickets.thing_id=Film.id" in command.said
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_a_mapping_is_saved_edited_and_used_again(command: Command) -> None:
     command.write(SHOP)
     command("shop --save-mapping shop.yaml")
@@ -279,8 +258,6 @@ def test_a_mapping_is_saved_edited_and_used_again(command: Command) -> None:
     assert "unknown field `revers`" in command.said
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_saving_a_mapping_again_keeps_its_edits_but_obeys_flags(command: Command) -> None:
     files = {"s/teams.csv": "id,name,pin\n1,a,7\n", "s/players.csv": "id,team_id\n5,1\n6,1\n"}
     command.write(files)

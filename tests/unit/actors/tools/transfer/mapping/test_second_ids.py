@@ -8,7 +8,7 @@ from tests.unit.actors.tools.transfer.import_run import Command, command
 
 __all__ = ["command"]
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.extended(needs="whole servers")
 
 GENRES = ["Ferry FILM_GENRES comedy", "Ferry FILM_GENRES drama", "Salt FILM_GENRES drama"]
 

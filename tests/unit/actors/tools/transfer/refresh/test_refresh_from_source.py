@@ -22,6 +22,8 @@ from rayft.actors.tools.data_frames.frame import Frame
 from rayft.actors.tools.transfer.refresh import stored, writer
 from rayft.actors.tools.transfer.tables import table
 
+pytestmark = pytest.mark.extended(needs="other programs")
+
 ENDS: dict[str, Any] = {"start": ("A", "a"), "end": ("A", "b")}
 VALUES = [None, 0, 1, 1.0, -1, -2, True, "", "1", "é", float("nan"), [1], [1, 2.5], [], b"1"]
 VALUES += [date(2024, 2, 29), datetime(2024, 2, 29, tzinfo=UTC), timedelta(1)]
@@ -71,7 +73,6 @@ def numbered(count: int) -> list[dict[str, Any]]:
     return [{"id": number} for number in range(count)]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("key", [None, "k"])
 def test_random_days_end_as_a_first_import(
     db: rayft.Database, key: str | None, monkeypatch: pytest.MonkeyPatch
@@ -100,7 +101,6 @@ def test_random_days_end_as_a_first_import(
         assert counts(fresh.refresh_relationships(edges[::-1], "R", **ENDS)) == (0, 0, 0, 30)
 
 
-@pytest.mark.extended
 def test_columns_of_dates_compare_as_single_ones(db: rayft.Database) -> None:
     frame = pd.DataFrame({"id": range(80), "at": pd.date_range("2024-01-01", periods=80, tz="UTC")})
     db.import_nodes(frame, "A", key="id")
@@ -109,7 +109,6 @@ def test_columns_of_dates_compare_as_single_ones(db: rayft.Database) -> None:
     assert counts(db.refresh_nodes(frame[:9], "A", key="id", dry_run=True)) == (0, 0, 71, 9)
 
 
-@pytest.mark.extended
 def test_only_the_difference_is_written(db: rayft.Database) -> None:
     db.import_nodes([{"id": n, "x": n, "y": n} for n in range(4)], "A", key="id")
     db.query("MATCH (n:A) SET n.score = 7")
@@ -126,7 +125,6 @@ def test_only_the_difference_is_written(db: rayft.Database) -> None:
     assert rows(db, "MATCH (n {score: 7}) RETURN n.id, n.x") == [[0, 0], [1, 9], [2, None]]
 
 
-@pytest.mark.extended
 def test_parallel_relationships_keep_their_own_scores(db: rayft.Database) -> None:
     db.import_nodes(numbered(2), "A", key="id")
     db.import_relationships([{"a": 0, "b": 1, "by": by, "fare": 1} for by in "xyz"], "R", **ENDS)
@@ -142,7 +140,6 @@ def test_parallel_relationships_keep_their_own_scores(db: rayft.Database) -> Non
     assert db.refresh_nodes([{"id": 1}, {"id": 5}], "A", key="id").detached == 3
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("frame", "options", "message"),
     [
@@ -168,7 +165,6 @@ def test_a_refusal_writes_nothing(
     assert content(db) == before
 
 
-@pytest.mark.extended
 def test_all_is_removed_only_on_request(db: rayft.Database) -> None:
     db.refresh_relationships([{"a": 0, "b": 1}], "R", **ENDS, missing_nodes="create")
     assert "1 of the 1 relationships" in str(
@@ -179,7 +175,6 @@ def test_all_is_removed_only_on_request(db: rayft.Database) -> None:
     assert content(db) == []
 
 
-@pytest.mark.extended
 def test_a_broken_constraint_deletes_nothing(db: rayft.Database) -> None:
     db.import_nodes(numbered(3), "A", key="id")
     db.query("CREATE CONSTRAINT FOR (n:A) REQUIRE n.v IS UNIQUE")
@@ -188,7 +183,6 @@ def test_a_broken_constraint_deletes_nothing(db: rayft.Database) -> None:
     assert len(content(db)) == 3
 
 
-@pytest.mark.extended
 def test_a_hidden_key_or_column_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     files(players="id,a_id 7,0 8,1")
@@ -262,7 +256,6 @@ DAYS: dict[str, tuple[dict[str, str], dict[str, str], dict[str, Any], tuple[int,
 }
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("case", DAYS)
 def test_files_end_as_a_first_import(db: rayft.Database, case: str) -> None:
     first, second, options, expected = DAYS[case]
@@ -274,7 +267,6 @@ def test_files_end_as_a_first_import(db: rayft.Database, case: str) -> None:
     assert counts(asyncio.run(db.arefresh_files(".", **options)))[:3] == (0, 0, 0)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("fails", [False, True])
 def test_a_refresh_survives_a_lost_answer_to_any_write(
     db: rayft.Database, monkeypatch: pytest.MonkeyPatch, fails: bool
@@ -300,7 +292,6 @@ def test_a_refresh_survives_a_lost_answer_to_any_write(
     assert content(db) == expected
 
 
-@pytest.mark.extended
 def test_bad_files_change_nothing(db: rayft.Database) -> None:
     files(**DAYS["foreign keys"][0])
     db.import_files(".")
@@ -320,7 +311,6 @@ def test_bad_files_change_nothing(db: rayft.Database) -> None:
     assert (done.removed, done.skipped, done.detached) == (2, 1, 0)
 
 
-@pytest.mark.extended
 def test_a_file_that_ends_within_a_row_deletes_nothing(db: rayft.Database) -> None:
     path, whole = Path("teams.csv"), 'id,name,town\n1,Red,Ely\n2,"Blue, dark",Rye\n3,Tan,"A\nyr"'
     path.write_text(whole)
@@ -333,7 +323,6 @@ def test_a_file_that_ends_within_a_row_deletes_nothing(db: rayft.Database) -> No
     assert counts(db.refresh_files(path)) == (0, 1, 1, 1)
 
 
-@pytest.mark.extended
 def test_a_node_with_a_new_first_label_stays_the_same_node(db: rayft.Database) -> None:
     files(all="id:ID,:LABEL,v 1,P,a 2,P,a 3,P,a 4,A;P,a")
     db.import_files(".")
@@ -345,13 +334,11 @@ def test_a_node_with_a_new_first_label_stays_the_same_node(db: rayft.Database) -
     assert found == [["1", "a"], ["2", "b"], ["4", "c"], [None, "d"]]
 
 
-@pytest.mark.extended
 def test_strings_with_the_same_bytes_differ(db: rayft.Database) -> None:
     db.import_nodes([{"id": 1, "v": "an"}], "A", key="id")
     assert db.refresh_nodes([{"id": 1, "v": b"an".decode("utf-16")}], "A", key="id").changed == 1
 
 
-@pytest.mark.extended
 def test_a_foreign_key_without_its_node_stays_a_current_property(db: rayft.Database) -> None:
     options: dict[str, Any] = {"reference": "players.team_id=Team", "skip_missing_nodes": True}
     files(**TEAMS, players="id,team_id 4,1 5,1 6,44 7,44 8,44")
@@ -366,7 +353,6 @@ def test_a_foreign_key_without_its_node_stays_a_current_property(db: rayft.Datab
     assert found == [[4, None, 1], [6, None, 44], [7, None, 2]]
 
 
-@pytest.mark.extended
 def test_a_column_that_all_nodes_store_stays_when_it_gives_relationships(
     db: rayft.Database,
 ) -> None:

@@ -14,7 +14,7 @@ from rayft.actors.tools.transfer.sources import external
 from rayft.actors.tools.transfer.sources.postgresql import PostgresConnection
 from tests.support import sql_servers
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.extended(needs="other programs")
 
 TABLES = """
 CREATE TABLE a (id int PRIMARY KEY); CREATE TABLE b (id int PRIMARY KEY, v int);

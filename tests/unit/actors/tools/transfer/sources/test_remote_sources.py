@@ -26,6 +26,8 @@ from rayft.actors.tools.transfer.files import find_files
 from rayft.actors.tools.transfer.mapping.options import MappingOptions
 from rayft.actors.tools.transfer.sources.address import SourceAddress
 
+pytestmark = pytest.mark.extended(needs="other programs")
+
 ITEMS = b"id,name\n1,a\n2,b\n3,c\n"
 MOMENT = datetime(2024, 1, 2, tzinfo=UTC)
 ROW = {"name": "x" * 20, "price": Decimal("1.50"), "at": MOMENT, "tags": ["a"], "size": {"w": 2}}
@@ -147,7 +149,6 @@ def test_a_wrong_address_is_not_repeated(db, text):
     assert "secret" not in str(raised.value)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("source", "module", "package"),
     [
@@ -190,7 +191,6 @@ def test_a_mapping_may_query_sqlite(db):
         db.import_files("items.csv", mapping="m.yaml")
 
 
-@pytest.mark.extended
 def test_a_file_on_the_web_keeps_its_secrets(db, web):
     web.pages["/items?sig=secret,1"] = 302, {"Location": "/moved"}, b""
     web.pages["/moved"] = 200, {"Content-Type": "text/csv"}, ITEMS
@@ -204,7 +204,6 @@ def test_a_file_on_the_web_keeps_its_secrets(db, web):
     assert ids(db, "Thing") == [1, 2, 3]
 
 
-@pytest.mark.extended
 def test_a_failed_download_deletes_nothing(db, web):
     web.pages["/items.csv"] = 200, {}, ITEMS
     db.import_files(url := f"{web.url}/items.csv", save_mapping="m.yaml")
@@ -260,7 +259,6 @@ def check_lake(db, folder, delete):
     assert db.refresh_files(nodes={"Item": folder}, max_removed=1).removed == 1
 
 
-@pytest.mark.extended
 def test_a_delta_table_gives_its_current_rows(db, lake):
     deltalake = pytest.importorskip("deltalake")
     folder, options = f"{lake}/items", {"storage_options": {"AWS_ALLOW_HTTP": "true"}}
@@ -270,7 +268,6 @@ def test_a_delta_table_gives_its_current_rows(db, lake):
         db.import_files(f"{folder}/shelf=1")
 
 
-@pytest.mark.extended
 def test_a_delta_table_that_lacks_a_file_deletes_nothing(db):
     pytest.importorskip("deltalake").write_deltalake("items", LAKE_ROWS, partition_by="shelf")
     db.import_files("items")
@@ -280,7 +277,6 @@ def test_a_delta_table_that_lacks_a_file_deletes_nothing(db):
     assert ids(db) == [1, 2, 3]
 
 
-@pytest.mark.extended
 def test_a_deletion_vector_hides_its_rows(db):
     features = {"delta.enableDeletionVectors": "true"}
     pytest.importorskip("deltalake").write_deltalake("items", LAKE_ROWS, configuration=features)
@@ -299,7 +295,6 @@ def test_a_deletion_vector_hides_its_rows(db):
     assert ids(db) == [1, 3]
 
 
-@pytest.mark.extended
 def test_an_iceberg_table_gives_its_current_rows(db, lake, monkeypatch):
     catalogs = pytest.importorskip("pyiceberg.catalog")
     Path(".pyiceberg.yaml").write_text(f"""

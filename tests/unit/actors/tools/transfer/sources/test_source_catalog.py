@@ -14,7 +14,7 @@ from rayft.actors.cli.transfer.import_command import import_files
 from rayft.actors.tools.transfer.sources.postgresql import PostgresConnection
 from tests.support import sql_servers
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.extended(needs="other programs")
 
 SHOP = """
 CREATE TABLE shop_customers (id int PRIMARY KEY, name text NOT NULL, fax text, card text);

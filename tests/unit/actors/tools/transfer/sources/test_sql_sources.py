@@ -20,7 +20,7 @@ from rayft.actors.tools.transfer.sources.spool import Spool
 from tests.support import sql_servers
 from tests.support.sql_servers import PASSWORD
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.extended(needs="other programs")
 
 MARIADB = pytest.param("mariadb", marks=pytest.mark.slow)
 both = pytest.mark.parametrize("source", ["postgresql", MARIADB], indirect=True)

@@ -13,6 +13,8 @@ from rayft.actors.tools.transfer.entity_batches import Keys
 from rayft.actors.tools.transfer.id_table import NOWHERE, IdTable
 from rayft.actors.tools.transfer.tables import csv_blocks
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 
 def test_records_by_columns() -> None:
     text = 'a, "b" \n \n,\n"",\n"c\r\nd"\n1,2,3\n"e"f,"\n4,5,\n'
@@ -30,8 +32,6 @@ def written(number: int) -> str:
     return f"{number}{('', chr(0), 'ü', ' of fifteen', ' of many characters')[number % 5]}"
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_ids_are_found_again() -> None:
     random, model = Random(2), {}
     with IdTable() as table:

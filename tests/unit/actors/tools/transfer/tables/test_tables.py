@@ -14,6 +14,8 @@ from neo4j.time import Date, DateTime, Duration, Time
 
 from tests.unit.actors.tools.transfer.import_run import Command, command
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 __all__ = ["command"]
 
 
@@ -108,8 +110,6 @@ def test_the_types_of_arrow(command: Command) -> None:
     assert node == {name: value for name, (_, value) in columns.items()}
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize("cell", [[[1], [2]], [{"a": 1}], [1, None]], ids=str)
 def test_a_column_that_no_property_holds_is_named(command: Command, cell: Any) -> None:
     arrow, parquet = pytest.importorskip("pyarrow"), pytest.importorskip("pyarrow.parquet")
@@ -123,8 +123,6 @@ def test_a_column_that_no_property_holds_is_named(command: Command, cell: Any) -
 ADA = '{"id": 1, "zip": "123", "born": "1815-12-10", "home": {"city": "London"}}'
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 @pytest.mark.parametrize(
     ("name", "text"),
     [
@@ -142,8 +140,6 @@ def test_json_is_a_table(command: Command, name: str, text: str, flag: str) -> N
     assert command.nodes("Person") == [expected]
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_sheets_are_tables(command: Command) -> None:
     book = pytest.importorskip("openpyxl").Workbook()
     book.active.title = "People"
@@ -163,8 +159,6 @@ def test_sheets_are_tables(command: Command) -> None:
     assert command.relationships() == ["Dune HAS_PERSON Bob"]
 
 
-@pytest.mark.extended
-@pytest.mark.lowest
 def test_sqlite_says_its_keys(command: Command) -> None:
     with closing(sqlite3.connect("cinema.db")) as database:
         database.executescript("""

@@ -32,6 +32,8 @@ from rayft.graph.storage.base.distinct import numbered
 from tests.queries.drawn.settings import always_counting
 from tests.unit.graph.engine_support import Graph
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 HUB = 2_000  # its nodes on either side
 THROUGH = "MATCH (a:A)-[:R]->(h:H)-[:S]->(b:B)"
 RATED = "MATCH (a:A)-[:R]->(h:H)-[s:S]->(b:B)"
@@ -133,7 +135,6 @@ def _check_counted(text, step, monkeypatch):
     assert sorted(counted) == sorted(_own(_diamonds()).result(text).rows())
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "text",
     [
@@ -153,7 +154,6 @@ def test_each_branch_of_a_union_of_lengths_is_counted(text, monkeypatch):
     _check_counted(text, p.Union, monkeypatch)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "result", ["sum(c.i)", "sum(s.w), count(*)", "avg(c.i)", "sum(c.i), count(c.i), max(c.i)"]
 )
@@ -167,7 +167,6 @@ def test_a_small_statement_keeps_its_plan():
     assert p.CountMatches not in map(type, _plan(graph, f"{THROUGH} RETURN count(*)"))
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "values",
     [
@@ -233,7 +232,6 @@ def test_matches_are_listed_where_there_is_no_memory_to_count_them(listed):
     assert graph.value(text) == 2 * HUB and listed
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("text", "expected"),
     [
@@ -253,7 +251,6 @@ def test_factors_that_do_not_fit_into_memory_are_counted_in_pieces(
     assert calls and not listed
 
 
-@pytest.mark.extended
 def test_counts_by_two_nodes_need_not_fit_into_memory(listed):
     graph = _own(_hub())
     graph.limits = QueryLimits(memory_bytes_max=8 << 20)
@@ -360,7 +357,6 @@ def test_a_matrix_lasts_until_its_type_is_written_or_the_cache_drops_it():
     assert len(matrix().counts) == HUB + 601
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(4))
 def test_a_patched_matrix_equals_a_new_one(seed, monkeypatch):
     random, graph = Random(seed), _own(Graph("UNWIND range(0, 11) AS i CREATE (:N {i: i})"))
@@ -447,7 +443,6 @@ def test_estimates_know_the_labels_at_the_ends_of_a_rare_type():
     assert sample.share(None, ("KNOWS",), "out", "A") < 0.1
 
 
-@pytest.mark.extended
 def test_groups_with_a_null_key_keep_their_counts_when_a_statement_is_repeated():
     """The nodes come in the order of their ids at first, and then in none."""
     graph = _own(Graph("UNWIND range(0, 9999) AS i CREATE (:N {k: [1, 2, null][i % 3]})"))

@@ -12,6 +12,8 @@ from rayft.graph.cypher.rules import ends as rule
 from rayft.graph.engine import Engine
 from tests.unit.graph.engine_support import Graph
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 _ARROWS = ("-->", "-[:A]->", "<--", "<-[:B]-", "--", "-[:A|B]-")
 
 
@@ -58,7 +60,6 @@ def _operators(graph: Graph, text: str) -> set[str]:
     return found
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(12))
 def test_ends_are_those_of_all_walks(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     random = Random(seed)

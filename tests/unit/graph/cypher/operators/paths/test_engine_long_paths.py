@@ -11,7 +11,7 @@ from rayft.graph.traversal import distances
 from rayft.graph.values.references import PathRef
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = pytest.mark.usefixtures("operators_only")
+pytestmark = [pytest.mark.extended(needs="large data"), pytest.mark.usefixtures("operators_only")]
 
 NODES = 14
 
@@ -40,7 +40,6 @@ def trails(pairs, node, is_directed, used=()):
             yield from trails(pairs, end, is_directed, (*used, number))
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(6))
 @pytest.mark.parametrize("head", ["", ">"])
 def test_trails_in_segments(seed, head, monkeypatch):
@@ -57,7 +56,6 @@ def test_trails_in_segments(seed, head, monkeypatch):
     assert sorted(lengths) == sorted((len(trail),) for _, trail in expected)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(6))
 @pytest.mark.parametrize("head", ["", ">"])
 def test_the_shortest_trails_to_every_node(seed, head, monkeypatch):
@@ -72,7 +70,6 @@ def test_the_shortest_trails_to_every_node(seed, head, monkeypatch):
     assert sorted(graph.run(text)) == expected
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("pattern", ["--+", "--()--*", "(()--())+"])
 def test_a_condition_on_the_path_is_tested_after_the_selection(pattern):
     graph, _ = thin_graph(0)
@@ -82,7 +79,6 @@ def test_a_condition_on_the_path_is_tested_after_the_selection(pattern):
     assert sorted(found) == sorted(row for row in every if row[1] > 3) != []
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "later",
     [

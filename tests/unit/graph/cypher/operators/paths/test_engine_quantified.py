@@ -14,7 +14,7 @@ from rayft.graph.engine import QueryLimits
 from rayft.graph.errors import GraphError, LimitError
 from tests.unit.graph.engine_support import Graph, lay_flat
 
-pytestmark = pytest.mark.drawn
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
 
 # a -> b -> c -> d -> a, and a -> c
 _SCRIPT = """
@@ -260,7 +260,6 @@ _repeats = st.tuples(st.integers(0, 2), st.one_of(st.none(), st.integers(1, 3)))
 )
 
 
-@pytest.mark.extended
 @settings(max_examples=40, deadline=None)
 @given(
     _edges,
@@ -306,7 +305,6 @@ def test_quantified_paths_are_the_trails(
     )
 
 
-@pytest.mark.extended
 @settings(max_examples=40, deadline=None)
 @given(
     _edges,
@@ -357,7 +355,6 @@ def test_selectors_take_the_shortest_trails(
         assert found == lengths_wanted, pattern
 
 
-@pytest.mark.extended
 @settings(max_examples=30, deadline=None)
 @given(_edges, st.sampled_from(["->", "<-", "-"]))
 def test_a_quantified_path_equals_its_repetitions_written_out(

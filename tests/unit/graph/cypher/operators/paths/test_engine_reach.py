@@ -12,6 +12,8 @@ from rayft.graph.engine import QueryLimits
 from tests.queries.drawn.thresholds import change, drawn
 from tests.unit.graph.engine_support import Graph
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 Edges = list[tuple[int, int, int]]  # source, target, weight
 Allowed = Callable[[int, int, int], bool]  # of a step: left node, right node, weight
 
@@ -57,7 +59,6 @@ def _least_lengths(
     return sorted((*ends, length) for ends, length in found.items())
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(4))
 def test_ends_and_least_lengths_are_those_of_the_trails(
     seed: int, monkeypatch: pytest.MonkeyPatch
@@ -125,7 +126,6 @@ def test_a_dense_graph_takes_few_steps(dense: Graph, text: str, expected: object
     assert dense.value(text) == expected
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "predicate",
     [

@@ -145,7 +145,6 @@ _REFUSED = [
 ]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(("text", "message"), _REFUSED)
 def test_refused(text: str, message: str) -> None:
     with pytest.raises(GraphError) as caught:
@@ -153,7 +152,6 @@ def test_refused(text: str, message: str) -> None:
     assert message in str(caught.value)
 
 
-@pytest.mark.extended
 @pytest.mark.undrawn
 def test_a_hub_stays_within_the_budget() -> None:
     graph = Graph(
@@ -245,7 +243,6 @@ _BOUND = [
 
 
 @pytest.mark.undrawn
-@pytest.mark.extended
 @given(
     _edges,
     st.sampled_from(["->", "<-", "-"]),

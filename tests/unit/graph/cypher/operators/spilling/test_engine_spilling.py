@@ -21,6 +21,8 @@ from rayft.graph.values.vector import Kind, Vector
 from tests.support.block_store import BlockStore, File, Files
 from tests.unit.graph.engine_support import Graph
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 MIB = 1 << 20
 
 
@@ -133,12 +135,11 @@ def compare(graph, monkeypatch, seed):
     return files.count > 0
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "seeds",
     [
         range(0, 220, 17),
-        pytest.param(range(220, 440, 3), marks=pytest.mark.extended),
+        range(220, 440, 3),
         pytest.param(range(440, 880), marks=pytest.mark.slow),
     ],
 )
@@ -151,7 +152,6 @@ LONG = "UNWIND range(1, 3000) AS i WITH i, $text + i AS s "
 SORT = MANY + "WITH i, k ORDER BY k SKIP 79995 RETURN i"
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "text",
     [
@@ -179,7 +179,6 @@ def test_what_was_refused_now_finishes(text):
     assert found == graph.result(text, given).rows()
 
 
-@pytest.mark.extended
 def test_a_sort_of_texts_really_stays_within_its_limit(tmp_path):
     text = "UNWIND range(1, 40000) AS i WITH $pad + i AS s ORDER BY s SKIP 39999 RETURN right(s, 4)"
     graph = limited(Graph(), SpillFiles(tmp_path), 4 * MIB)
@@ -191,7 +190,6 @@ def test_a_sort_of_texts_really_stays_within_its_limit(tmp_path):
         tracemalloc.stop()
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("shared", ["collect(i)", "{list: collect(i)}", "[collect(i), 'a']"])
 def test_a_list_that_rows_share_is_not_written_for_each(shared):
     text = (
@@ -217,7 +215,6 @@ def test_short_lists_that_rows_share_do_not_weigh_for_each(rows):
     assert found == limited(Graph(), None, 6 * MIB).result(text, given).rows()
 
 
-@pytest.mark.extended
 def test_large_values_from_a_file_count_where_they_are_held():
     graph = limited(Graph(), Files(), chunk_rows=64)
     with pytest.raises(LimitError, match="Return or collect less"):
@@ -236,7 +233,6 @@ def test_an_endless_statement_is_stopped_and_leaves_no_file(end):
         limited(Graph(), files, cancelled=files.size_bytes).run(text)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(("wanted", "spills"), [(12_000, False), (30_000, True)])
 def test_distinct_below_a_limit_does_not_read_all_its_input(wanted, spills):
     text = f"UNWIND range(0, 1000000000000) AS i RETURN DISTINCT i / 3 LIMIT {wanted}"
@@ -271,7 +267,6 @@ def test_profile_shows_what_was_spilled():
         assert ("Spilled (bytes)" in result.plan["args"]["string-representation"]) == is_shown
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "end", ["RETURN max(n.s + 'x')", "WITH max(n.s + 'x') AS s CREATE ({t: s})"]
 )
@@ -295,7 +290,6 @@ def test_the_threads_of_a_statement_have_its_share_of_the_cache():
             assert answers.get(timeout=60) == expected
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("keys", ["b.k = a.k * a.k / a.k", "a.k = b.k * b.k / b.k"])
 def test_a_spilled_join_keeps_the_rows_whose_key_fails(keys):
     files, graph = Files(), Graph("UNWIND range(0, 9999) AS i CREATE (:A {k: i})")

@@ -13,7 +13,7 @@ from rayft.graph.storage.digest import digest
 from rayft.graph.storage.write_set import Counters
 from tests.unit.graph.engine_support import Graph, plain
 
-pytestmark = pytest.mark.drawn
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
 
 # No whole statement is generated, so that the operators run, and hand on pieces of their rows.
 _PIECES = Policy(runs_before=None, overrun=0, adaptive=False)
@@ -121,7 +121,6 @@ def _contents(graph):
     return sorted(map(repr, plain(rows))), indexed
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("job", _JOBS)
 def test_a_batch_writes_what_its_rows_write_one_by_one(job):
     rows = _rows(1, 30)
@@ -134,7 +133,6 @@ def test_a_batch_writes_what_its_rows_write_one_by_one(job):
         assert digest(graph.replayed()) == graph.digest()
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("job", _JOBS)
 @pytest.mark.undrawn
 def test_rows_that_depend_on_each_other_are_logged_in_few_steps(job):
@@ -151,7 +149,6 @@ def test_dependent_rows_do_not_each_scan_a_label_without_an_index():
     assert len(graph.log[-1].steps) < 20 < 100 < graph.value("MATCH (n) RETURN max(n.version)")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("item", ["n.mail = x.mail", "n += x"])
 def test_a_row_gets_the_unique_value_that_an_earlier_row_gave_up(item):
     graph = Graph(*_SCHEMA, "CREATE CONSTRAINT FOR (n:N) REQUIRE n.mail IS UNIQUE")

@@ -210,7 +210,6 @@ def test_a_users_function_is_called_once_for_each_row(write, reads_graph, way):
     assert calls == [*range(40)]
 
 
-@pytest.mark.extended
 def test_many_rows_with_a_users_function_are_logged_in_few_steps():
     described = describe_function("my.same", ("x",), 0, "")
     function = user_function(described, 1, 1, lambda _, given: given[0], reads_graph=False)

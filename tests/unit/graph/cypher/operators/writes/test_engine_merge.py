@@ -161,7 +161,6 @@ _values = st.one_of(
 )
 
 
-@pytest.mark.extended
 @given(st.lists(st.tuples(_values, st.integers(0, 2)), max_size=12), st.booleans())
 @pytest.mark.undrawn
 def test_fast_and_general_ways_agree(rows: list[tuple[Any, int]], index: bool) -> None:
@@ -183,7 +182,6 @@ def test_fast_and_general_ways_agree(rows: list[tuple[Any, int]], index: bool) -
 
 
 @pytest.mark.undrawn
-@pytest.mark.extended
 @pytest.mark.parametrize("chunk_rows", [7, 4_096])
 @pytest.mark.parametrize(
     "pattern",

@@ -11,7 +11,7 @@ from rayft.graph.engine import Engine
 from rayft.graph.library.procedures.user_functions import describe_function, user_function
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = pytest.mark.drawn
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
 
 _WAYS = pytest.mark.parametrize("way", [NEVER, ALWAYS], ids=["operators", "generated"])
 
@@ -69,7 +69,6 @@ _SPARES = "CREATE (:Hub), (:Spare {x: 1}), (:Spare {x: 2}), (:Spare {x: 3})"
 _NUMBERS = "MATCH (i:Invoice) RETURN i.number ORDER BY i.number"
 
 
-@pytest.mark.extended
 @_WAYS
 @pytest.mark.parametrize("number", _FUNCTIONS + _SUBQUERIES)
 def test_invoices_get_consecutive_numbers(way, number):
@@ -223,7 +222,6 @@ _CLAUSES = [
 _ORDER = [7, 2, 4, 9, 1, 8, 3]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("index", [(), ("CREATE INDEX FOR (d:Depot) ON (d.id)",)], ids=len)
 @pytest.mark.parametrize("clause", _CLAUSES, ids=range(len(_CLAUSES)))
 def test_rows_keep_the_order_of_their_list(index, clause):

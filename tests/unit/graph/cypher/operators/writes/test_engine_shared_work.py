@@ -18,7 +18,7 @@ from rayft.graph.storage.digest import digest
 from tests.queries.differential import neo4j_writes
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = pytest.mark.drawn
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
 
 _PIECES = Policy(runs_before=None, overrun=0, adaptive=False)
 _SAME = user_function(
@@ -93,7 +93,6 @@ _DEPENDENT = [
 ]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("write", _INDEPENDENT + _DEPENDENT)
 def test_shared_work_leaves_the_graph_of_the_definition(write):
     outcomes = []
@@ -105,7 +104,6 @@ def test_shared_work_leaves_the_graph_of_the_definition(write):
     assert digest(graph.replayed()) == graph.digest()
 
 
-@pytest.mark.extended
 @pytest.mark.undrawn
 @pytest.mark.parametrize("write", _INDEPENDENT)
 def test_the_work_of_a_row_does_not_grow_with_the_graph(write):
@@ -126,7 +124,6 @@ def test_the_operators_keep_the_result_of_an_independent_subquery():
     assert run.call_count < 5
 
 
-@pytest.mark.extended
 @pytest.mark.undrawn
 @pytest.mark.parametrize(
     "pattern",

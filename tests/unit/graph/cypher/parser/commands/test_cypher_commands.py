@@ -261,7 +261,6 @@ def test_a_password_is_in_no_repr_and_no_cache_of_the_engine() -> None:
     assert not engine._texts and not engine._shapes
 
 
-@pytest.mark.extended
 @settings(max_examples=300, deadline=None)
 @given(st.sampled_from([text for text, _ in ACTIONS]), st.sampled_from(PREFIXES), st.data())
 def test_opening_finds_whatever_the_parser_takes_for_a_command(

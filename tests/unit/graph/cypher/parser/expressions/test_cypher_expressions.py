@@ -269,7 +269,6 @@ def test_subqueries_that_are_more_than_patterns_stay_queries() -> None:
         assert isinstance(expression(f"COUNT {{ {text} }}"), CountSubquery), text
 
 
-@pytest.mark.extended
 def test_long_chains_of_and_are_shallow_and_keep_their_order() -> None:
     terms = 10_000
     tree = expression(" AND ".join(f"x{number}" for number in range(terms)))

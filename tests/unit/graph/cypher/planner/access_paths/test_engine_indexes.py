@@ -145,7 +145,6 @@ def places() -> list[Graph]:
     return graphs
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "where",
     [

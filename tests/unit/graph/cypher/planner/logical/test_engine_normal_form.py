@@ -15,6 +15,8 @@ from tests.queries.drawn.settings import always_counting, always_memoizing
 from tests.support.block_store import BlockStore
 from tests.unit.graph.engine_support import Graph
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 
 @pytest.fixture
 def graph():
@@ -57,7 +59,6 @@ def test_an_earlier_condition_still_guards_a_later_one(graph, rest):
     assert graph.run(f"MATCH (a:A) WHERE a.k > 90 {rest} RETURN b") == []
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("policy", [ALWAYS, NEVER])
 @pytest.mark.parametrize("end", ["RETURN b", "SET b.seen = true"])
 @pytest.mark.parametrize("value", ["1 / $zero", "date('never')"])
@@ -123,7 +124,6 @@ def test_a_condition_that_raises_sees_all_its_rows(graph, between):
         graph.run(f"MATCH (a:A) WHERE {check} {between} MATCH (a)-->(b:B {{id: 0}}) RETURN b")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("room_bytes", [100, 6_000, 1 << 20])
 def test_a_memo_of_any_size_gives_the_same_rows(monkeypatch, room_bytes):
     graph = Graph(chunk_rows=8)
@@ -246,7 +246,6 @@ def test_an_estimate_does_not_depend_on_hidden_values():
     assert len(found) == 1
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "value", ["i", "0.1", "1e308", "4611686018427387904", "[1, 1.0][i % 2]", "duration({days: i})"]
 )
@@ -263,7 +262,6 @@ def test_the_averages_of_several_branches_merge_exactly(value):
         assert graph.column(text) == listed
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("step", ["-[*1..2]->", "-[*2..3]-", "<-[:R*..3]-"])
 @pytest.mark.parametrize(
     "text",

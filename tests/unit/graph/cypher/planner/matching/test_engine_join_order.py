@@ -45,7 +45,6 @@ _HOMES = tuple(f"({who}:Person)-[:LIVES_IN]->(:City)-[:PART_OF]->(k)" for who in
 _WROTE = ("(f)<-[:WROTE_BY]-(m)-[:SENT_FROM]->(x)", "(f)<-[:WROTE_BY]-(n)-[:SENT_FROM]->(y)")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("text", "rows", "most"),
     [

@@ -10,6 +10,8 @@ from rayft.graph.errors import GraphError
 from tests.queries.differential.divided import ShuffledWorkers
 from tests.unit.graph.engine_support import Graph
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 
 @pytest.fixture(scope="module")
 def shop():
@@ -62,7 +64,6 @@ def test_only_a_matching_row_fails(graph, before, match):
         graph.run(text, ok=False)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "test",
     [
@@ -90,7 +91,6 @@ def test_a_lookup_fails_only_if_a_row_reaches_its_predicate(graph, test):
         graph.run(text, least=0, n=0)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("day", ["d", "$day"])
 @pytest.mark.parametrize(
     "rest", ["CALL (o) { SET o.seen = true } IN TRANSACTIONS", "WITH o ORDER BY o.day LIMIT 50"]
@@ -108,7 +108,6 @@ def test_an_ordered_scan_keeps_its_order_if_a_branch_fails(graph):
     assert graph.column(text, d="") == [39, 38]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("result", ["count(DISTINCT p)", "count(*)"])
 @pytest.mark.parametrize("step", ["-->", "-[*]->"])
 def test_an_aggregate_neither_counts_nor_hides_a_failed_row(graph, step, result):

@@ -15,7 +15,7 @@ from tests.queries.differential.divided import ShuffledWorkers
 from tests.queries.drawn.settings import always_memoizing
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = pytest.mark.drawn
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
 
 ERRORS = (CypherArgumentError, CypherTypeError)
 SIZE = 40
@@ -49,12 +49,11 @@ def assert_only_a_match_fails(graph, text):
         graph.run(text, good=False)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "result",
     [
         "count(*)",
-        pytest.param("count(DISTINCT c)", marks=[pytest.mark.extended, pytest.mark.undrawn]),
+        pytest.param("count(DISTINCT c)", marks=pytest.mark.undrawn),
     ],
 )
 @pytest.mark.parametrize(
@@ -83,7 +82,6 @@ def test_a_failed_step_matters_only_on_a_match(graph, match, result):
     assert_only_a_match_fails(graph, f"MATCH {match} RETURN {result}")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "match",
     [
@@ -157,7 +155,6 @@ def test_a_failed_constant_in_a_group_matters_only_on_a_match(graph):
         graph.run(text, n=0, good=False)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("weight", ["1 / r.k", "CASE r.k WHEN 1 THEN 1 END"])
 @pytest.mark.parametrize("search", ["WSHORTEST", "ALLSHORTEST 3"])
 def test_a_failed_weight_matters_only_on_a_match(graph, search, weight):
@@ -184,7 +181,6 @@ def test_a_worker_hands_back_a_part_with_a_failed_step(chains):
     assert workers.done.count("failed") == 1
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "steps", ["-[r WHERE r.ok]->+", "-[r WHERE r.ok]-*", " (()-[:S]->()-[r:R WHERE r.ok]->())+ "]
 )
@@ -228,7 +224,6 @@ def test_a_failed_row_that_cannot_match_gets_no_candidates(chains, match):
 
 
 @pytest.mark.undrawn
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(6))
 def test_a_search_fails_exactly_if_a_listed_match_has_a_failed_step(seed, monkeypatch):
     rng = Random(seed)
