@@ -32,7 +32,7 @@ jobs:
           repository: opencypher/openCypher
           ref: "2024.3"
           sparse-checkout: tck
-          path: build/openCypher
+          path: build/test-data
       - if: matrix.step == 'lowest newest'
         uses: actions/setup-python@v5
         with:
@@ -42,4 +42,4 @@ jobs:
           STEP: ${{ matrix.step }}
         run: |
           sudo git config --system --add safe.directory "$PWD"
-          sudo env "PATH=$PATH" "RAYFT_TCK=$PWD/build/openCypher/tck" .ci/run "$STEP"
+          sudo env "PATH=$PATH" "RAYFT_TEST_DATA=$PWD/build/test-data" .ci/run "$STEP"

@@ -11,14 +11,16 @@ import re
 
 import pytest
 
+from tests.support import outside_data
+
 # The reasons for which CI may skip a test.
 EXPECTED = (
     "not applicable",  # a scenario that a driver has no means to play
     "no etcd test data",  # data that is not in this repository
     "names no Neo4j|s3fs|systemd-analyze",  # other products, for runs by hand
 )
-# Whoever names the TCK's folder wants it to be run.
-if "RAYFT_TCK" not in os.environ:
+# Whoever names a folder of data wants its TCK to be run.
+if not os.environ.get(outside_data.VARIABLE):
     EXPECTED += ("openCypher TCK",)
 
 

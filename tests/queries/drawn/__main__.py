@@ -59,7 +59,7 @@ def main():
     parser.add_argument("--no-shrink", action="store_true", help="only print the failures")
     given = parser.parse_args()
     if unknown := {*given.workloads} - {*WORKLOADS}:
-        parser.error(f"no workload is called {unknown.pop()}; tck needs RAYFT_TCK")
+        parser.error(f"no workload is called {unknown.pop()}; tck needs RAYFT_TEST_DATA")
     print(f"{len(declared())} thresholds")
     gc.freeze()
     signal.signal(signal.SIGPROF, _hung)

@@ -4,10 +4,10 @@
 
     python -m tests.queries.tck [--bolt ADDRESS | --generated] [FOLDER ...] [PATTERN ...]
 
-Each FOLDER holds ``.feature`` files, at any depth (default: the environment's RAYFT_TCK, else
-``../shared/tck``). The graphs that they name are in ``graphs/`` of the folder or of the next one
-above it that has such a folder, else in that of the default. Patterns choose scenarios by a part of
-their path or name.
+Each FOLDER holds ``.feature`` files, at any depth. The default is the TCK, which
+``tests/support/outside_data.py`` finds. The graphs that they name are in ``graphs/`` of the folder
+or of the next one above it that has such a folder, else in that of the default. Patterns choose
+scenarios by a part of their path or name.
 
 Without ``--bolt`` the engine runs in this process. With it, the database behind that address
 (``host:port``) does, which is *emptied* for it. ``--bolt embedded`` starts three servers for the
@@ -21,7 +21,6 @@ The exit status is 1 if any failed.
 
 from __future__ import annotations
 
-import os
 import sys
 from collections import Counter
 from collections.abc import Iterator
@@ -34,8 +33,9 @@ from rayft.graph.cypher.codegen import ALWAYS, NEVER
 from tests.queries.tck.databases import Database, EngineDatabase, Skipped
 from tests.queries.tck.features import Scenario, read_corrections, read_feature
 from tests.queries.tck.runner import Failed, run_scenario
+from tests.support import outside_data
 
-FOLDER = Path(os.environ.get("RAYFT_TCK", "../shared/tck"))
+FOLDER = outside_data.TCK
 # The scenarios that Rayft does not follow on purpose, and why.
 DIFFERENCES = {"[5] Fail for `size()` on paths": "a path has a size, as in Memgraph"}
 # In these features, openCypher has changed the class of an error since the tag 2024.3. A checkout

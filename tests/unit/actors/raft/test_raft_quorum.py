@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-import os
 import re
 from collections.abc import Iterator
 from itertools import combinations, product
-from pathlib import Path
 
 import pytest
 
 from rayft.actors.raft.quorum import VoteResult, majority, majority_value, vote_result
+from tests.support import outside_data
 
-DATA = Path(os.environ.get("RAYFT_RAFT_DATA", "../shared/raft_data")) / "etcd/quorum/testdata"
+DATA = outside_data.ETCD_QUORUM
 
 
 @pytest.mark.parametrize("n", range(1, 10))
