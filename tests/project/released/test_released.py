@@ -117,7 +117,6 @@ def test_servers_write_the_names_of_the_releases_beside_files_of_the_user(tmp_pa
 SAVED = "result = [pickle.dumps(pickle.loads(one)) for one in data]"
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("folder", ["data", "graph"])
 def test_a_program_loads_what_it_saved_with_a_release(tmp_path: Path, folder: str) -> None:
     (tmp_path / folder).mkdir()  # Python takes any folder for a package
@@ -138,7 +137,6 @@ result = actors.OWNER, graph.OWNER, importlib.util.find_spec("graph.values")
 """
 
 
-@pytest.mark.extended
 def test_the_users_packages_stay_the_users(tmp_path: Path) -> None:
     for name in ("actors", "graph"):
         (tmp_path / name).mkdir()
@@ -179,7 +177,6 @@ def test_importing_rayft_leaves_the_module_path_alone(tmp_path: Path) -> None:
     subprocess.run([sys.executable, "-c", text], cwd=tmp_path, check=True, timeout=120)
 
 
-@pytest.mark.extended
 def test_a_stored_function_finds_old_names_beside_packages_of_the_user(tmp_path: Path) -> None:
     for name in ("actors", "graph"):
         (tmp_path / f"{name}.py").write_text("raise SystemExit('a file of the user was run')")
@@ -187,7 +184,6 @@ def test_a_stored_function_finds_old_names_beside_packages_of_the_user(tmp_path:
     assert program(text, tmp_path, pickles("f5bc10c")["classes"]) == samples()["classes"]
 
 
-@pytest.mark.extended
 def test_a_new_worker_runs_the_task_of_a_server_of_the_last_release() -> None:
     """Ray imports the task's module before anything else of Rayft."""
     text = (

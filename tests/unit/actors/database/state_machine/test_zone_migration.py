@@ -28,7 +28,7 @@ from rayft.graph.storage.index.range_building import entries_of
 from rayft.graph.storage.index.sort_keys import END
 from rayft.graph.values.temporal import values as temporal
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.extended(needs="whole servers")
 
 ARCHIVE = Path(__file__).parents[4] / "servers/installations/old_zones.tar.xz"
 AT = "datetime('2027-01-15T09:00[America/Vancouver]')"

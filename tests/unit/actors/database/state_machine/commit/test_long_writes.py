@@ -22,6 +22,8 @@ from rayft.graph.storage.writes import repacking
 from tests.support.checkers.integrity import check_integrity
 from tests.support.make_request import Autocommit
 
+pytestmark = pytest.mark.extended(needs="whole servers")
+
 GRAPH = """
 CREATE (a:P {id: 1, x: 1}), (b:P {id: 2, x: 2}), (:P:Q {id: 3, x: 3}), (c:C {id: 1, n: 0}),
        (d:C {id: 2, n: 0}), (e:E {id: 1, n: 0}),
@@ -118,7 +120,6 @@ HELD = {
 }
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("long", HELD)
 def test_only_writes_that_disturb_a_long_one_wait_and_the_outcome_is_serial(long: str) -> None:
     held = set()
@@ -134,7 +135,6 @@ def test_only_writes_that_disturb_a_long_one_wait_and_the_outcome_is_serial(long
     assert held == HELD[long]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("rows", "body", "waiting", "passing"),
     [
@@ -262,7 +262,6 @@ def test_a_unique_key_that_is_taken_meanwhile(key: int, outcome: Status) -> None
     assert bench.status(long) is outcome
 
 
-@pytest.mark.extended
 def test_long_writes_without_a_pause_leave_no_garbage_behind() -> None:
     bench = Bench()
     for number in range(8):
@@ -358,7 +357,6 @@ def begin_large(bench: Bench, query: str, explicit: bool) -> Request:
     return commit
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("explicit", [False, True])
 @pytest.mark.parametrize(
     ("schema", "small", "outcome"),
@@ -436,7 +434,6 @@ GDS_WRITES = {
 }
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("way", ["autocommit", "explicit", "serializable"])
 @pytest.mark.parametrize("small", ["set x", "count", "delete P"])
 @pytest.mark.parametrize("long", GDS_WRITES)
