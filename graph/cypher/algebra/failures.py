@@ -25,7 +25,7 @@ from rayft.graph.cypher.algebra.types import (
     with_element,
     with_patterns,
 )
-from rayft.graph.cypher.functions.signatures import signature_of
+from rayft.graph.cypher.functions.registry import signature_of
 from rayft.graph.cypher.syntax.kinds import BOOLEAN, ENTITIES, MAP, NULL, SIZE, is_list
 from rayft.graph.cypher.syntax.label_logic import dynamic_terms
 from rayft.graph.cypher.syntax.trees import children

@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import asserts, is_random, reads_structure
 from rayft.graph.cypher.analysis.type_rules import FIXED_KINDS, result_kind
-from rayft.graph.cypher.functions.signatures import signature_of
+from rayft.graph.cypher.functions.registry import signature_of
 from rayft.graph.cypher.syntax.kinds import (
     ANY,
     ENTITIES,

@@ -20,8 +20,7 @@ from rayft.graph import gql
 from rayft.graph.cypher import syntax
 from rayft.graph.cypher.analysis.base import Base, Scope
 from rayft.graph.cypher.analysis.type_rules import VALUE_OPERATORS, operator_kind, result_kind
-from rayft.graph.cypher.functions.registry import find_function
-from rayft.graph.cypher.functions.signatures import signature_of
+from rayft.graph.cypher.functions.registry import arities, find_function, signature_of
 from rayft.graph.cypher.parser.did_you_mean import nearest
 from rayft.graph.cypher.parser.patterns import SHORTEST_VALUE
 from rayft.graph.cypher.syntax import Expression
@@ -393,20 +392,13 @@ class ExpressionAnalysis(Base):
                 self.remark("id", "", position)
             kinds = [self.kind_of(argument, scope) for argument in expression.arguments]
         signature = signature_of(name)
-        places = signature.arguments
-        for argument, kind, allowed in zip(expression.arguments, kinds, places, strict=False):
-            if not is_one_of(kind, allowed):
-                *most, last = (_asked(each) for each in sorted(allowed))
-                names = f"{', '.join(most)} or {last}" if most else last
-                self.mismatch(argument, kind, names)
-        if name == "string.join" and kinds and not is_one_of(element(kinds[0]), _STRING):
-            self.mismatch(expression.arguments[0], kinds[0], "List<String>")
-        if signature.exact is not None and len(kinds) != signature.exact:
-            self.fail(
-                "InvalidNumberOfArguments",
-                f"Function {name}(...) takes {signature.exact} argument(s), not {len(kinds)}",
-                position,
-            )
+        given_arguments = list(zip(expression.arguments, kinds, strict=True))
+        for (argument, kind), allowed in zip(given_arguments, signature.arguments, strict=False):
+            if allowed is not None and not is_one_of(kind, allowed):
+                self.mismatch(argument, kind, _asked(allowed))
+        for (argument, kind), allowed in zip(given_arguments, signature.elements, strict=False):
+            if allowed is not None and not is_one_of(element(kind), allowed):
+                self.mismatch(argument, kind, f"List<{_asked(allowed)}>")
         if signature.first is not None and kinds:
             stored = signature.first <= _NOT_STORED and self.is_stored(
                 expression.arguments[0], scope
@@ -427,8 +419,9 @@ class ExpressionAnalysis(Base):
 
     def _check_arity(self, expression: syntax.FunctionCall) -> None:
         name, position = expression.name, expression.position
-        if isinstance(self.functions, Mapping):
-            least, most = self.functions[name]
+        counts = self.functions if isinstance(self.functions, Mapping) else arities(libraries=False)
+        if name in counts:
+            least, most = counts[name]
             count = len(expression.arguments)
             if count < least or (most is not None and count > most):
                 wanted = str(least)
@@ -611,9 +604,10 @@ class ExpressionAnalysis(Base):
         )
 
 
-def _asked(kind: str) -> str:
-    """Format an expected argument type for an error message."""
-    return "List<Any>" if kind == "list" else shown(kind)
+def _asked(families: frozenset[str]) -> str:
+    """Format the expected types of an argument for an error message."""
+    *most, last = ("List<Any>" if each == "list" else shown(each) for each in sorted(families))
+    return f"{', '.join(most)} or {last}" if most else last
 
 
 def is_volatile_builtin(name: str) -> bool:

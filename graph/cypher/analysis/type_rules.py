@@ -12,7 +12,7 @@ from functools import reduce
 from typing import Final
 
 from rayft.graph.cypher import syntax as s
-from rayft.graph.cypher.functions.signatures import signature_of
+from rayft.graph.cypher.functions.registry import signature_of
 from rayft.graph.cypher.syntax.kinds import (
     ANY,
     BOOLEAN,

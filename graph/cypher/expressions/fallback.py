@@ -15,7 +15,7 @@ import numpy as np
 
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.expressions.logic import accepted_rows, is_value_error
-from rayft.graph.cypher.functions.signatures import signature_of
+from rayft.graph.cypher.functions.registry import signature_of
 from rayft.graph.cypher.runtime.evaluation import Compiled, Context, narrow, scatter
 from rayft.graph.cypher.syntax.trees import children, variables_in, walk
 from rayft.graph.errors import CypherTypeError, GraphError

@@ -38,7 +38,9 @@ from rayft.graph.cypher.functions.aggregates_state import (
     grown,
     present,
 )
+from rayft.graph.cypher.functions.definition import Family
 from rayft.graph.cypher.functions.libraries import load_libraries
+from rayft.graph.cypher.functions.signatures import TypeRules
 from rayft.graph.cypher.runtime.evaluation import EvaluationBudget
 from rayft.graph.cypher.runtime.grouping import Grouper
 from rayft.graph.cypher.syntax.trees import GQL_NAMES
@@ -52,33 +54,12 @@ from rayft.graph.values.temporal.vector_fields import cell_operands, is_ordinary
 from rayft.graph.values.text_vector import CODED_ROWS_MIN, TextVector, distinct_codes
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
-__all__ = ["DESCRIPTIONS", "Aggregate", "AggregateState", "definition_of", "make_aggregate"]
+__all__ = ["FAMILY", "Aggregate", "AggregateState", "definition_of", "make_aggregate"]
 
 # The memory of a list's or map's sort key, per element.
 _KEY_BYTES = 64
 
-DESCRIPTIONS = """
-avg(input :: INTEGER | FLOAT | DURATION) :: FLOAT | DURATION
-    The average.
-collect(input :: ANY) :: LIST<ANY>
-    A list of the values, without nulls.
-count(input :: ANY) :: INTEGER
-    The number of values that are not null; count(*) counts rows.
-max(input :: ANY) :: ANY
-    The greatest value.
-min(input :: ANY) :: ANY
-    The least value.
-percentileCont(input :: FLOAT, percentile :: FLOAT) :: FLOAT
-    The percentile (0.0 to 1.0) of the values, with linear interpolation.
-percentileDisc(input :: INTEGER | FLOAT, percentile :: FLOAT) :: INTEGER | FLOAT
-    The percentile (0.0 to 1.0) of the values, without interpolation.
-stDev(input :: FLOAT) :: FLOAT
-    The sample standard deviation.
-stDevP(input :: FLOAT) :: FLOAT
-    The population standard deviation.
-sum(input :: INTEGER | FLOAT | DURATION) :: INTEGER | FLOAT | DURATION
-    The sum.
-"""
+FAMILY = Family("Aggregating")
 
 
 class CountAggregate(Aggregate):
@@ -363,32 +344,85 @@ class AggregateDefinition(NamedTuple):
     ignores_duplicates: bool = False
 
 
+# The aggregates that only the planner calls. ``_add`` enters those that a statement can name.
 _DEFINITIONS = {
-    "avg": AggregateDefinition(AverageAggregate, ("sum", "count"), "avg_of_sums"),
     "avg_of_means": AggregateDefinition(AverageOfMeansAggregate, ignores_order=False),
     "avg_of_sums": AggregateDefinition(AverageOfSumsAggregate, ("sum", "count"), "avg_of_sums"),
-    "collect": AggregateDefinition(CollectAggregate, ignores_order=False),
-    "count": AggregateDefinition(CountAggregate, ("count",), "sum"),
     "count(*)": AggregateDefinition(CountAggregate, ("count",), "sum"),
-    "max": AggregateDefinition(
-        partial(ExtremeAggregate, greatest=True), ("max",), "max", ignores_duplicates=True
-    ),
-    "min": AggregateDefinition(
-        partial(ExtremeAggregate, greatest=False), ("min",), "min", ignores_duplicates=True
-    ),
     "partial_sum": AggregateDefinition(PartialSumAggregate, ignores_order=False),
     "path_count": AggregateDefinition(PathCountAggregate, ("path_count",), "path_count"),
-    "percentilecont": AggregateDefinition(partial(PercentileAggregate, continuous=True)),
-    "percentiledisc": AggregateDefinition(partial(PercentileAggregate, continuous=False)),
-    "stdev": AggregateDefinition(
-        partial(DeviationAggregate, population=False), ignores_order=False
-    ),
-    "stdevp": AggregateDefinition(
-        partial(DeviationAggregate, population=True), ignores_order=False
-    ),
-    "sum": AggregateDefinition(SumAggregate, ("sum",), "sum"),
 }
 _OF_A_LIBRARY = AggregateDefinition(ignores_order=False)
+
+
+def _add(
+    signature: str, text: str, definition: AggregateDefinition, rules: TypeRules | None = None
+) -> None:
+    """Declare an aggregate. The parser also needs its name, in ``syntax.trees.AGGREGATES``."""
+    name = signature.partition("(")[0].lower()
+    aliases = [alias for alias, older in GQL_NAMES.items() if older == name]
+    FAMILY.declare(signature, text, aliases=aliases, rules=rules)
+    _DEFINITIONS[name] = definition
+
+
+_add(
+    "avg(input :: INTEGER | FLOAT | DURATION) :: FLOAT | DURATION",
+    "The average.",
+    AggregateDefinition(AverageAggregate, ("sum", "count"), "avg_of_sums"),
+)
+_add(
+    "collect(input :: ANY) :: LIST<ANY>",
+    "A list of the values, without nulls.",
+    AggregateDefinition(CollectAggregate, ignores_order=False),
+    rules=TypeRules(result="list of first", total=("any",)),
+)
+_add(
+    "count(input :: ANY) :: INTEGER",
+    "The number of values that are not null; count(*) counts rows.",
+    AggregateDefinition(CountAggregate, ("count",), "sum"),
+    rules=TypeRules(total=("any",)),
+)
+_add(
+    "max(input :: ANY) :: ANY",
+    "The greatest value.",
+    AggregateDefinition(
+        partial(ExtremeAggregate, greatest=True), ("max",), "max", ignores_duplicates=True
+    ),
+    rules=TypeRules(result="first", total=("any",)),
+)
+_add(
+    "min(input :: ANY) :: ANY",
+    "The least value.",
+    AggregateDefinition(
+        partial(ExtremeAggregate, greatest=False), ("min",), "min", ignores_duplicates=True
+    ),
+    rules=TypeRules(result="first", total=("any",)),
+)
+_add(
+    "percentileCont(input :: FLOAT, percentile :: FLOAT) :: FLOAT",
+    "The percentile (0.0 to 1.0) of the values, with linear interpolation.",
+    AggregateDefinition(partial(PercentileAggregate, continuous=True)),
+)
+_add(
+    "percentileDisc(input :: INTEGER | FLOAT, percentile :: FLOAT) :: INTEGER | FLOAT",
+    "The percentile (0.0 to 1.0) of the values, without interpolation.",
+    AggregateDefinition(partial(PercentileAggregate, continuous=False)),
+)
+_add(
+    "stDev(input :: FLOAT) :: FLOAT",
+    "The sample standard deviation.",
+    AggregateDefinition(partial(DeviationAggregate, population=False), ignores_order=False),
+)
+_add(
+    "stDevP(input :: FLOAT) :: FLOAT",
+    "The population standard deviation.",
+    AggregateDefinition(partial(DeviationAggregate, population=True), ignores_order=False),
+)
+_add(
+    "sum(input :: INTEGER | FLOAT | DURATION) :: INTEGER | FLOAT | DURATION",
+    "The sum.",
+    AggregateDefinition(SumAggregate, ("sum",), "sum"),
+)
 
 
 def definition_of(name: str) -> AggregateDefinition:

@@ -10,16 +10,7 @@ from rayft.graph.cypher.runtime.evaluation import Context
 
 __all__ = ["FAMILY"]
 
-FAMILY = Family()
-FAMILY.describe(
-    "Scalar",
-    """
-roles(database = null :: STRING) :: LIST<STRING>
-    The roles of the user who runs the statement, without PUBLIC. They hold in every database.
-username() :: STRING
-    The name of the user who runs the statement; null without a login.
-""",
-)
+FAMILY = Family("Scalar")
 
 
 def _caller(context: Context) -> StatementCaller:
@@ -27,12 +18,23 @@ def _caller(context: Context) -> StatementCaller:
     return caller.invoker or caller
 
 
-@FAMILY.add("username", 0, needs_context=True, reads=None)
+@FAMILY.add(
+    "username() :: STRING",
+    "The name of the user who runs the statement; null without a login.",
+    needs_context=True,
+    reads=None,
+)
 def username(context: Context) -> str | None:
     return _caller(context).user or None
 
 
-@FAMILY.add("roles", 0, 1, nulls=True, needs_context=True, reads=None)
+@FAMILY.add(
+    "roles(database = null :: STRING) :: LIST<STRING>",
+    "The roles of the user who runs the statement, without PUBLIC. They hold in every database.",
+    nulls=True,
+    needs_context=True,
+    reads=None,
+)
 def roles(context: Context, database: Any = None) -> list[str]:
     if database is not None:
         expect_string("roles", database)

@@ -1,10 +1,15 @@
 """The definition of a built-in function, and of a family of functions.
 
-A family is a module with ``FAMILY = Family()`` and functions added by decorator. An
-implementation takes Cypher values (references for nodes and relationships) and gives one; it is
-called once per row. ``vector`` may hold a second implementation for whole vectors, which gives
-``None`` where it does not apply. Unless ``nulls`` says otherwise a null argument makes the result
-null without a call.
+A family is a module with ``FAMILY = Family(category)`` and functions added by decorator::
+
+    @FAMILY.add("left(original :: STRING, length :: INTEGER) :: STRING", "The first characters.")
+    def left(value, length): ...
+
+The number of arguments, their static types and the row of SHOW FUNCTIONS all follow from this one
+signature. An implementation takes Cypher values (references for nodes and relationships) and gives
+one; it is called once per row. ``vector`` may hold a second implementation for whole vectors, which
+gives ``None`` where it does not apply. Unless ``nulls`` says otherwise a null argument makes the
+result null without a call.
 """
 
 from __future__ import annotations
@@ -12,11 +17,12 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Literal, TypeVar
+from typing import Any, Literal, TypedDict, TypeVar, Unpack
 
 from rayft.graph import gql
 from rayft.graph.cypher.functions.demands import Demand, admit, demand_of
-from rayft.graph.cypher.functions.descriptions import Description, read_descriptions
+from rayft.graph.cypher.functions.descriptions import Description
+from rayft.graph.cypher.functions.signatures import Declaration, TypeRules
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.errors import CypherArgumentError, CypherTypeError
 from rayft.graph.values import semantics
@@ -75,24 +81,58 @@ class Function:
 Functions = Mapping[str, Function]
 
 
-class Family:
-    """The functions of one module, keyed by lower-case name."""
+class _Options(TypedDict, total=False):
+    """The optional parts of a declaration."""
 
-    def __init__(self) -> None:
+    # The category in SHOW FUNCTIONS, if it is not that of the family.
+    category: str
+    # Further names with the same signature and text.
+    aliases: Sequence[str]
+    # Further names, which SHOW FUNCTIONS lists as deprecated.
+    older_names: Sequence[str]
+    # The successor of a deprecated function.
+    replaced_by: str
+    rules: TypeRules | None
+    # How many arguments may follow those of the signature; None for any number.
+    extra_args: int | None
+
+
+class Family:
+    """The functions of one module, keyed by lower-case name.
+
+    A name that begins with ``@`` is internal: it needs no text, and SHOW FUNCTIONS omits it.
+    """
+
+    def __init__(self, category: str = "") -> None:
+        self._category = category
         self.functions: dict[str, Function] = {}
+        self.declarations: dict[str, Declaration] = {}
         self.descriptions: list[Description] = []
 
-    def describe(
-        self, category: str, text: str, *, replaced: Mapping[str, str] | None = None
-    ) -> None:
-        """Add descriptions for SHOW FUNCTIONS, in the format of ``descriptions.py``."""
-        self.descriptions += read_descriptions(category, text, replaced)
+    def declare(self, signature: str, text: str, **options: Unpack[_Options]) -> list[Declaration]:
+        """Declare a signature without an implementation. Return a declaration for each name."""
+        name, _, rest = signature.partition("(")
+        category = options.get("category", self._category)
+        descriptions = [Description(category, signature, text, options.get("replaced_by"))]
+        aliases = options.get("aliases", ())
+        descriptions += [Description(category, f"{alias}({rest}", text) for alias in aliases]
+        for older in options.get("older_names", ()):
+            remark = f"An older name of {name}."
+            descriptions.append(Description(category, f"{older}({rest}", remark, name))
+        if not name.startswith("@"):
+            self.descriptions += descriptions
+        rules = options.get("rules") or TypeRules()
+        declared = [Declaration(each, rules, options.get("extra_args", 0)) for each in descriptions]
+        for declaration in declared:
+            key = declaration.description.name.lower()
+            assert key not in self.declarations, f"{key} is defined twice"
+            self.declarations[key] = declaration
+        return declared
 
     def add(
         self,
-        names: str,
-        min_args: int,
-        max_args: int | None = -1,
+        signature: str,
+        text: str = "",
         *,
         nulls: bool = False,
         needs_context: bool = False,
@@ -101,25 +141,26 @@ class Family:
         reads: Reads | None = "graph",
         has_state: bool = False,
         asserts: bool = False,
+        **options: Unpack[_Options],
     ) -> Callable[[ImplementationT], ImplementationT]:
-        """Register a function under the blank-separated ``names``, as a decorator.
+        """Declare a function and register its implementation, as a decorator.
 
-        ``max_args`` defaults to ``min_args``. Only a function with a context can read the graph.
+        ``Function`` explains the flags. Only a function with a context can read the graph.
         """
-        upper = min_args if max_args == -1 else max_args
+        declared = self.declare(signature, text, **options)
+        min_args, max_args = declared[0].arity()
 
         def note(implementation: ImplementationT) -> ImplementationT:
             demand = demand_of(implementation)
             assert not (demand and needs_context), "a function with a context asks its budget"
             call = implementation if demand is None else _admitted(implementation, demand)
             has_context = needs_context or demand is not None
-            for name in names.split():
-                key = name.lower()
-                assert key not in self.functions, f"{name} is defined twice"
-                self.functions[key] = Function(
+            for declaration in declared:
+                name = declaration.description.name
+                self.functions[name.lower()] = Function(
                     name,
                     min_args,
-                    upper,
+                    max_args,
                     call,
                     nulls,
                     has_context,

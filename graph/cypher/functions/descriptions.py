@@ -1,20 +1,19 @@
-"""Descriptions for SHOW FUNCTIONS. Each family keeps a text beside its definitions::
+"""The description of a function: its signature as text, and what the function gives::
 
     name(argument :: TYPE, optional = default :: TYPE) :: RESULT
-        What it gives, in one or two lines.
 
-The signature is shown as it is written; names, types and defaults of the arguments are parsed from
-it, so that they always agree with it.
+SHOW FUNCTIONS shows the signature as it is written. The names, types and defaults of the arguments
+are parsed from it, so that they always agree with it.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
-__all__ = ["Description", "read_descriptions"]
+__all__ = ["Description"]
 
 # The separator of two arguments: a comma, or the keywords of all(x IN list WHERE predicate).
 _BETWEEN: Final = re.compile(r", (?!\d)| IN | WHERE |(?<=VARIABLE) = | \| (?=\w+ ::)")
@@ -52,16 +51,3 @@ class Description:
             name, _, kind = argument.partition(" :: ")
             name, given, default = name.partition(" = ")
             yield name, kind, default if given else None
-
-
-def read_descriptions(
-    category: str, text: str, replaced: Mapping[str, str] | None = None
-) -> list[Description]:
-    """Parse the descriptions in a text. ``replaced`` maps deprecated names to their successors."""
-    found: list[Description] = []
-    for part in re.split(r"\n(?=\S)", text.strip()):
-        signature, _, meaning = part.partition("\n")
-        name = signature.partition("(")[0]
-        meaning = " ".join(meaning.split())
-        found.append(Description(category, signature, meaning, (replaced or {}).get(name)))
-    return found

@@ -17,6 +17,7 @@ from rayft.graph.cypher.functions.definition import (
 )
 from rayft.graph.cypher.functions.list_columns import path_field
 from rayft.graph.cypher.functions.scalar import size, sizes
+from rayft.graph.cypher.functions.signatures import TypeRules
 from rayft.graph.cypher.runtime.evaluation import Context, counted_lists
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.arrays import stable_order
@@ -37,51 +38,7 @@ _KEYS_ROWS_MIN = 32  # drawn: 1..16
 # The number of whole entities that are read between two checks of the deadline.
 _ENTITIES_AT_ONCE = 1_024  # drawn: 1..16
 
-FAMILY = Family()
-FAMILY.describe(
-    "Scalar",
-    """
-degree(node :: NODE) :: INTEGER
-    The number of relationships of a node.
-elementId(input :: NODE | RELATIONSHIP) :: STRING
-    The id of a node or relationship as text: its kind, the database, its number.
-endNode(input :: RELATIONSHIP) :: NODE
-    The node where a relationship ends.
-id(input :: NODE | RELATIONSHIP) :: INTEGER
-    The id of a node or relationship.
-inDegree(node :: NODE) :: INTEGER
-    The number of relationships that end at a node.
-length(input :: PATH | LIST<ANY> | STRING | MAP) :: INTEGER
-    The number of relationships in a path; of another value, its size.
-outDegree(node :: NODE) :: INTEGER
-    The number of relationships that begin at a node.
-properties(input :: NODE | RELATIONSHIP | MAP) :: MAP
-    The properties of a node or relationship as a map.
-startNode(input :: RELATIONSHIP) :: NODE
-    The node where a relationship begins.
-type(input :: RELATIONSHIP) :: STRING
-    The type of a relationship.
-""",
-    replaced={"id": "elementId"},
-)
-FAMILY.describe(
-    "List",
-    """
-keys(input :: NODE | RELATIONSHIP | MAP) :: LIST<STRING>
-    The names of the properties.
-labels(input :: NODE) :: LIST<STRING>
-    The labels of a node.
-nodes(input :: PATH) :: LIST<NODE>
-    The nodes of a path in order.
-relationships(input :: PATH) :: LIST<RELATIONSHIP>
-    The relationships of a path in order.
-rels(input :: PATH) :: LIST<RELATIONSHIP>
-    An older name of relationships.
-values(input :: NODE | RELATIONSHIP | MAP) :: LIST<ANY>
-    The values of the properties, in the order of keys.
-""",
-    replaced={"rels": "relationships"},
-)
+FAMILY = Family("Scalar")
 
 _ENTITIES = (Kind.NODE, Kind.RELATIONSHIP)
 
@@ -93,7 +50,13 @@ def _ids(context: Context, arguments: Sequence[Vector], length: int) -> Vector |
     return None
 
 
-@FAMILY.add("id", 1, vector=_ids)
+@FAMILY.add(
+    "id(input :: NODE | RELATIONSHIP) :: INTEGER",
+    "The id of a node or relationship.",
+    replaced_by="elementId",
+    rules=TypeRules(total=("node", "relationship"), is_accessor=True),
+    vector=_ids,
+)
 def entity_id(value: Any) -> int:
     if isinstance(value, (NodeRef, RelationshipRef, Node, Relationship)):
         return value.id
@@ -112,7 +75,14 @@ def _element_ids(context: Context, arguments: Sequence[Vector], length: int) -> 
     return Vector.objects(ids, Kind.STRING)
 
 
-@FAMILY.add("elementId", 1, needs_context=True, reads=None, vector=_element_ids)
+@FAMILY.add(
+    "elementId(input :: NODE | RELATIONSHIP) :: STRING",
+    "The id of a node or relationship as text: its kind, the database, its number.",
+    rules=TypeRules(total=("node", "relationship"), is_accessor=True),
+    needs_context=True,
+    reads=None,
+    vector=_element_ids,
+)
 def element_id(context: Context, value: Any) -> str:
     if isinstance(value, NodeRef | Node):
         return node_element_id(context.root.database, value.id)
@@ -142,7 +112,15 @@ def _coded(names: Sequence[str]) -> Vector:
     return TextList().add(Vector.objects(names, Kind.STRING))
 
 
-@FAMILY.add("labels", 1, needs_context=True, vector=_labels, reads="label")
+@FAMILY.add(
+    "labels(input :: NODE) :: LIST<STRING>",
+    "The labels of a node.",
+    category="List",
+    rules=TypeRules(total=("node",), is_accessor=True),
+    needs_context=True,
+    vector=_labels,
+    reads="label",
+)
 def labels(context: Context, value: Any) -> list[str]:
     if isinstance(value, Node):  # a virtual node
         return list(value.labels)
@@ -173,7 +151,14 @@ def _types(context: Context, arguments: Sequence[Vector], length: int) -> Vector
     return Vector.objects(names, Kind.STRING)
 
 
-@FAMILY.add("type", 1, needs_context=True, reads=None, vector=_types)
+@FAMILY.add(
+    "type(input :: RELATIONSHIP) :: STRING",
+    "The type of a relationship.",
+    rules=TypeRules(total=("relationship",), is_accessor=True),
+    needs_context=True,
+    reads=None,
+    vector=_types,
+)
 def relationship_type(context: Context, value: Any) -> str | None:
     if isinstance(value, Relationship):  # a virtual relationship
         return value.type
@@ -205,7 +190,14 @@ def _properties(context: Context, arguments: Sequence[Vector], length: int) -> V
     return Vector.objects(maps).take(places)
 
 
-@FAMILY.add("properties", 1, needs_context=True, vector=_properties, reads="key")
+@FAMILY.add(
+    "properties(input :: NODE | RELATIONSHIP | MAP) :: MAP",
+    "The properties of a node or relationship as a map.",
+    rules=TypeRules(total=("node", "relationship"), is_accessor=True),
+    needs_context=True,
+    vector=_properties,
+    reads="key",
+)
 def properties(context: Context, value: Any) -> dict[str, Any] | None:
     return properties_of(value, context)
 
@@ -228,12 +220,26 @@ def _keys(context: Context, arguments: Sequence[Vector], length: int) -> Vector 
     return lists.take(places)
 
 
-@FAMILY.add("keys", 1, needs_context=True, vector=_keys, reads="key")
+@FAMILY.add(
+    "keys(input :: NODE | RELATIONSHIP | MAP) :: LIST<STRING>",
+    "The names of the properties.",
+    category="List",
+    rules=TypeRules(total=("node", "relationship"), is_accessor=True),
+    needs_context=True,
+    vector=_keys,
+    reads="key",
+)
 def keys(context: Context, value: Any) -> list[str]:
     return list(properties_of(value, context) or ())
 
 
-@FAMILY.add("values", 1, needs_context=True, reads="key")
+@FAMILY.add(
+    "values(input :: NODE | RELATIONSHIP | MAP) :: LIST<ANY>",
+    "The values of the properties, in the order of keys.",
+    category="List",
+    needs_context=True,
+    reads="key",
+)
 def values(context: Context, value: Any) -> list[Any]:
     return list((properties_of(value, context) or {}).values())
 
@@ -259,10 +265,14 @@ def _degree(name: str, direction: str) -> Callable[[Context, Any], int]:
     return degree
 
 
-for _name, _direction in {"degree": "both", "inDegree": "in", "outDegree": "out"}.items():
+for _name, _direction, _text in (
+    ("degree", "both", "The number of relationships of a node."),
+    ("inDegree", "in", "The number of relationships that end at a node."),
+    ("outDegree", "out", "The number of relationships that begin at a node."),
+):
     FAMILY.add(
-        _name,
-        1,
+        f"{_name}(node :: NODE) :: INTEGER",
+        _text,
         needs_context=True,
         vector=_degrees(_direction),
         reads="type",
@@ -303,8 +313,9 @@ def _end_of(context: Context, value: Any, end: int, name: str) -> NodeRef | Node
 
 
 @FAMILY.add(
-    "startNode",
-    1,
+    "startNode(input :: RELATIONSHIP) :: NODE",
+    "The node where a relationship begins.",
+    rules=TypeRules(is_accessor=True),
     needs_context=True,
     reads=None,
     vector=lambda context, args, n: _end(args, n, context, 0),
@@ -314,8 +325,9 @@ def start_node(context: Context, value: Any) -> NodeRef | Node:
 
 
 @FAMILY.add(
-    "endNode",
-    1,
+    "endNode(input :: RELATIONSHIP) :: NODE",
+    "The node where a relationship ends.",
+    rules=TypeRules(is_accessor=True),
     needs_context=True,
     reads=None,
     vector=lambda context, args, n: _end(args, n, context, 1),
@@ -324,20 +336,44 @@ def end_node(context: Context, value: Any) -> NodeRef | Node:
     return _end_of(context, value, 1, "endNode")
 
 
-@FAMILY.add("nodes", 1, vector=path_field(0))
+@FAMILY.add(
+    "nodes(input :: PATH) :: LIST<NODE>",
+    "The nodes of a path in order.",
+    category="List",
+    rules=TypeRules(total=("path",), is_accessor=True),
+    vector=path_field(0),
+)
 def path_nodes(value: Any) -> list[NodeRef]:
     if not isinstance(value, PathRef):
         raise wrong_type("nodes", "a Path", value)
     return [NodeRef(id) for id in value.nodes]
 
 
-@FAMILY.add("relationships rels", 1, vector=path_field(1))
+@FAMILY.add(
+    "relationships(input :: PATH) :: LIST<RELATIONSHIP>",
+    "The relationships of a path in order.",
+    category="List",
+    older_names=["rels"],
+    rules=TypeRules(total=("path",), is_accessor=True),
+    vector=path_field(1),
+)
 def path_relationships(value: Any) -> list[Any]:
     if not isinstance(value, PathRef):
         raise wrong_type("relationships", "a Path", value)
     return [*value.virtual] or [RelationshipRef(id) for id in value.relationships]
 
 
-@FAMILY.add("length", 1, vector=sizes)
+@FAMILY.add(
+    "length(input :: PATH | LIST<ANY> | STRING | MAP) :: INTEGER",
+    "The number of relationships in a path; of another value, its size.",
+    rules=TypeRules(total=("path",), is_size=True, is_accessor=True),
+    vector=sizes,
+)
+@FAMILY.add(
+    "path_length(input :: PATH | LIST<ANY> | STRING | MAP) :: INTEGER",
+    "The number of relationships in a path; of another value, its size.",
+    rules=TypeRules(accepts={"input": "PATH"}, is_accessor=True),
+    vector=sizes,
+)
 def path_length(value: Any) -> int:
     return len(value.relationships) if isinstance(value, PathRef) else size(value, "length")

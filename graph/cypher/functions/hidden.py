@@ -32,7 +32,7 @@ __all__ = ["FAMILY"]
 FAMILY = Family()
 
 
-@FAMILY.add("@interpolate", 1, None)
+@FAMILY.add("@interpolate(part :: ANY) :: ANY", extra_args=None)
 def interpolate(*parts: Any) -> str:
     """Concatenate the parts of an interpolated string such as ``s"Hello {name}!"``."""
     text = "".join([to_string(part) for part in parts])
@@ -41,7 +41,7 @@ def interpolate(*parts: Any) -> str:
     return text
 
 
-@FAMILY.add("@names", 1)
+@FAMILY.add("@names(values :: ANY) :: ANY")
 def names_among(values: list[Any]) -> list[str]:
     """Extract the non-empty strings from values and lists, as candidate relationship types.
 
@@ -56,7 +56,7 @@ def _path_counts(context: Context, arguments: Sequence[Vector], length: int) -> 
     return counts if is_plain and (counts.data > 0).all() else None
 
 
-@FAMILY.add("@path_count", 1, nulls=True, vector=_path_counts)
+@FAMILY.add("@path_count(count :: ANY) :: ANY", nulls=True, vector=_path_counts)
 def path_count(count: int | None) -> int:
     """Return the multiplicity of a ``PathSummary`` row. Only the planner generates this call.
 
@@ -67,7 +67,7 @@ def path_count(count: int | None) -> int:
     return count or 1
 
 
-@FAMILY.add("@entries", 1)
+@FAMILY.add("@entries(input :: MAP) :: ANY")
 def entries(value: Any) -> list[list[Any]]:
     """The pairs of key and value over which ``{k: v IN value | ...}`` iterates."""
     if not isinstance(value, dict):
@@ -75,7 +75,7 @@ def entries(value: Any) -> list[list[Any]]:
     return [[key, item] for key, item in value.items()]
 
 
-@FAMILY.add("@map", 1)
+@FAMILY.add("@map(pairs :: ANY) :: ANY")
 def map_of(pairs: Any) -> dict[str, Any]:
     """Build a map from pairs of key and value. The last pair for a key wins."""
     found: dict[str, Any] = {}
@@ -88,7 +88,7 @@ def map_of(pairs: Any) -> dict[str, Any]:
     return found
 
 
-@FAMILY.add("@project", 1)
+@FAMILY.add("@project(rows :: ANY) :: ANY")
 def subgraph(rows: Any) -> dict[str, Any]:
     """Collect the distinct nodes and relationships in paths and lists, for ``project()``."""
     nodes: dict[NodeRef, None] = {}
@@ -110,7 +110,7 @@ def subgraph(rows: Any) -> dict[str, Any]:
     return {"nodes": list(nodes), "edges": list(edges)}
 
 
-@FAMILY.add("@chronological", 3)
+@FAMILY.add("@chronological(a :: ANY, b :: ANY, relation :: ANY) :: ANY")
 def chronological(a: Any, b: Any, relation: str) -> bool | None:
     """Implement IS BEFORE, IS AFTER, IS SAME INSTANT and IS SAME REPRESENTATION.
 
@@ -152,10 +152,12 @@ def _text(context: Context, value: Any) -> str:
     return "".join(parts)
 
 
-@FAMILY.add("@toStringList", 1, needs_context=True, reads="label")
+@FAMILY.add("@toStringList(input :: LIST<ANY>) :: ANY", needs_context=True, reads="label")
 def texts(context: Context, value: Any) -> list[str | None]:
     items = expect_list("toStringList", value)
     return [None if item is None else _text(context, item) for item in items]
 
 
-FAMILY.add("@toString @toStringOrNull", 1, needs_context=True, reads="label")(_text)
+FAMILY.add(
+    "@toString(input :: ANY) :: ANY", aliases=["@toStringOrNull"], needs_context=True, reads="label"
+)(_text)

@@ -16,6 +16,7 @@ from rayft.graph.cypher.functions.definition import (
 from rayft.graph.cypher.functions.demands import ELEMENT_BYTES, demands, walks
 from rayft.graph.cypher.functions.list_columns import element_at, ranges, tails
 from rayft.graph.cypher.functions.plain_lists import DISTINCT, GREATEST, LEAST, SORTED
+from rayft.graph.cypher.functions.signatures import TypeRules
 from rayft.graph.cypher.runtime.evaluation import LARGE_VALUE, Context, paced
 from rayft.graph.cypher.runtime.value_arithmetic import LIST_ELEMENTS_MAX
 from rayft.graph.errors import too_large
@@ -26,67 +27,53 @@ from rayft.graph.values.sizes import check_size
 
 __all__ = ["FAMILY"]
 
-FAMILY = Family()
-FAMILY.describe(
-    "Scalar",
-    """
-head(list :: LIST<ANY>) :: ANY
-    The first element of a list; null if it is empty.
-last(list :: LIST<ANY>) :: ANY
-    The last element of a list; null if it is empty.
-""",
-)
-FAMILY.describe(
-    "List",
-    """
-range(start :: INTEGER, end :: INTEGER, step = 1 :: INTEGER) :: LIST<INTEGER>
-    The integers from one to another, both included.
-coll.distinct(list :: LIST<ANY>) :: LIST<ANY>
-    The elements of a list, each once, in the order in which they first occur.
-coll.flatten(list :: LIST<ANY>, depth = 1 :: INTEGER) :: LIST<ANY>
-    The elements of a list and of the lists in it, down to the given depth.
-coll.indexOf(list :: LIST<ANY>, value :: ANY) :: INTEGER
-    The index of the first element that equals a value, from 0 on; -1 if there is none.
-coll.insert(list :: LIST<ANY>, index :: INTEGER, value :: ANY) :: LIST<ANY>
-    Inserts a value into a list at an index.
-coll.max(list :: LIST<ANY>) :: ANY
-    The last element in the order of values; null if one is null.
-coll.min(list :: LIST<ANY>) :: ANY
-    The first element in the order of values.
-coll.remove(list :: LIST<ANY>, index :: INTEGER) :: LIST<ANY>
-    Removes the element at an index.
-coll.sort(list :: LIST<ANY>) :: LIST<ANY>
-    The elements in the order of values, as ORDER BY puts them.
-tail(input :: LIST<ANY>) :: LIST<ANY>
-    All elements of a list but the first.
-toSet(list :: LIST<ANY>) :: LIST<ANY>
-    The elements of a list, each once, in the order in which they first occur.
-uniformSample(list :: LIST<ANY>, size :: INTEGER) :: LIST<ANY>
-    A random sample of the given size from a list, drawn with replacement.
-""",
-)
+FAMILY = Family("List")
 
 _BYTES_PER_ELEMENT = 40  # a pointer and an int object
 
 
-@FAMILY.add("head", 1, vector=element_at(0))
+@FAMILY.add(
+    "head(list :: LIST<ANY>) :: ANY",
+    "The first element of a list; null if it is empty.",
+    category="Scalar",
+    rules=TypeRules(result="element", total=("list",), is_accessor=True),
+    vector=element_at(0),
+)
 def head(value: Any) -> Any:
     items = expect_list("head", value)
     return items[0] if items else None
 
 
-@FAMILY.add("last", 1, vector=element_at(-1))
+@FAMILY.add(
+    "last(list :: LIST<ANY>) :: ANY",
+    "The last element of a list; null if it is empty.",
+    category="Scalar",
+    rules=TypeRules(result="element", total=("list",), is_accessor=True),
+    vector=element_at(-1),
+)
 def last(value: Any) -> Any:
     items = expect_list("last", value)
     return items[-1] if items else None
 
 
-@FAMILY.add("tail", 1, vector=tails)
+@FAMILY.add(
+    "tail(input :: LIST<ANY>) :: LIST<ANY>",
+    "All elements of a list but the first.",
+    rules=TypeRules(result="first", total=("list",), is_accessor=True),
+    vector=tails,
+)
 def tail(value: Any) -> list[Any]:
     return list(expect_list("tail", value)[1:])
 
 
-@FAMILY.add("range", 2, 3, needs_context=True, reads=None, vector=ranges)
+@FAMILY.add(
+    "range(start :: INTEGER, end :: INTEGER, step = 1 :: INTEGER) :: LIST<INTEGER>",
+    "The integers from one to another, both included.",
+    rules=TypeRules(total=("size",), is_size=True),
+    needs_context=True,
+    reads=None,
+    vector=ranges,
+)
 def integer_range(context: Context, start: Any, end: Any, step: Any = 1) -> list[int]:
     """Return the integers from ``start`` to ``end`` inclusive. Float arguments are truncated.
 
@@ -104,7 +91,12 @@ def integer_range(context: Context, start: Any, end: Any, step: Any = 1) -> list
     return list(numbers)
 
 
-@FAMILY.add("toSet coll.distinct", 1, vector=DISTINCT)
+@FAMILY.add(
+    "toSet(list :: LIST<ANY>) :: LIST<ANY>",
+    "The elements of a list, each once, in the order in which they first occur.",
+    aliases=["coll.distinct"],
+    vector=DISTINCT,
+)
 @walks
 def to_set(value: Any) -> list[Any]:
     """Remove duplicates as DISTINCT does: 1 equals 1.0, and null equals null."""
@@ -123,7 +115,10 @@ def _place(name: str, index: Any, most: int) -> int:
     return place
 
 
-@FAMILY.add("coll.flatten", 1, 2)
+@FAMILY.add(
+    "coll.flatten(list :: LIST<ANY>, depth = 1 :: INTEGER) :: LIST<ANY>",
+    "The elements of a list and of the lists in it, down to the given depth.",
+)
 @demands(lambda value, depth=1: ELEMENT_BYTES * check_size(value, flattened=depth))
 def flatten(value: Any, depth: Any = 1) -> list[Any]:
     levels = expect_int("coll.flatten", depth)
@@ -141,7 +136,12 @@ def flatten(value: Any, depth: Any = 1) -> list[Any]:
     return items
 
 
-@FAMILY.add("coll.indexOf", 2, needs_context=True, reads=None)
+@FAMILY.add(
+    "coll.indexOf(list :: LIST<ANY>, value :: ANY) :: INTEGER",
+    "The index of the first element that equals a value, from 0 on; -1 if there is none.",
+    needs_context=True,
+    reads=None,
+)
 def index_of(context: Context, value: Any, wanted: Any) -> int:
     work = Work(context.deadline_check)
     for place, item in enumerate(expect_list("coll.indexOf", value)):
@@ -152,7 +152,11 @@ def index_of(context: Context, value: Any, wanted: Any) -> int:
     return -1
 
 
-@FAMILY.add("coll.insert", 3, nulls=True)
+@FAMILY.add(
+    "coll.insert(list :: LIST<ANY>, index :: INTEGER, value :: ANY) :: LIST<ANY>",
+    "Inserts a value into a list at an index.",
+    nulls=True,
+)
 def insert(value: Any, index: Any, new: Any) -> list[Any] | None:
     if value is None or index is None:
         return None
@@ -161,32 +165,51 @@ def insert(value: Any, index: Any, new: Any) -> list[Any] | None:
     return items
 
 
-@FAMILY.add("coll.remove", 2)
+@FAMILY.add(
+    "coll.remove(list :: LIST<ANY>, index :: INTEGER) :: LIST<ANY>",
+    "Removes the element at an index.",
+)
 def remove(value: Any, index: Any) -> list[Any]:
     items = list(expect_list("coll.remove", value))
     del items[_place("coll.remove", index, len(items) - 1)]
     return items
 
 
-@FAMILY.add("coll.sort", 1, vector=SORTED)
+@FAMILY.add(
+    "coll.sort(list :: LIST<ANY>) :: LIST<ANY>",
+    "The elements in the order of values, as ORDER BY puts them.",
+    vector=SORTED,
+)
 @walks
 def sort(value: Any) -> list[Any]:
     return sorted_in_pieces(expect_list("coll.sort", value), order_key)
 
 
-@FAMILY.add("coll.max", 1, vector=GREATEST)
+@FAMILY.add(
+    "coll.max(list :: LIST<ANY>) :: ANY",
+    "The last element in the order of values; null if one is null.",
+    vector=GREATEST,
+)
 @walks
 def greatest(value: Any) -> Any:
     return max(expect_list("coll.max", value), key=order_key, default=None)
 
 
-@FAMILY.add("coll.min", 1, vector=LEAST)
+@FAMILY.add(
+    "coll.min(list :: LIST<ANY>) :: ANY", "The first element in the order of values.", vector=LEAST
+)
 @walks
 def least(value: Any) -> Any:
     return min(expect_list("coll.min", value), key=order_key, default=None)
 
 
-@FAMILY.add("uniformSample", 2, needs_context=True, reads=None, volatile=True)
+@FAMILY.add(
+    "uniformSample(list :: LIST<ANY>, size :: INTEGER) :: LIST<ANY>",
+    "A random sample of the given size from a list, drawn with replacement.",
+    needs_context=True,
+    reads=None,
+    volatile=True,
+)
 def uniform_sample(context: Context, value: Any, size: Any) -> list[Any] | None:
     """Sample a list with replacement, as Memgraph does. An empty list gives null."""
     items = expect_list("uniformSample", value)

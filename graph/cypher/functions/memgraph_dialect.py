@@ -14,6 +14,7 @@ from neo4j.time import DateTime, Duration, Time
 
 from rayft.graph.cypher.functions import scalar
 from rayft.graph.cypher.functions.definition import Family, expect_number
+from rayft.graph.cypher.functions.signatures import INSTANT
 from rayft.graph.cypher.functions.temporal_durations import duration
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.value_types import type_name_of
@@ -27,13 +28,17 @@ FAMILY = Family()
 _LETTERS: Final = {"t": True, "f": False}
 
 
-@FAMILY.add("@memgraph_timestamp", 0, 1, needs_context=True, reads=None)
+@FAMILY.add(
+    f"@memgraph_timestamp(input = null :: {INSTANT} | DURATION) :: ANY",
+    needs_context=True,
+    reads=None,
+)
 def timestamp(context: Context, *value: Any) -> int:
     """Like ``timestamp()``, but in microseconds instead of milliseconds."""
     return scalar.timestamp_in(1_000, context, *value)
 
 
-@FAMILY.add("@memgraph_round", 1)
+@FAMILY.add("@memgraph_round(value :: FLOAT) :: FLOAT")
 def round_number(value: Any) -> float:
     """Round to a whole number, with ties away from zero: -1.5 gives -2.0."""
     number = float(expect_number("round", value))
@@ -44,24 +49,26 @@ def round_number(value: Any) -> float:
     return math.copysign(lower + (abs(number) - lower >= 0.5), number) + 0.0
 
 
-@FAMILY.add("@memgraph_valuetype", 1, nulls=True)
+@FAMILY.add("@memgraph_valuetype(input :: ANY) :: ANY", nulls=True)
 def value_type(value: Any) -> str:
     """The bare name of a type, such as ``INTEGER``, ``LIST`` or ``LOCAL_DATE_TIME``."""
     return type_name_of(value).replace("DATETIME", "DATE TIME").replace(" ", "_")
 
 
-@FAMILY.add("@memgraph_toboolean", 1)
+@FAMILY.add("@memgraph_toboolean(input :: STRING | BOOLEAN | INTEGER) :: BOOLEAN")
 def to_boolean(value: Any) -> bool | None:
     """Like ``toBoolean``, but this variant also accepts ``'t'`` and ``'f'``."""
     letter = _LETTERS.get(value.strip().lower()) if isinstance(value, str) else None
     return scalar.to_boolean(value) if letter is None else letter
 
 
-FAMILY.add("@memgraph_tobooleanornull", 1)(scalar.or_null(to_boolean))
-FAMILY.add("@memgraph_tobooleanlist", 1)(scalar.list_of("toBooleanList", to_boolean))
+FAMILY.add("@memgraph_tobooleanornull(input :: ANY) :: ANY")(scalar.or_null(to_boolean))
+FAMILY.add("@memgraph_tobooleanlist(input :: LIST<ANY>) :: ANY")(
+    scalar.list_of("toBooleanList", to_boolean)
+)
 
 
-@FAMILY.add("@memgraph_duration", 1)
+@FAMILY.add("@memgraph_duration(input :: ANY) :: DURATION")
 def balanced_duration(value: Any) -> Duration:
     """Create a duration, normalized as in Memgraph: 26 hours become 1 day and 2 hours."""
     given = duration(value)
@@ -72,7 +79,7 @@ def balanced_duration(value: Any) -> Duration:
     return exact_duration(0, days, nanos - days * NANOS_PER_DAY)
 
 
-@FAMILY.add("@memgraph_span", 1)
+@FAMILY.add("@memgraph_span(input :: ANY) :: ANY")
 def span(value: Any) -> list[int] | None:
     """Return a duration's sort key: [days, nanoseconds]. Null for months or other types."""
     if not isinstance(value, Duration) or value.months:
@@ -80,7 +87,7 @@ def span(value: Any) -> list[int] | None:
     return list(divmod(scalar.nanos_of(value), NANOS_PER_DAY))
 
 
-@FAMILY.add("@memgraph_fields", 1)
+@FAMILY.add("@memgraph_fields(input :: ANY) :: ANY")
 def fields(value: Any) -> Any:
     """Wrap a time so that ``.microsecond`` counts within the millisecond, as in Memgraph."""
     if isinstance(value, Time | DateTime):

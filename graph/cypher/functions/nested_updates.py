@@ -26,13 +26,18 @@ __all__ = ["FAMILY"]
 FAMILY = Family()
 
 
-@FAMILY.add("@owner", 2, needs_context=True, reads=None)
+@FAMILY.add("@owner(base :: ANY, path :: ANY) :: ANY", needs_context=True, reads=None)
 def owner_on(context: Context, base: Any, path: list[Any]) -> Any:
     """Follow the keys in ``path`` up to the first node or relationship, or to the last value."""
     return _until_entity(context, base, path)[0]
 
 
-@FAMILY.add("@changed", 4, nulls=True, needs_context=True, reads="key")
+@FAMILY.add(
+    "@changed(base :: ANY, path :: ANY, changes :: ANY, mustExist :: ANY) :: ANY",
+    nulls=True,
+    needs_context=True,
+    reads="key",
+)
 def changed_properties(
     context: Context, base: Any, path: list[Any], changes: Any, must_exist: bool
 ) -> Mapping[str, Any]:

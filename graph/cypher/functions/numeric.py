@@ -31,79 +31,7 @@ from rayft.graph.values.vector import Kind, Vector
 
 __all__ = ["FAMILY"]
 
-FAMILY = Family()
-FAMILY.describe(
-    "Numeric",
-    """
-abs(input :: INTEGER | FLOAT) :: INTEGER | FLOAT
-    The absolute value.
-ceil(input :: FLOAT) :: FLOAT
-    Rounds a number up to a whole number.
-floor(input :: FLOAT) :: FLOAT
-    Rounds a number down to a whole number.
-isNaN(input :: INTEGER | FLOAT) :: BOOLEAN
-    Whether a number is NaN.
-round(value :: FLOAT, precision = 0 :: INTEGER | FLOAT, mode = HALF_UP :: STRING) :: FLOAT
-    A number rounded to a given precision. Modes: UP, DOWN, CEILING, FLOOR, HALF_UP, HALF_DOWN,
-    HALF_EVEN.
-sign(input :: INTEGER | FLOAT) :: INTEGER
-    -1, 0 or 1: whether a number is negative, zero or positive.
-""",
-)
-FAMILY.describe(
-    "Logarithmic",
-    """
-e() :: FLOAT
-    The base of the natural logarithm.
-exp(input :: FLOAT) :: FLOAT
-    e to the power of a number.
-ln(input :: FLOAT) :: FLOAT
-    The natural logarithm.
-log(input :: FLOAT) :: FLOAT
-    The natural logarithm.
-log10(input :: FLOAT) :: FLOAT
-    The logarithm to the base of 10.
-sqrt(input :: FLOAT) :: FLOAT
-    The square root.
-""",
-)
-FAMILY.describe(
-    "Trigonometric",
-    """
-acos(input :: FLOAT) :: FLOAT
-    The angle in radians that has this cosine.
-asin(input :: FLOAT) :: FLOAT
-    The angle in radians that has this sine.
-atan(input :: FLOAT) :: FLOAT
-    The angle in radians that has this tangent.
-atan2(y :: FLOAT, x :: FLOAT) :: FLOAT
-    The angle in radians between the x axis and the point (x, y).
-cos(input :: FLOAT) :: FLOAT
-    The cosine of an angle in radians.
-cosh(input :: FLOAT) :: FLOAT
-    The hyperbolic cosine.
-cot(input :: FLOAT) :: FLOAT
-    The cotangent of an angle in radians.
-coth(input :: FLOAT) :: FLOAT
-    The hyperbolic cotangent.
-degrees(input :: FLOAT) :: FLOAT
-    Radians as degrees.
-haversin(input :: FLOAT) :: FLOAT
-    Half the versine of an angle in radians.
-pi() :: FLOAT
-    The ratio of a circle's circumference to its diameter.
-radians(input :: FLOAT) :: FLOAT
-    Degrees as radians.
-sin(input :: FLOAT) :: FLOAT
-    The sine of an angle in radians.
-sinh(input :: FLOAT) :: FLOAT
-    The hyperbolic sine.
-tan(input :: FLOAT) :: FLOAT
-    The tangent of an angle in radians.
-tanh(input :: FLOAT) :: FLOAT
-    The hyperbolic tangent.
-""",
-)
+FAMILY = Family("Numeric")
 
 INT_MIN = -(2**63)
 
@@ -119,7 +47,9 @@ def _abs_vector(context: Context, arguments: Sequence[Vector], length: int) -> V
     return Vector(vector.kind, np.abs(vector.data), vector.valid)
 
 
-@FAMILY.add("abs", 1, vector=_abs_vector)
+@FAMILY.add(
+    "abs(input :: INTEGER | FLOAT) :: INTEGER | FLOAT", "The absolute value.", vector=_abs_vector
+)
 def absolute(value: Any) -> float:
     number = abs(expect_number("abs", value))
     return check_int(number) if isinstance(number, int) else number
@@ -159,20 +89,33 @@ def _signs(data: FloatArray) -> npt.NDArray[Any]:
     return (data > 0).astype(np.int64) - (data < 0)
 
 
-@FAMILY.add("sign", 1, vector=_exact(_signs, Kind.INT))
+@FAMILY.add(
+    "sign(input :: INTEGER | FLOAT) :: INTEGER",
+    "-1, 0 or 1: whether a number is negative, zero or positive.",
+    vector=_exact(_signs, Kind.INT),
+)
 def sign(value: Any) -> int:
     number = expect_number("sign", value)
     return (number > 0) - (number < 0)
 
 
-@FAMILY.add("ceil", 1, vector=_exact(np.ceil, Kind.FLOAT))
+@FAMILY.add(
+    "ceil(input :: FLOAT) :: FLOAT",
+    "Rounds a number up to a whole number.",
+    aliases=["ceiling"],
+    vector=_exact(np.ceil, Kind.FLOAT),
+)
 def ceil(value: Any) -> float:
     number = float(expect_number("ceil", value))
     # A zero keeps the sign of the number, as in Java and NumPy.
     return math.copysign(math.ceil(number), number) if math.isfinite(number) else number
 
 
-@FAMILY.add("floor", 1, vector=_exact(np.floor, Kind.FLOAT))
+@FAMILY.add(
+    "floor(input :: FLOAT) :: FLOAT",
+    "Rounds a number down to a whole number.",
+    vector=_exact(np.floor, Kind.FLOAT),
+)
 def floor(value: Any) -> float:
     number = float(expect_number("floor", value))
     return math.copysign(math.floor(number), number) if math.isfinite(number) else number
@@ -219,7 +162,12 @@ def _rounded_to(scale: float, numbers: FloatArray) -> Any:
     return np.copysign(whole / scale, numbers) + 0.0
 
 
-@FAMILY.add("round", 1, 3, vector=_round_vector)
+@FAMILY.add(
+    "round(value :: FLOAT, precision = 0 :: INTEGER | FLOAT, mode = HALF_UP :: STRING) :: FLOAT",
+    "A number rounded to a given precision. Modes: UP, DOWN, CEILING, FLOOR, HALF_UP, HALF_DOWN, "
+    "HALF_EVEN.",
+    vector=_round_vector,
+)
 def round_number(value: Any, precision: Any = 0, mode: Any = None) -> float:
     """Round a number to ``precision`` decimal places.
 
@@ -251,23 +199,36 @@ def round_number(value: Any, precision: Any = 0, mode: Any = None) -> float:
         return float(rounded) + 0.0  # adding 0.0 turns -0.0 into 0.0
 
 
-@FAMILY.add("isNaN", 1, vector=_exact(np.isnan, Kind.BOOL))
+@FAMILY.add(
+    "isNaN(input :: INTEGER | FLOAT) :: BOOLEAN",
+    "Whether a number is NaN.",
+    vector=_exact(np.isnan, Kind.BOOL),
+)
 def is_nan(value: Any) -> bool:
     number = expect_number("isNaN", value)
     return number != number
 
 
-@FAMILY.add("pi", 0)
+@FAMILY.add(
+    "pi() :: FLOAT",
+    "The ratio of a circle's circumference to its diameter.",
+    category="Trigonometric",
+)
 def pi() -> float:
     return math.pi
 
 
-@FAMILY.add("e", 0)
+@FAMILY.add("e() :: FLOAT", "The base of the natural logarithm.", category="Logarithmic")
 def euler() -> float:
     return math.e
 
 
-@FAMILY.add("sqrt", 1, vector=_exact(np.sqrt, Kind.FLOAT))
+@FAMILY.add(
+    "sqrt(input :: FLOAT) :: FLOAT",
+    "The square root.",
+    category="Logarithmic",
+    vector=_exact(np.sqrt, Kind.FLOAT),
+)
 def sqrt(value: Any) -> float:
     number = expect_number("sqrt", value)
     return math.sqrt(number) if number >= 0 else math.nan
@@ -283,11 +244,27 @@ def _logarithm(name: str, function: Callable[[float], float]) -> Callable[[Any],
     return logarithm
 
 
-FAMILY.add("log ln", 1, vector=_each(math.log))(_logarithm("log", math.log))
-FAMILY.add("log10", 1, vector=_each(math.log10))(_logarithm("log10", math.log10))
+FAMILY.add(
+    "log(input :: FLOAT) :: FLOAT",
+    "The natural logarithm.",
+    category="Logarithmic",
+    aliases=["ln"],
+    vector=_each(math.log),
+)(_logarithm("log", math.log))
+FAMILY.add(
+    "log10(input :: FLOAT) :: FLOAT",
+    "The logarithm to the base of 10.",
+    category="Logarithmic",
+    vector=_each(math.log10),
+)(_logarithm("log10", math.log10))
 
 
-@FAMILY.add("exp", 1, vector=_each(math.exp))
+@FAMILY.add(
+    "exp(input :: FLOAT) :: FLOAT",
+    "e to the power of a number.",
+    category="Logarithmic",
+    vector=_each(math.exp),
+)
 def exp(value: Any) -> float:
     number = float(expect_number("exp", value))
     try:
@@ -332,32 +309,32 @@ def _hyperbolic_cosine(number: float) -> float:
         return math.inf  # cosh is positive for either sign of the argument
 
 
-_UNARY: dict[str, Callable[[float], float]] = {
-    "sin": math.sin,
-    "cos": math.cos,
-    "tan": math.tan,
-    "cot": _cotangent,
-    "coth": _hyperbolic_cotangent,
-    "asin": math.asin,
-    "acos": math.acos,
-    "atan": math.atan,
-    "sinh": math.sinh,
-    "cosh": _hyperbolic_cosine,
-    "tanh": math.tanh,
-    "degrees": math.degrees,
-    "radians": math.radians,
-    "haversin": _haversine,
-}
+def _add_trigonometric(name: str, function: Callable[[float], float], text: str) -> None:
+    FAMILY.add(
+        f"{name}(input :: FLOAT) :: FLOAT", text, category="Trigonometric", vector=_each(function)
+    )(lambda value: _guarded(name, function, value, math.inf))
 
 
-def _unary(name: str, function: Callable[[float], float]) -> Callable[[Any], float]:
-    return lambda value: _guarded(name, function, value, math.inf)
+_add_trigonometric("sin", math.sin, "The sine of an angle in radians.")
+_add_trigonometric("cos", math.cos, "The cosine of an angle in radians.")
+_add_trigonometric("tan", math.tan, "The tangent of an angle in radians.")
+_add_trigonometric("cot", _cotangent, "The cotangent of an angle in radians.")
+_add_trigonometric("coth", _hyperbolic_cotangent, "The hyperbolic cotangent.")
+_add_trigonometric("asin", math.asin, "The angle in radians that has this sine.")
+_add_trigonometric("acos", math.acos, "The angle in radians that has this cosine.")
+_add_trigonometric("atan", math.atan, "The angle in radians that has this tangent.")
+_add_trigonometric("sinh", math.sinh, "The hyperbolic sine.")
+_add_trigonometric("cosh", _hyperbolic_cosine, "The hyperbolic cosine.")
+_add_trigonometric("tanh", math.tanh, "The hyperbolic tangent.")
+_add_trigonometric("degrees", math.degrees, "Radians as degrees.")
+_add_trigonometric("radians", math.radians, "Degrees as radians.")
+_add_trigonometric("haversin", _haversine, "Half the versine of an angle in radians.")
 
 
-for _name, _function in _UNARY.items():
-    FAMILY.add(_name, 1, vector=_each(_function))(_unary(_name, _function))
-
-
-@FAMILY.add("atan2", 2)
+@FAMILY.add(
+    "atan2(y :: FLOAT, x :: FLOAT) :: FLOAT",
+    "The angle in radians between the x axis and the point (x, y).",
+    category="Trigonometric",
+)
 def atan2(y: Any, x: Any) -> float:
     return math.atan2(expect_number("atan2", y), expect_number("atan2", x))

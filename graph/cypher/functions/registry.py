@@ -7,7 +7,6 @@ imported when the first of them is asked for.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
 from functools import cache
 
 from rayft.graph.cypher.functions import (
@@ -27,15 +26,39 @@ from rayft.graph.cypher.functions import (
     uuids,
     vectors,
 )
-from rayft.graph.cypher.functions.definition import Function
-from rayft.graph.cypher.functions.descriptions import Description, read_descriptions
+from rayft.graph.cypher.functions.definition import Family, Function
+from rayft.graph.cypher.functions.descriptions import Description
 from rayft.graph.cypher.functions.libraries import Declared, load_libraries
-from rayft.graph.cypher.syntax.trees import AGGREGATES, GQL_NAMES
+from rayft.graph.cypher.functions.signatures import Declaration, Signature, TypeRules
+from rayft.graph.cypher.syntax.trees import AGGREGATES
 
-__all__ = ["FORMS", "arities", "descriptions", "find_function", "is_known", "known_names"]
+__all__ = [
+    "FORMS",
+    "arities",
+    "declarations",
+    "descriptions",
+    "find_function",
+    "is_known",
+    "known_names",
+    "signature_of",
+]
+
+_UNKNOWN = Signature()
 
 # Special forms, which do not evaluate all their arguments.
-FORMS = frozenset({"coalesce", "exists"})
+_FORMS = Family("Scalar")
+_FORMS.declare(
+    "coalesce(input :: ANY) :: ANY",
+    "The first of any number of values that is not null.",
+    rules=TypeRules(result="common", total=("any",)),
+    extra_args=None,
+)
+_FORMS.declare(
+    "exists(input :: ANY) :: BOOLEAN",
+    "Whether a pattern is in the graph, or a property is not null.",
+    category="Predicate",
+)
+FORMS = frozenset(_FORMS.declarations)
 
 
 _MODULES = (
@@ -53,41 +76,45 @@ _MODULES = (
 )
 # Internal functions, whose calls only the parser and the planner generate.
 _HIDDEN = hidden.FAMILY, memgraph_dialect.FAMILY, nested_updates.FAMILY
-# The descriptions of the special forms. The parser handles these, so they belong to no family.
-_FORMS = {
-    "List": """
-reduce(accumulator :: VARIABLE = initial :: ANY, variable :: VARIABLE IN list :: \
-LIST<ANY> | expression :: ANY) :: ANY
-    Folds a list: evaluates the expression for each element, and returns the final accumulator.
-""",
-    "Load CSV": """
-file() :: STRING
-    The full path of the file that LOAD CSV reads.
-linenumber() :: INTEGER
-    The number of the line that LOAD CSV has read.
-""",
-    "Predicate": """
-allReduce(accumulator :: VARIABLE = initial :: ANY, variable :: VARIABLE IN list :: LIST<ANY> | \
-reducer :: ANY, predicate :: BOOLEAN) :: BOOLEAN
-    Whether a predicate holds for an accumulator after each element of a list.
-property_exists(element :: NODE | RELATIONSHIP, propertyKeyName :: STRING) :: BOOLEAN
-    Whether a node or relationship has a property.
-all(variable :: VARIABLE IN list :: LIST<ANY> WHERE predicate :: ANY) :: BOOLEAN
-    Whether a predicate holds for all elements of a list.
-any(variable :: VARIABLE IN list :: LIST<ANY> WHERE predicate :: ANY) :: BOOLEAN
-    Whether a predicate holds for at least one element of a list.
-exists(input :: ANY) :: BOOLEAN
-    Whether a pattern is in the graph, or a property is not null.
-none(variable :: VARIABLE IN list :: LIST<ANY> WHERE predicate :: ANY) :: BOOLEAN
-    Whether a predicate holds for no element of a list.
-single(variable :: VARIABLE IN list :: LIST<ANY> WHERE predicate :: ANY) :: BOOLEAN
-    Whether a predicate holds for exactly one element of a list.
-""",
-    "Scalar": """
-coalesce(input :: ANY) :: ANY
-    The first of any number of values that is not null.
-""",
-}
+# These look like calls, but the parser turns them into other expressions.
+_PARSED = Family("Predicate")
+_PARSED.declare(
+    "all(variable :: VARIABLE IN list :: LIST<ANY> WHERE predicate :: ANY) :: BOOLEAN",
+    "Whether a predicate holds for all elements of a list.",
+)
+_PARSED.declare(
+    "allReduce(accumulator :: VARIABLE = initial :: ANY, "
+    "variable :: VARIABLE IN list :: LIST<ANY> | reducer :: ANY, predicate :: BOOLEAN) :: BOOLEAN",
+    "Whether a predicate holds for an accumulator after each element of a list.",
+)
+_PARSED.declare(
+    "any(variable :: VARIABLE IN list :: LIST<ANY> WHERE predicate :: ANY) :: BOOLEAN",
+    "Whether a predicate holds for at least one element of a list.",
+)
+_PARSED.declare(
+    "file() :: STRING", "The full path of the file that LOAD CSV reads.", category="Load CSV"
+)
+_PARSED.declare(
+    "linenumber() :: INTEGER", "The number of the line that LOAD CSV has read.", category="Load CSV"
+)
+_PARSED.declare(
+    "none(variable :: VARIABLE IN list :: LIST<ANY> WHERE predicate :: ANY) :: BOOLEAN",
+    "Whether a predicate holds for no element of a list.",
+)
+_PARSED.declare(
+    "property_exists(element :: NODE | RELATIONSHIP, propertyKeyName :: STRING) :: BOOLEAN",
+    "Whether a node or relationship has a property.",
+)
+_PARSED.declare(
+    "reduce(accumulator :: VARIABLE = initial :: ANY, "
+    "variable :: VARIABLE IN list :: LIST<ANY> | expression :: ANY) :: ANY",
+    "Folds a list: evaluates the expression for each element, and returns the final accumulator.",
+    category="List",
+)
+_PARSED.declare(
+    "single(variable :: VARIABLE IN list :: LIST<ANY> WHERE predicate :: ANY) :: BOOLEAN",
+    "Whether a predicate holds for exactly one element of a list.",
+)
 
 
 def _families(libraries: bool) -> tuple[Declared, ...]:
@@ -97,15 +124,32 @@ def _families(libraries: bool) -> tuple[Declared, ...]:
 
 @cache
 def _functions(libraries: bool = True) -> dict[str, Function]:
-    found: dict[str, Function] = {}
+    functions: dict[str, Function] = {}
     for family in (*_families(libraries), *_HIDDEN):
         for name, function in family.functions.items():
-            assert name not in found, f"{name} is defined by two families"
-            found[name] = function
-    for name, older in GQL_NAMES.items():
-        if older in found:
-            found[name] = replace(found[older], name=name)
-    return found
+            assert name not in functions, f"{name} is defined by two families"
+            functions[name] = function
+    return functions
+
+
+@cache
+def declarations() -> Mapping[str, Declaration]:
+    """The declarations of all that can be called, except the libraries, by lower-case name."""
+    families = (*(module.FAMILY for module in _MODULES), *_HIDDEN, aggregates.FAMILY, _FORMS)
+    return {name: each for family in families for name, each in family.declarations.items()}
+
+
+def signature_of(name: str) -> Signature:
+    """The static types of the function or aggregate with this name in lower case.
+
+    The functions of users and of the libraries check their arguments at run time.
+    """
+    return _derived_signature(name) if name in declarations() else _UNKNOWN
+
+
+@cache
+def _derived_signature(name: str) -> Signature:
+    return declarations()[name].signature()
 
 
 def find_function(name: str) -> Function | None:
@@ -128,29 +172,18 @@ def known_names(libraries: bool = True) -> frozenset[str]:
 @cache
 def arities(libraries: bool = True) -> Mapping[str, tuple[int, int | None]]:
     """Map each function name to its (minimum, maximum) argument count. None means no limit."""
-    found: dict[str, tuple[int, int | None]]
-    found = {name: (0, None) for name in AGGREGATES if "." not in name}
+    without_function = aggregates.FAMILY.declarations | _FORMS.declarations
+    counts = {name: each.arity() for name, each in without_function.items()}
     if libraries:
-        found.update(load_libraries().aggregate_arities)
-    found.update({"coalesce": (1, None), "exists": (1, 1)})
+        counts.update(load_libraries().aggregate_arities)
     for name, function in _functions(libraries).items():
-        found[name] = (function.min_args, function.max_args)
-    return found
+        counts[name] = (function.min_args, function.max_args)
+    return counts
 
 
 @cache
 def descriptions() -> tuple[Description, ...]:
     """The descriptions for SHOW FUNCTIONS, sorted by name."""
-    found = read_descriptions("Aggregating", aggregates.DESCRIPTIONS)
-    for category, text in _FORMS.items():
-        found += read_descriptions(category, text)
-    for family in _families(libraries=True):
-        found += family.descriptions
-    older = {
-        name: each for each in found for name in GQL_NAMES if GQL_NAMES[name] == each.name.lower()
-    }
-    found += [
-        replace(each, signature=f"{name}({each.signature.partition('(')[2]}")
-        for name, each in older.items()
-    ]
-    return tuple(sorted(found, key=lambda each: (each.name.lower(), each.signature)))
+    families = (aggregates.FAMILY, _FORMS, _PARSED, *_families(libraries=True))
+    listed = [each for family in families for each in family.descriptions]
+    return tuple(sorted(listed, key=lambda each: (each.name.lower(), each.signature)))

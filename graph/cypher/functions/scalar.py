@@ -25,6 +25,7 @@ from rayft.graph.cypher.functions.definition import (
     wrong_type,
 )
 from rayft.graph.cypher.functions.demands import ELEMENT_BYTES, demands, prints
+from rayft.graph.cypher.functions.signatures import INSTANT, TypeRules
 from rayft.graph.cypher.functions.uuids import random_bits
 from rayft.graph.cypher.runtime.evaluation import Context, with_nulls
 from rayft.graph.cypher.runtime.value_arithmetic import (
@@ -59,77 +60,7 @@ __all__ = [
     "to_boolean",
 ]
 
-FAMILY = Family()
-FAMILY.describe(
-    "Scalar",
-    """
-assert(expression :: BOOLEAN, message = null :: STRING) :: NULL
-    Ends the query with an error unless the expression is true.
-counter(name :: STRING, initial :: INTEGER, increment = 1 :: INTEGER) :: INTEGER
-    The next number of a counter that lives as long as the query.
-cardinality(input :: LIST<ANY> | MAP | PATH) :: INTEGER
-    The number of elements, of keys, or of nodes and relationships.
-nullIf(v1 :: ANY, v2 :: ANY) :: ANY
-    Null if both values are equal, else the first.
-randomUUID() :: STRING
-    A random UUID.
-size(input :: STRING | LIST<ANY> | MAP | PATH) :: INTEGER
-    The number of elements of a list, of entries of a map, of Unicode characters in a string, or of
-    relationships in a path.
-timestamp(input = null :: ANY) :: INTEGER
-    Milliseconds since 1970-01-01T00:00Z until a date or moment, by default until the statement
-    began; of a duration, its length. In Memgraph's dialect these are microseconds.
-toBoolean(input :: STRING | BOOLEAN | INTEGER) :: BOOLEAN
-    A value as a boolean; null for a string that says neither true nor false.
-toBooleanOrNull(input :: ANY) :: BOOLEAN
-    As toBoolean, but returns null if the value cannot be converted.
-toFloat(input :: STRING | INTEGER | FLOAT) :: FLOAT
-    Converts a value to a float; null for a string that is not a number.
-toFloatOrNull(input :: ANY) :: FLOAT
-    As toFloat, but returns null if the value cannot be converted.
-toInt(input :: STRING | BOOLEAN | INTEGER | FLOAT) :: INTEGER
-    An older name of toInteger.
-toInteger(input :: STRING | BOOLEAN | INTEGER | FLOAT) :: INTEGER
-    Converts a value to an integer by truncation; null for a string that is not a number.
-toIntegerOrNull(input :: ANY) :: INTEGER
-    As toInteger, but returns null if the value cannot be converted.
-valueType(input :: ANY) :: STRING
-    The narrowest type that a value has, such as INTEGER NOT NULL.
-""",
-    replaced={"toInt": "toInteger"},
-)
-FAMILY.describe(
-    "Numeric", "rand() :: FLOAT\n    A random number from 0 (inclusive) to 1 (exclusive)."
-)
-FAMILY.describe(
-    "String",
-    """
-toString(input :: ANY) :: STRING
-    A number, boolean, point or temporal value as text.
-toStringOrNull(input :: ANY) :: STRING
-    As toString, but returns null if the value cannot be converted.
-""",
-)
-FAMILY.describe(
-    "List",
-    """
-toBooleanList(input :: LIST<ANY>) :: LIST<BOOLEAN>
-    Converts each element with toBooleanOrNull.
-toFloatList(input :: LIST<ANY>) :: LIST<FLOAT>
-    Converts each element with toFloatOrNull.
-toIntegerList(input :: LIST<ANY>) :: LIST<INTEGER>
-    Converts each element with toIntegerOrNull.
-toStringList(input :: LIST<ANY>) :: LIST<STRING>
-    Converts each element with toStringOrNull.
-""",
-)
-FAMILY.describe(
-    "Predicate",
-    """
-isEmpty(input :: STRING | LIST<ANY> | MAP) :: BOOLEAN
-    Whether a string, list or map is empty.
-""",
-)
+FAMILY = Family("Scalar")
 
 _DIGITS = r"\d+(?:_\d+)*"
 _DECIMAL = re.compile(rf"([+-]?(?:{_DIGITS}(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d{{1,9}})?)")
@@ -143,6 +74,7 @@ _LITERAL = re.compile(
 # Longer strings are not parsed as 64-bit integers, because Python's int() takes time quadratic in
 # their length.
 _INTEGER_CHARS_MAX = 4_000
+_PRINTABLE = f"STRING | BOOLEAN | INTEGER | FLOAT | POINT | DURATION | {INSTANT}"
 
 
 # ----------------------------------------------------------------------------- conversion
@@ -167,7 +99,14 @@ def _to_floats(context: Context, arguments: Sequence[Vector], length: int) -> Ve
     return Vector(Kind.FLOAT, column.data.astype(np.float64), column.valid)
 
 
-@FAMILY.add("toInteger toInt", 1, vector=_to_integers)
+@FAMILY.add(
+    "toInteger(input :: STRING | BOOLEAN | INTEGER | FLOAT) :: INTEGER",
+    "Converts a value to an integer by truncation; null for a string that is not a number.",
+    older_names=["toInt"],
+    # A list is refused only at run time, as in earlier releases.
+    rules=TypeRules(accepts={"input": "STRING | BOOLEAN | INTEGER | FLOAT | LIST<ANY>"}),
+    vector=_to_integers,
+)
 def to_integer(value: Any) -> int | None:
     cls = type(value)
     if cls is int:
@@ -219,7 +158,11 @@ def _too_large(text: str) -> CypherTypeError:
     )
 
 
-@FAMILY.add("toFloat", 1, vector=_to_floats)
+@FAMILY.add(
+    "toFloat(input :: STRING | INTEGER | FLOAT) :: FLOAT",
+    "Converts a value to a float; null for a string that is not a number.",
+    vector=_to_floats,
+)
 def to_float(value: Any) -> float | None:
     cls = type(value)
     if cls is int or cls is float:
@@ -240,7 +183,10 @@ def _string_to_float(text: str) -> float | None:
     return special.get(text.strip())
 
 
-@FAMILY.add("toBoolean", 1)
+@FAMILY.add(
+    "toBoolean(input :: STRING | BOOLEAN | INTEGER) :: BOOLEAN",
+    "A value as a boolean; null for a string that says neither true nor false.",
+)
 def to_boolean(value: Any) -> bool | None:
     if isinstance(value, bool):
         return value
@@ -257,7 +203,13 @@ def _to_strings(context: Context, arguments: Sequence[Vector], length: int) -> V
     return None if texts is None else objects(texts, Kind.STRING)
 
 
-@FAMILY.add("toString", 1, vector=_to_strings)
+@FAMILY.add(
+    "toString(input :: ANY) :: STRING",
+    "A number, boolean, point or temporal value as text.",
+    category="String",
+    rules=TypeRules(accepts={"input": _PRINTABLE}),
+    vector=_to_strings,
+)
 def to_string(value: Any) -> str:
     text = simple_text(value)
     if text is not None:
@@ -277,14 +229,6 @@ def or_null(convert: Callable[[Any], Any]) -> Callable[[Any], Any]:
     return converted
 
 
-_CONVERSIONS: dict[str, Callable[[Any], Any]] = {
-    "toInteger": to_integer,
-    "toFloat": to_float,
-    "toBoolean": to_boolean,
-    "toString": to_string,
-}
-
-
 def list_of(name: str, convert: Callable[[Any], Any]) -> Callable[[Any], list[Any]]:
     tolerant = or_null(convert)
 
@@ -296,9 +240,24 @@ def list_of(name: str, convert: Callable[[Any], Any]) -> Callable[[Any], list[An
     return converted
 
 
-for _name, _convert in _CONVERSIONS.items():
-    FAMILY.add(f"{_name}OrNull", 1)(or_null(_convert))
-    FAMILY.add(f"{_name}List", 1)(list_of(f"{_name}List", _convert))
+def _add_tolerant(name: str, convert: Callable[[Any], Any], result: str, category: str) -> None:
+    """Declare the two variants of a conversion that give null where it fails."""
+    FAMILY.add(
+        f"{name}OrNull(input :: ANY) :: {result}",
+        f"As {name}, but returns null if the value cannot be converted.",
+        category=category,
+    )(or_null(convert))
+    FAMILY.add(
+        f"{name}List(input :: LIST<ANY>) :: LIST<{result}>",
+        f"Converts each element with {name}OrNull.",
+        category="List",
+    )(list_of(f"{name}List", convert))
+
+
+_add_tolerant("toInteger", to_integer, "INTEGER", "Scalar")
+_add_tolerant("toFloat", to_float, "FLOAT", "Scalar")
+_add_tolerant("toBoolean", to_boolean, "BOOLEAN", "Scalar")
+_add_tolerant("toString", to_string, "STRING", "String")
 
 
 # ----------------------------------------------------------------------------- size and types
@@ -320,7 +279,13 @@ def sizes(context: Context, arguments: Sequence[Vector], length: int) -> Vector 
     return Vector(Kind.INT, np.fromiter(map(len, items), np.int64, length))
 
 
-@FAMILY.add("size", 1, vector=sizes)
+@FAMILY.add(
+    "size(input :: STRING | LIST<ANY> | MAP | PATH) :: INTEGER",
+    "The number of elements of a list, of entries of a map, of Unicode characters in a string, "
+    "or of relationships in a path.",
+    rules=TypeRules(total=("list",), is_size=True, is_accessor=True),
+    vector=sizes,
+)
 def size(value: Any, name: str = "size") -> int:
     """Implement both ``size`` and ``length``, which accept the same types, as in Memgraph."""
     if isinstance(value, (str, list, dict, bytes, NumberVector)) or type(value) is tuple:
@@ -330,7 +295,10 @@ def size(value: Any, name: str = "size") -> int:
     raise wrong_type(name, "a List, Map, String or Path", value)
 
 
-@FAMILY.add("cardinality", 1)
+@FAMILY.add(
+    "cardinality(input :: LIST<ANY> | MAP | PATH) :: INTEGER",
+    "The number of elements, of keys, or of nodes and relationships.",
+)
 def cardinality(value: Any) -> int:
     if isinstance(value, PathRef):
         return len(value.nodes) + len(value.relationships)
@@ -344,27 +312,49 @@ def _are_empty(context: Context, arguments: Sequence[Vector], length: int) -> Ve
     return None if found is None else Vector(Kind.BOOL, found.data == 0, found.valid)
 
 
-@FAMILY.add("isEmpty", 1, vector=_are_empty)
+@FAMILY.add(
+    "isEmpty(input :: STRING | LIST<ANY> | MAP) :: BOOLEAN",
+    "Whether a string, list or map is empty.",
+    category="Predicate",
+    # A node or relationship is refused only at run time, as in earlier releases.
+    rules=TypeRules(accepts={"input": "STRING | LIST<ANY> | MAP | NODE | RELATIONSHIP"}),
+    vector=_are_empty,
+)
 def is_empty(value: Any) -> bool:
     if isinstance(value, (str, list, dict)) or type(value) is tuple:
         return len(value) == 0
     raise wrong_type("isEmpty", "a List, Map or String", value)
 
 
-@FAMILY.add("nullIf", 2, nulls=True, needs_context=True, reads=None)
+@FAMILY.add(
+    "nullIf(v1 :: ANY, v2 :: ANY) :: ANY",
+    "Null if both values are equal, else the first.",
+    nulls=True,
+    needs_context=True,
+    reads=None,
+)
 def null_if(context: Context, value: Any, other: Any) -> Any:
     work = Work(context.deadline_check) if type(value) in (list, tuple, dict) else None
     return None if semantics.equals(value, other, work) else value
 
 
-@FAMILY.add("valueType", 1, nulls=True)
+@FAMILY.add(
+    "valueType(input :: ANY) :: STRING",
+    "The narrowest type that a value has, such as INTEGER NOT NULL.",
+    nulls=True,
+)
 @demands(lambda value: ELEMENT_BYTES * check_size(value, flattened=NESTING_LEVELS_MAX))
 def value_type(value: Any) -> str:
     """The Cypher type of a value, as ``INTEGER NOT NULL`` or ``LIST<STRING> NOT NULL``."""
     return str(type_of(value))
 
 
-@FAMILY.add("assert", 1, 2, nulls=True, asserts=True)
+@FAMILY.add(
+    "assert(expression :: BOOLEAN, message = null :: STRING) :: NULL",
+    "Ends the query with an error unless the expression is true.",
+    nulls=True,
+    asserts=True,
+)
 @prints
 def assert_true(value: Any, message: Any = None) -> bool:
     """Return true if ``value`` is true, and otherwise fail the query with ``message``."""
@@ -373,7 +363,14 @@ def assert_true(value: Any, message: Any = None) -> bool:
     return True
 
 
-@FAMILY.add("counter", 2, 3, needs_context=True, reads=None, volatile=True, has_state=True)
+@FAMILY.add(
+    "counter(name :: STRING, initial :: INTEGER, increment = 1 :: INTEGER) :: INTEGER",
+    "The next number of a counter that lives as long as the query.",
+    needs_context=True,
+    reads=None,
+    volatile=True,
+    has_state=True,
+)
 def counter(context: Context, name: Any, initial: Any, increment: Any = 1) -> int:
     """Return the next value of a named per-query counter, which starts at ``initial``."""
     key = ("counter", expect_string("counter", name))
@@ -393,7 +390,14 @@ def counter(context: Context, name: Any, initial: Any, increment: Any = 1) -> in
 # ----------------------------------------------------------------------------- clock and random
 
 
-@FAMILY.add("timestamp", 0, 1, needs_context=True, reads=None)
+@FAMILY.add(
+    "timestamp(input = null :: ANY) :: INTEGER",
+    "Milliseconds since 1970-01-01T00:00Z until a date or moment, by default until the statement "
+    "began; of a duration, its length. In Memgraph's dialect these are microseconds.",
+    rules=TypeRules(accepts={"input": f"{INSTANT} | DURATION"}),
+    needs_context=True,
+    reads=None,
+)
 def timestamp(context: Context, *value: Any) -> int:
     """Return the statement's start in milliseconds since 1970, or convert a temporal value."""
     return timestamp_in(1_000_000, context, *value)
@@ -425,13 +429,22 @@ def nanos_of(value: Any) -> int:
     return int(value.days * NANOS_PER_DAY + value.seconds * NANOS_PER_SECOND + value.nanoseconds)
 
 
-@FAMILY.add("randomUUID", 0, needs_context=True, reads=None, volatile=True)
+@FAMILY.add(
+    "randomUUID() :: STRING", "A random UUID.", needs_context=True, reads=None, volatile=True
+)
 def random_uuid(context: Context) -> str:
     """A random UUID as text."""
     digits = random_bits(context).to_bytes(16).hex()
     return f"{digits[:8]}-{digits[8:12]}-{digits[12:16]}-{digits[16:20]}-{digits[20:]}"
 
 
-@FAMILY.add("rand", 0, needs_context=True, reads=None, volatile=True)
+@FAMILY.add(
+    "rand() :: FLOAT",
+    "A random number from 0 (inclusive) to 1 (exclusive).",
+    category="Numeric",
+    needs_context=True,
+    reads=None,
+    volatile=True,
+)
 def rand(context: Context) -> float:
     return context.random.random()

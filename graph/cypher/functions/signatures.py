@@ -1,45 +1,111 @@
-"""The static types of the arguments and results of functions.
+"""The static types of a function's arguments and result, derived from its declared signature.
 
-The analysis type-checks calls against these signatures. The planner derives from them the type of a
-call, and whether it can fail. A function without an entry takes and returns anything, and can fail.
+The analysis type-checks calls against a ``Signature``. The planner derives from it the type of a
+call, and whether the call can fail.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
+import re
+from collections.abc import Mapping, Sequence
 from functools import reduce
-from typing import Final
+from typing import Final, Literal
 
-from rayft.graph.cypher.syntax.kinds import ANY, NULL, SIZE, common, element, family, list_of
-from rayft.graph.cypher.syntax.trees import GQL_NAMES, MEMGRAPH_NAMES
+from msgspec import Struct
 
-__all__ = ["Signature", "signature_of"]
+from rayft.graph.cypher.functions.descriptions import Description
+from rayft.graph.cypher.syntax.kinds import ANY, NULL, common, element, family, list_of
 
-# Other names of functions, with the same kinds of arguments and results.
-_ALIASES: Final = GQL_NAMES | {hidden: name for name, hidden in MEMGRAPH_NAMES.items()}
-_ALWAYS: Final = frozenset({ANY})
+__all__ = [
+    "CHECKED_ARGUMENTS",
+    "INSTANT",
+    "UNTYPED_RESULTS",
+    "Declaration",
+    "Signature",
+    "TypeRules",
+]
+
+# The families that a value may have, or None for all. A family is a kind without its element kind.
+Families = frozenset[str] | None
+
+# The union of the temporal types other than DURATION, for use in signatures.
+INSTANT: Final = "DATE | LOCAL TIME | ZONED TIME | LOCAL DATETIME | ZONED DATETIME"
+# The kind of each type that a signature may name, apart from lists.
+_KINDS: Final = {
+    **dict.fromkeys(("ANY", "NULL", "UUID", "VECTOR"), ANY),
+    **dict.fromkeys(INSTANT.split(" | "), "temporal"),
+    **{name: name.lower() for name in ("BOOLEAN", "DURATION", "FLOAT", "INTEGER", "STRING")},
+    **{name: name.lower() for name in ("MAP", "NODE", "PATH", "POINT", "RELATIONSHIP")},
+}
+
+# Release 0.9.0 checked some calls only at run time, so it ran ``MATCH (n:None) RETURN toInt([])``
+# and ``MATCH (n:None) RETURN lower(n.name) * 2``. Such statements must keep running, so the
+# analysis ignores the following parts of the signatures. Neither table ever grows.
+_UNCHECKED: Final = """
+assert contains counter date datetime degree distance duration endswith gds.similarity.cosine
+gds.similarity.euclidean gds.similarity.euclideandistance gds.similarity.jaccard
+gds.similarity.overlap gds.similarity.pearson indegree local_datetime local_time localdatetime
+localtime outdegree point.distance point.withinbbox rels roles startswith time toint toset
+uniformsample values vector vector_distance vector_norm zoned_datetime zoned_time
+"""
+# How many leading arguments of these functions the analysis checks.
+CHECKED_ARGUMENTS: Final = dict.fromkeys(_UNCHECKED.split(), 0) | {"normalize": 1, "replace": 3}
+_UNTYPED: Final = """
+acos asin atan atan2 btrim cardinality char_length character_length coll.distinct coll.flatten
+coll.indexof coll.insert coll.remove coll.sort contains cos cosh cot coth counter date.realtime
+date.statement date.transaction datetime.realtime datetime.statement datetime.transaction degree
+degrees distance duration.inmonths endswith exists gds.similarity.cosine gds.similarity.euclidean
+gds.similarity.euclideandistance gds.similarity.jaccard gds.similarity.overlap
+gds.similarity.pearson haversin indegree isempty isnan left ln localdatetime.realtime
+localdatetime.statement localdatetime.transaction localtime.realtime localtime.statement
+localtime.transaction lower normalize outdegree point.distance point.withinbbox radians randomuuid
+rels right roles sign sin sinh startswith string.indexof string.join tan tanh time.realtime
+time.statement time.transaction timestamp tobooleanlist tobooleanornull tofloatlist tofloatornull
+toint tointegerlist tointegerornull toset tostringlist tostringornull uniformsample upper username
+uuid.leastsignificantbits uuid.mostsignificantbits values valuetype vector.similarity.cosine
+vector.similarity.euclidean vector_dimension_count vector_distance vector_norm
+"""
+# The analysis takes the result of these functions to be of any type.
+UNTYPED_RESULTS: Final = frozenset(_UNTYPED.split())
 
 
-@dataclass(frozen=True, slots=True)
-class Signature:
-    """A function's static signature. A *family* is a type without its element type.
+class TypeRules(Struct, frozen=True):
+    """What the text of a signature cannot say about a function's types.
 
     Attributes:
-        result: a kind, or a rule: ``first`` (the kind of the first argument), ``element`` (of its
-            elements), ``list of first``, or ``common`` (what all arguments share).
-        first: the families that the first argument may have.
-        exact: the number of arguments, if only one number is allowed.
-        arguments: the families that each argument may have. A Float parameter in an Integer's
-            position passes this check, and is truncated at run time.
-        total: a call cannot fail if all its arguments have one of these families.
+        result: how the result's kind follows from the arguments: it is that of the ``first``
+            argument, of its ``element``, a ``list of first``, or what all have in ``common``.
+        accepts: maps an argument's name to the type that is checked in place of the declared one.
+        total: a call cannot fail if all its arguments have one of these families. With ``any``, no
+            call can fail.
         is_size: the integers in the result of a total call have the kind ``SIZE``.
+        is_accessor: the function reads a part of its only argument. As for an operator, the
+            argument's family alone decides whether a call is a type error.
+    """
+
+    result: Literal["first", "element", "list of first", "common"] | None = None
+    accepts: Mapping[str, str] = {}
+    total: tuple[str, ...] = ()
+    is_size: bool = False
+    is_accessor: bool = False
+
+
+class Signature(Struct, frozen=True):
+    """A function's static types. By default it takes and returns anything, and can fail.
+
+    Attributes:
+        result: a kind, or one of the rules of ``TypeRules.result``.
+        first: the families that the argument of an accessor may have.
+        arguments: the families that each argument of another function may have. A Float parameter
+            in an Integer's position passes this check, and is truncated at run time.
+        elements: the families that the elements of each argument may have, if it must be a list.
+        total, is_size: as in ``TypeRules``.
     """
 
     result: str = ANY
-    first: frozenset[str] | None = None
-    exact: int | None = None
-    arguments: tuple[frozenset[str], ...] = ()
+    first: Families = None
+    arguments: tuple[Families, ...] = ()
+    elements: tuple[Families, ...] = ()
     total: frozenset[str] = frozenset()
     is_size: bool = False
 
@@ -58,124 +124,69 @@ class Signature:
 
     def is_total_for(self, kinds: Sequence[str]) -> bool:
         """Whether a call with arguments of these kinds cannot fail."""
-        if self.total == _ALWAYS:
+        if ANY in self.total:
             return True
         # A call with three arguments is ``range`` with a step, which fails if the step is 0.
         return 0 < len(kinds) <= 2 and self.total.issuperset(map(family, kinds))
 
 
-def _signatures() -> dict[str, Signature]:
-    entity = frozenset({"node", "relationship"})
-    node, relationship = frozenset({"node"}), frozenset({"relationship"})
-    path, lists = frozenset({"path"}), frozenset({"list"})
-    sized = path | lists | {"map", "string"}
-    found = {
-        "coalesce": Signature("common", total=_ALWAYS),
-        "collect": Signature("list of first", exact=1, total=_ALWAYS),
-        "count": Signature("integer", exact=1, total=_ALWAYS),
-        "elementid": Signature("string", entity, 1, total=entity),
-        "endnode": Signature("node", relationship, 1),
-        "head": Signature("element", lists, 1, total=lists),
-        "id": Signature("integer", entity, 1, total=entity),
-        "keys": Signature("list of string", entity | {"map"}, 1, total=entity),
-        "labels": Signature("list of string", node, 1, total=node),
-        "last": Signature("element", lists, 1, total=lists),
-        "length": Signature("integer", sized, 1, total=path, is_size=True),
-        "max": Signature("first", exact=1, total=_ALWAYS),
-        "min": Signature("first", exact=1, total=_ALWAYS),
-        "nodes": Signature("list of node", path, 1, total=path),
-        "percentilecont": Signature("float", exact=2),
-        "percentiledisc": Signature(ANY, exact=2),
-        "properties": Signature("map", entity | {"map"}, 1, total=entity),
-        "path_length": Signature("integer", path, 1),
-        "range": Signature("list of integer", total=frozenset({SIZE}), is_size=True),
-        "relationships": Signature("list of relationship", path, 1, total=path),
-        "reverse": Signature("first", frozenset({"list", "string"}), 1),
-        "size": Signature("integer", sized, 1, total=lists, is_size=True),
-        "split": Signature("list of string"),
-        "startnode": Signature("node", relationship, 1),
-        "stdev": Signature("float", exact=1),
-        "stdevp": Signature("float", exact=1),
-        "sum": Signature(ANY, exact=1),
-        "avg": Signature(ANY, exact=1),
-        "tail": Signature("first", lists, 1, total=lists),
-        "toboolean": Signature("boolean", exact=1),
-        "tofloat": Signature("float", exact=1),
-        "tointeger": Signature("integer", exact=1),
-        "tostring": Signature("string", exact=1),
-        "type": Signature("string", relationship, 1, total=relationship),
-    }
-    for name in ("format", "string.regexreplace"):
-        found[name] = Signature("string")
-    for name in ("ltrim", "rtrim", "trim", "tolower", "toupper", "replace", "substring"):
-        found[name] = Signature("string")
-    for name in ("ceil", "e", "exp", "floor", "log", "log10", "pi", "rand", "round", "sqrt"):
-        found[name] = Signature("float")
-    for name in ("date", "datetime", "localdatetime", "localtime", "time"):
-        found[name] = found[f"{name}.truncate"] = Signature("temporal")
-    for name in ("datetime.fromepoch", "datetime.fromepochmillis"):
-        found[name] = Signature("temporal")
-    for name in ("duration", "duration.between", "duration.indays", "duration.inseconds"):
-        found[name] = Signature("duration")
-    found["point"] = Signature("point")
-    return {name: found[older] for name, older in _ALIASES.items() if older in found} | found
+class Declaration(Struct, frozen=True):
+    """One name of a built-in function, aggregate or special form, as its family declares it.
+
+    ``extra_args`` is the number of arguments that may follow those of the signature, or None for
+    any number.
+    """
+
+    description: Description
+    rules: TypeRules
+    extra_args: int | None
+
+    def arity(self) -> tuple[int, int | None]:
+        """The least and the greatest number of arguments. None means no limit."""
+        defaults = [default for _, _, default in self.description.arguments()]
+        most = None if self.extra_args is None else len(defaults) + self.extra_args
+        return defaults.count(None), most
+
+    def signature(self) -> Signature:
+        """Derive the static types. Raises ``KeyError`` if the signature names an unknown type."""
+        name = self.description.name.lower()
+        rules = self.rules
+        types = [rules.accepts.get(each, text) for each, text, _ in self.description.arguments()]
+        checked = types[: CHECKED_ARGUMENTS.get(name)]
+        arguments = tuple(map(_families, checked))
+        result = rules.result or _kind(self.description.result)
+        return Signature(
+            result=ANY if name in UNTYPED_RESULTS else result,
+            first=arguments[0] if rules.is_accessor and arguments else None,
+            arguments=() if rules.is_accessor else arguments,
+            elements=tuple(map(_element_families, checked)),
+            total=frozenset(rules.total),
+            is_size=rules.is_size,
+        )
 
 
-def _arguments() -> dict[str, tuple[frozenset[str], ...]]:
-    text, whole, lists = frozenset({"string"}), frozenset({"integer"}), frozenset({"list"})
-    number = whole | {"float"}
-    plain = number | text | {"boolean"}
-    found = {
-        "avg": (number | {"duration"},),
-        "format": (frozenset({"duration", "temporal"}), text),
-        "isempty": (text | lists | {"map", "node", "relationship"},),
-        "left": (text, whole),
-        "percentilecont": (number, number),
-        "percentiledisc": (number, number),
-        "cardinality": (lists | {"map", "path"},),
-        "range": (whole, whole, whole),
-        "replace": (text, text, text),
-        "right": (text, whole),
-        "point": (frozenset({"map", "node", "relationship"}),),
-        "round": (number, number, text),
-        "split": (text, text | lists),
-        "substring": (text, whole, whole),
-        **dict.fromkeys(("btrim", "ltrim", "rtrim"), (text, text)),
-        "string.regexreplace": (text, text, text),
-        **dict.fromkeys(("coll.flatten", "coll.insert", "coll.remove"), (lists, whole)),
-        "string.indexof": (text, text),
-        "string.join": (lists, text),
-        "uuid": (text | whole, whole),
-        "sum": (number | {"duration"},),
-        "timestamp": (frozenset({"duration", "temporal"}),),
-        "toboolean": (text | whole | {"boolean"},),
-        "tofloat": (text | number,),
-        "tointeger": (plain | lists,),
-        "tostring": (plain | {"duration", "point", "temporal"},),
-    }
-    for names, kinds in (
-        ("char_length character_length lower normalize tolower toupper", text),
-        ("trim upper", text),
-        ("abs acos asin atan ceil cos cot degrees exp floor haversin isnan log log10", number),
-        ("radians sign sin sqrt stdev stdevp tan cosh coth ln sinh tanh", number),
-        ("tobooleanlist tofloatlist tointegerlist tostringlist @tostringlist", lists),
-        ("coll.distinct coll.indexof coll.max coll.min coll.sort", lists),
-        ("@entries", frozenset({"map"})),
-    ):
-        found |= dict.fromkeys(names.split(), (kinds,))
-    found["atan2"] = found["datetime.fromepoch"] = (number, number)
-    found["datetime.fromepochmillis"] = (number,)
-    for name in ("date", "datetime", "localdatetime", "localtime", "time"):
-        found[f"{name}.truncate"] = (text, frozenset({"temporal", "map"}), frozenset({"map"}))
-    return found | {name: found[older] for name, older in _ALIASES.items() if older in found}
+def _alternatives(type_text: str) -> list[str]:
+    """Split a union type at each bar that is not inside the brackets of a list."""
+    return re.split(r" \| (?![^<]*>)", type_text)
 
 
-_UNKNOWN: Final = Signature()
-_SIGNATURES: Final = _signatures()
-for _name, _families in _arguments().items():
-    _SIGNATURES[_name] = replace(_SIGNATURES.get(_name, _UNKNOWN), arguments=_families)
+def _kind(type_text: str) -> str:
+    """The most specific kind that includes all values of a type."""
+    kinds = [
+        list_of(_kind(each[len("LIST<") : -1])) if each.startswith("LIST<") else _KINDS[each]
+        for each in _alternatives(type_text)
+    ]
+    return reduce(common, kinds)
 
 
-def signature_of(name: str) -> Signature:
-    """The signature of the function or aggregate with this name in lower case."""
-    return _SIGNATURES.get(name, _UNKNOWN)
+def _families(type_text: str) -> Families:
+    """The families that an argument of a type may have. An Integer may stand for a Float."""
+    families = frozenset(family(_kind(each)) for each in _alternatives(type_text))
+    if ANY in families:
+        return None
+    return families | {"integer"} if "float" in families else families
+
+
+def _element_families(type_text: str) -> Families:
+    is_list = type_text.startswith("LIST<") and len(_alternatives(type_text)) == 1
+    return _families(type_text[len("LIST<") : -1]) if is_list else None

@@ -22,24 +22,7 @@ __all__ = ["FAMILY", "cosine"]
 
 _LISTS = "(vector1 :: LIST<INTEGER | FLOAT>, vector2 :: LIST<INTEGER | FLOAT>) :: FLOAT"
 
-FAMILY = Family()
-FAMILY.describe(
-    "Similarity",
-    f"""
-gds.similarity.cosine{_LISTS}
-    The cosine of the angle between two vectors, from -1 to 1.
-gds.similarity.euclidean{_LISTS}
-    One divided by one plus the Euclidean distance between two vectors.
-gds.similarity.euclideanDistance{_LISTS}
-    The Euclidean distance between two vectors.
-gds.similarity.jaccard{_LISTS}
-    The size of the intersection of two lists, divided by the size of their union.
-gds.similarity.overlap{_LISTS}
-    The number of values that two lists share, divided by the length of the shorter list.
-gds.similarity.pearson{_LISTS}
-    The Pearson correlation of two vectors, from -1 to 1.
-""",
-)
+FAMILY = Family("Similarity")
 
 
 def _numbers(name: str, value: Any) -> Sequence[Any]:
@@ -96,7 +79,11 @@ def _one(measure: Callable[..., FloatArray], vectors: list[list[float]]) -> floa
         return float(measure(*map(np.array, vectors)))
 
 
-@FAMILY.add("gds.similarity.jaccard", 2, nulls=True)
+@FAMILY.add(
+    f"gds.similarity.jaccard{_LISTS}",
+    "The size of the intersection of two lists, divided by the size of their union.",
+    nulls=True,
+)
 def jaccard(a: Any, b: Any) -> float:
     """Intersection over union. A repeated value counts each time; two empty lists give 1."""
     if a is None or b is None:
@@ -106,7 +93,11 @@ def jaccard(a: Any, b: Any) -> float:
     return (first & second).total() / union if union else 1.0
 
 
-@FAMILY.add("gds.similarity.overlap", 2, nulls=True)
+@FAMILY.add(
+    f"gds.similarity.overlap{_LISTS}",
+    "The number of values that two lists share, divided by the length of the shorter list.",
+    nulls=True,
+)
 def overlap(a: Any, b: Any) -> float:
     """Divide the number of distinct shared values by the shorter list's length; 0 if empty."""
     if a is None or b is None:
@@ -115,13 +106,19 @@ def overlap(a: Any, b: Any) -> float:
     return len(first & second) / max(min(first.total(), second.total()), 1)
 
 
-@FAMILY.add("gds.similarity.cosine", 2, vector=by_matrices(_cosines))
+@FAMILY.add(
+    f"gds.similarity.cosine{_LISTS}",
+    "The cosine of the angle between two vectors, from -1 to 1.",
+    vector=by_matrices(_cosines),
+)
 def cosine(a: Any, b: Any) -> float:
     """The cosine of the angle; NaN if a list is all zeros."""
     return _one(_cosines, _vectors("cosine", a, b))
 
 
-@FAMILY.add("gds.similarity.pearson", 2)
+@FAMILY.add(
+    f"gds.similarity.pearson{_LISTS}", "The Pearson correlation of two vectors, from -1 to 1."
+)
 def pearson(a: Any, b: Any) -> float:
     """The correlation coefficient; 0 if a list is constant."""
     vectors = _vectors("pearson", a, b)
@@ -132,13 +129,21 @@ def pearson(a: Any, b: Any) -> float:
     return _one(_cosines, centred)
 
 
-@FAMILY.add("gds.similarity.euclideanDistance", 2, vector=by_matrices(_distances))
+@FAMILY.add(
+    f"gds.similarity.euclideanDistance{_LISTS}",
+    "The Euclidean distance between two vectors.",
+    vector=by_matrices(_distances),
+)
 def euclidean_distance(a: Any, b: Any) -> float:
     """The root of the sum of the squared differences."""
     return _one(_distances, _vectors("euclideanDistance", a, b))
 
 
-@FAMILY.add("gds.similarity.euclidean", 2, vector=by_matrices(_nearness))
+@FAMILY.add(
+    f"gds.similarity.euclidean{_LISTS}",
+    "One divided by one plus the Euclidean distance between two vectors.",
+    vector=by_matrices(_nearness),
+)
 def euclidean(a: Any, b: Any) -> float:
     """1 / (1 + distance). ``vector.similarity.euclidean`` squares the distance; this does not."""
     return _one(_nearness, _vectors("euclidean", a, b))

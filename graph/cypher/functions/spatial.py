@@ -15,6 +15,7 @@ from neo4j.spatial import CartesianPoint, Point, WGS84Point
 from rayft.graph import gql
 from rayft.graph.cypher.expressions.collections import properties_of
 from rayft.graph.cypher.functions.definition import Family, argument_error, wrong_type
+from rayft.graph.cypher.functions.signatures import TypeRules
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.values.points import checked_coordinates
 from rayft.graph.values.references import NodeRef, RelationshipRef
@@ -22,22 +23,7 @@ from rayft.graph.values.semantics import type_name
 
 __all__ = ["FAMILY"]
 
-FAMILY = Family()
-FAMILY.describe(
-    "Spatial",
-    """
-distance(from :: POINT, to :: POINT) :: FLOAT
-    An older name of point.distance.
-point(input :: MAP) :: POINT
-    A point from x and y, or longitude and latitude, with z or height for a third dimension; crs
-    or srid may name the coordinate system.
-point.distance(from :: POINT, to :: POINT) :: FLOAT
-    The distance of two points of one coordinate system; in metres on the globe.
-point.withinBBox(point :: POINT, lowerLeft :: POINT, upperRight :: POINT) :: BOOLEAN
-    Whether a point lies in the box between two others.
-""",
-    replaced={"distance": "point.distance"},
-)
+FAMILY = Family("Spatial")
 
 _TINY = 1e-290  # a smaller sum of squares may have lost precision by underflow
 EARTH_RADIUS_M = 6_378_140.0
@@ -49,7 +35,14 @@ _SYSTEMS = {
 }
 
 
-@FAMILY.add("point", 1, needs_context=True, reads="key")
+@FAMILY.add(
+    "point(input :: MAP) :: POINT",
+    "A point from x and y, or longitude and latitude, with z or height for a third dimension; "
+    "crs or srid may name the coordinate system.",
+    rules=TypeRules(accepts={"input": "MAP | NODE | RELATIONSHIP"}),
+    needs_context=True,
+    reads="key",
+)
 def point_of(context: Context, value: Any) -> Point | None:
     """Make a point from a map, or from the properties of a node or relationship."""
     is_entity = isinstance(value, (NodeRef, RelationshipRef))
@@ -112,7 +105,11 @@ def _system(value: dict[str, Any]) -> tuple[int, bool, int] | None:
     return None
 
 
-@FAMILY.add("point.distance distance", 2)
+@FAMILY.add(
+    "point.distance(from :: POINT, to :: POINT) :: FLOAT",
+    "The distance of two points of one coordinate system; in metres on the globe.",
+    older_names=["distance"],
+)
 def distance(a: Any, b: Any) -> float | None:
     """The distance in metres for WGS 84 points, and in coordinate units for Cartesian ones.
 
@@ -140,7 +137,10 @@ def _length(*sides: float) -> float:
     return math.sqrt(square) if _TINY < square < math.inf else math.hypot(*sides)
 
 
-@FAMILY.add("point.withinBBox", 3)
+@FAMILY.add(
+    "point.withinBBox(point :: POINT, lowerLeft :: POINT, upperRight :: POINT) :: BOOLEAN",
+    "Whether a point lies in the box between two others.",
+)
 def within_box(value: Any, lower: Any, upper: Any) -> bool | None:
     """Whether a point lies in the box with the corners ``lower`` and ``upper``.
 

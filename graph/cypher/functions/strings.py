@@ -19,6 +19,7 @@ from rayft.graph.cypher.functions.definition import (
     wrong_type,
 )
 from rayft.graph.cypher.functions.list_columns import reversed_lists, splits
+from rayft.graph.cypher.functions.signatures import TypeRules
 from rayft.graph.cypher.runtime.evaluation import LARGE_VALUE, Context, counted, paced
 from rayft.graph.cypher.runtime.value_arithmetic import STRING_CHARS_MAX
 from rayft.graph.errors import too_large
@@ -32,64 +33,7 @@ else:
 
 __all__ = ["CASES", "FAMILY"]
 
-FAMILY = Family()
-FAMILY.describe(
-    "String",
-    """
-btrim(input :: STRING, trimCharacterString = ' ' :: STRING) :: STRING
-    Removes leading and trailing whitespace, or the given characters.
-left(original :: STRING, length :: INTEGER) :: STRING
-    The first characters of a string.
-lower(input :: STRING) :: STRING
-    The string in lower case.
-ltrim(input :: STRING, trimCharacterString = ' ' :: STRING) :: STRING
-    Removes leading whitespace, or the given characters.
-normalize(input :: STRING, normalForm = NFC :: STRING) :: STRING
-    The string in a normal form of Unicode: NFC, NFD, NFKC or NFKD.
-replace(original :: STRING, search :: STRING, replace :: STRING, limit = null :: INTEGER) :: STRING
-    Replaces every occurrence of a substring, or at most limit occurrences.
-string.indexOf(input :: STRING, lookup :: STRING) :: INTEGER
-    Where a text first occurs in a string, from 0 on; -1 if it does not.
-string.regexReplace(original :: STRING, regex :: STRING, replacement :: STRING) :: STRING
-    Replaces each match of a regular expression; $1 is the first group.
-string.join(list :: LIST<STRING>, delimiter :: STRING) :: STRING
-    Joins a list of strings with a delimiter.
-reverse(input :: STRING | LIST<ANY>) :: STRING | LIST<ANY>
-    The characters of a string, or the elements of a list, in reverse order.
-right(original :: STRING, length :: INTEGER) :: STRING
-    The last characters of a string.
-rtrim(input :: STRING, trimCharacterString = ' ' :: STRING) :: STRING
-    Removes trailing whitespace, or the given characters.
-split(original :: STRING, splitDelimiters :: STRING | LIST<STRING>) :: LIST<STRING>
-    The parts of a string between delimiters.
-substring(original :: STRING, start :: INTEGER, length = null :: INTEGER) :: STRING
-    A part of a string, from a position that counts from 0, to its end or of a given length.
-toLower(input :: STRING) :: STRING
-    The string in lower case.
-toUpper(input :: STRING) :: STRING
-    The string in upper case.
-trim(input :: STRING) :: STRING
-    Removes whitespace from both ends. trim(LEADING c FROM s), with TRAILING or BOTH, cuts a
-    given character instead.
-upper(input :: STRING) :: STRING
-    The string in upper case.
-startsWith(string :: STRING, part :: STRING) :: BOOLEAN
-    Whether a string begins with another one: STARTS WITH as a function.
-endsWith(string :: STRING, part :: STRING) :: BOOLEAN
-    Whether a string ends with another one: ENDS WITH as a function.
-contains(string :: STRING, part :: STRING) :: BOOLEAN
-    Whether a string contains a substring: CONTAINS as a function.
-""",
-)
-FAMILY.describe(
-    "Scalar",
-    """
-char_length(input :: STRING) :: INTEGER
-    The number of Unicode characters in a string.
-character_length(input :: STRING) :: INTEGER
-    The number of Unicode characters in a string.
-""",
-)
+FAMILY = Family("String")
 
 
 def _each(convert: Callable[[str], Any]) -> VectorImplementation:
@@ -105,12 +49,22 @@ def _each(convert: Callable[[str], Any]) -> VectorImplementation:
     return vector
 
 
-@FAMILY.add("toLower lower", 1, vector=_each(str.lower))
+@FAMILY.add(
+    "toLower(input :: STRING) :: STRING",
+    "The string in lower case.",
+    aliases=["lower"],
+    vector=_each(str.lower),
+)
 def to_lower(value: Any) -> str:
     return expect_string("toLower", value).lower()
 
 
-@FAMILY.add("toUpper upper", 1, vector=_each(str.upper))
+@FAMILY.add(
+    "toUpper(input :: STRING) :: STRING",
+    "The string in upper case.",
+    aliases=["upper"],
+    vector=_each(str.upper),
+)
 def to_upper(value: Any) -> str:
     return expect_string("toUpper", value).upper()
 
@@ -131,7 +85,13 @@ def _characters(name: str, characters: Any) -> str:
     return _BLANKS if characters is None else expect_string(name, characters)
 
 
-@FAMILY.add("trim", 1, 3, vector=_each(lambda text: text.strip(_BLANKS)))
+@FAMILY.add(
+    "trim(input :: STRING) :: STRING",
+    "Removes whitespace from both ends. trim(LEADING c FROM s), with TRAILING or BOTH, cuts a "
+    "given character instead.",
+    extra_args=2,
+    vector=_each(lambda text: text.strip(_BLANKS)),
+)
 def trim(value: Any, character: Any = None, side: Any = "BOTH") -> str:
     """``trim(s)`` removes blanks, and ``trim(side character FROM s)`` a given character.
 
@@ -149,22 +109,37 @@ def trim(value: Any, character: Any = None, side: Any = "BOTH") -> str:
     return {"LEADING": text.lstrip, "TRAILING": text.rstrip}.get(side, text.strip)(character)
 
 
-@FAMILY.add("btrim", 1, 2)
+@FAMILY.add(
+    "btrim(input :: STRING, trimCharacterString = ' ' :: STRING) :: STRING",
+    "Removes leading and trailing whitespace, or the given characters.",
+)
 def btrim(value: Any, characters: Any = None) -> str:
     return expect_string("btrim", value).strip(_characters("btrim", characters))
 
 
-@FAMILY.add("ltrim", 1, 2)
+@FAMILY.add(
+    "ltrim(input :: STRING, trimCharacterString = ' ' :: STRING) :: STRING",
+    "Removes leading whitespace, or the given characters.",
+)
 def ltrim(value: Any, characters: Any = None) -> str:
     return expect_string("ltrim", value).lstrip(_characters("ltrim", characters))
 
 
-@FAMILY.add("rtrim", 1, 2)
+@FAMILY.add(
+    "rtrim(input :: STRING, trimCharacterString = ' ' :: STRING) :: STRING",
+    "Removes trailing whitespace, or the given characters.",
+)
 def rtrim(value: Any, characters: Any = None) -> str:
     return expect_string("rtrim", value).rstrip(_characters("rtrim", characters))
 
 
-@FAMILY.add("replace", 3, 4, needs_context=True, reads=None)
+@FAMILY.add(
+    "replace(original :: STRING, search :: STRING, replace :: STRING, "
+    "limit = null :: INTEGER) :: STRING",
+    "Replaces every occurrence of a substring, or at most limit occurrences.",
+    needs_context=True,
+    reads=None,
+)
 def replace(
     context: Context, value: Any, search: Any, replacement: Any, limit: Any = 2**63 - 1
 ) -> str:
@@ -182,12 +157,20 @@ def _check_length(context: Context, characters: int) -> None:
         context.budget.expect(characters)
 
 
-@FAMILY.add("string.indexOf", 2)
+@FAMILY.add(
+    "string.indexOf(input :: STRING, lookup :: STRING) :: INTEGER",
+    "Where a text first occurs in a string, from 0 on; -1 if it does not.",
+)
 def index_of(value: Any, lookup: Any) -> int:
     return expect_string("string.indexOf", value).find(expect_string("string.indexOf", lookup))
 
 
-@FAMILY.add("string.join", 2, needs_context=True, reads=None)
+@FAMILY.add(
+    "string.join(list :: LIST<STRING>, delimiter :: STRING) :: STRING",
+    "Joins a list of strings with a delimiter.",
+    needs_context=True,
+    reads=None,
+)
 def join(context: Context, value: Any, delimiter: Any) -> str:
     """Join a list of strings, skipping nulls."""
     between = expect_string("string.join", delimiter)
@@ -200,7 +183,12 @@ def join(context: Context, value: Any, delimiter: Any) -> str:
     return between.join(parts)
 
 
-@FAMILY.add("string.regexReplace", 3, needs_context=True, reads=None)
+@FAMILY.add(
+    "string.regexReplace(original :: STRING, regex :: STRING, replacement :: STRING) :: STRING",
+    "Replaces each match of a regular expression; $1 is the first group.",
+    needs_context=True,
+    reads=None,
+)
 def regex_replace(context: Context, value: Any, pattern: Any, replacement: Any) -> str:
     name = "string.regexReplace"
     text, new = expect_string(name, value), expect_string(name, replacement)
@@ -220,7 +208,12 @@ def regex_replace(context: Context, value: Any, pattern: Any, replacement: Any) 
     return "".join(parts)
 
 
-@FAMILY.add("reverse", 1, vector=reversed_lists)
+@FAMILY.add(
+    "reverse(input :: STRING | LIST<ANY>) :: STRING | LIST<ANY>",
+    "The characters of a string, or the elements of a list, in reverse order.",
+    rules=TypeRules(result="first", is_accessor=True),
+    vector=reversed_lists,
+)
 def reverse(value: Any) -> Any:
     if isinstance(value, str):
         return value[::-1]
@@ -229,7 +222,13 @@ def reverse(value: Any) -> Any:
     raise wrong_type("reverse", "a String or List", value)
 
 
-@FAMILY.add("split", 2, needs_context=True, reads=None, vector=splits)
+@FAMILY.add(
+    "split(original :: STRING, splitDelimiters :: STRING | LIST<STRING>) :: LIST<STRING>",
+    "The parts of a string between delimiters.",
+    needs_context=True,
+    reads=None,
+    vector=splits,
+)
 def split(context: Context, value: Any, delimiter: Any) -> list[str] | None:
     """Split a string at a delimiter, or at any of a list of delimiters.
 
@@ -271,7 +270,11 @@ def _sliced(part: Callable[..., slice]) -> VectorImplementation:
     return vector
 
 
-@FAMILY.add("substring", 2, 3, vector=_sliced(lambda at, length=2**63: slice(at, at + length)))
+@FAMILY.add(
+    "substring(original :: STRING, start :: INTEGER, length = null :: INTEGER) :: STRING",
+    "A part of a string, from a position that counts from 0, to its end or of a given length.",
+    vector=_sliced(lambda at, length=2**63: slice(at, at + length)),
+)
 def substring(value: Any, start: Any, length: Any = 2**63) -> str:
     """Return a substring. Float arguments are truncated, since JavaScript clients send floats."""
     text = expect_string("substring", value)
@@ -279,12 +282,20 @@ def substring(value: Any, start: Any, length: Any = 2**63) -> str:
     return text[first : first + _not_negative("substring", "length", length)]
 
 
-@FAMILY.add("left", 2, vector=_sliced(slice))
+@FAMILY.add(
+    "left(original :: STRING, length :: INTEGER) :: STRING",
+    "The first characters of a string.",
+    vector=_sliced(slice),
+)
 def left(value: Any, length: Any) -> str:
     return expect_string("left", value)[: _not_negative("left", "length", length)]
 
 
-@FAMILY.add("right", 2, vector=_sliced(lambda length: slice(-length, None if length else 0)))
+@FAMILY.add(
+    "right(original :: STRING, length :: INTEGER) :: STRING",
+    "The last characters of a string.",
+    vector=_sliced(lambda length: slice(-length, None if length else 0)),
+)
 def right(value: Any, length: Any) -> str:
     text = expect_string("right", value)
     return text[max(0, len(text) - _not_negative("right", "length", length)) :]
@@ -294,12 +305,27 @@ def _part_test(name: str, test: Callable[[str, str], bool]) -> Callable[[Any, An
     return lambda value, part: test(expect_string(name, value), expect_string(name, part))
 
 
-FAMILY.add("startsWith", 2)(_part_test("startsWith", str.startswith))
-FAMILY.add("endsWith", 2)(_part_test("endsWith", str.endswith))
-FAMILY.add("contains", 2)(_part_test("contains", str.__contains__))
+FAMILY.add(
+    "startsWith(string :: STRING, part :: STRING) :: BOOLEAN",
+    "Whether a string begins with another one: STARTS WITH as a function.",
+)(_part_test("startsWith", str.startswith))
+FAMILY.add(
+    "endsWith(string :: STRING, part :: STRING) :: BOOLEAN",
+    "Whether a string ends with another one: ENDS WITH as a function.",
+)(_part_test("endsWith", str.endswith))
+FAMILY.add(
+    "contains(string :: STRING, part :: STRING) :: BOOLEAN",
+    "Whether a string contains a substring: CONTAINS as a function.",
+)(_part_test("contains", str.__contains__))
 
 
-@FAMILY.add("char_length character_length", 1, vector=_each(len))
+@FAMILY.add(
+    "char_length(input :: STRING) :: INTEGER",
+    "The number of Unicode characters in a string.",
+    category="Scalar",
+    aliases=["character_length"],
+    vector=_each(len),
+)
 def char_length(value: Any) -> int:
     return len(expect_string("char_length", value))
 
@@ -307,7 +333,10 @@ def char_length(value: Any) -> int:
 _FORMS = ("NFC", "NFD", "NFKC", "NFKD")
 
 
-@FAMILY.add("normalize", 1, 2)
+@FAMILY.add(
+    "normalize(input :: STRING, normalForm = NFC :: STRING) :: STRING",
+    "The string in a normal form of Unicode: NFC, NFD, NFKC or NFKD.",
+)
 def normalize(value: Any, form: Any = "NFC") -> str:
     name = expect_string("normalize", form).upper()
     text = expect_string("normalize", value)

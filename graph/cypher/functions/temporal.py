@@ -27,6 +27,7 @@ from rayft.graph.cypher.functions.definition import (
     expect_whole,
     wrong_type,
 )
+from rayft.graph.cypher.functions.signatures import INSTANT, TypeRules
 from rayft.graph.cypher.functions.temporal_fields import (
     CLOCK_FIELDS,
     DATE_FIELDS,
@@ -61,7 +62,7 @@ from rayft.graph.values.vector import Kind, Vector
 
 __all__ = ["FAMILY"]
 
-FAMILY = Family()
+FAMILY = Family("Temporal")
 temporal_durations.register(FAMILY)
 temporal_patterns.register(FAMILY)
 _RESULTS = {
@@ -72,43 +73,17 @@ _RESULTS = {
     "time": "ZONED TIME",
 }
 _DEFAULT = "DEFAULT_TEMPORAL_ARGUMENT :: ANY"
-for _name, _result in _RESULTS.items():
-    FAMILY.describe(
-        "Temporal",
-        f"""
-{_name}(input = {_DEFAULT}, pattern = null :: STRING) :: {_result}
-    A {_result} from text, a map of fields or another temporal value; without an argument, now. A
-    pattern such as 'dd.MM.yyyy HH:mm' tells how the text is to be read.
-{_name}.realtime(timezone = {_DEFAULT}) :: {_result}
-    When the statement began; it is constant while a statement runs.
-{_name}.statement(timezone = {_DEFAULT}) :: {_result}
-    When the statement began.
-{_name}.transaction(timezone = {_DEFAULT}) :: {_result}
-    When the transaction began.
-{_name}.truncate(unit :: STRING, input = {_DEFAULT}, fields = null :: MAP) :: {_result}
-    Truncates a value to a unit such as 'month' or 'hour', then sets the given fields.
-""",
-    )
-FAMILY.describe(
-    "Temporal",
-    """
-datetime.fromEpoch(seconds :: INTEGER | FLOAT, nanoseconds :: INTEGER | FLOAT) :: ZONED DATETIME
-    The moment at the given seconds and nanoseconds after 1970-01-01T00:00Z.
-datetime.fromEpochMillis(milliseconds :: INTEGER | FLOAT) :: ZONED DATETIME
-    The moment at the given milliseconds after 1970-01-01T00:00Z.
-duration(input :: ANY, pattern = null :: STRING) :: DURATION
-    A duration from text such as 'P1M2DT3H', from a map of fields, or from text of a pattern such as
-    'h:mm'.
-duration.between(from :: ANY, to :: ANY) :: DURATION
-    The duration between two times in months, days and seconds.
-duration.inDays(from :: ANY, to :: ANY) :: DURATION
-    The duration between two times in whole days.
-duration.inMonths(from :: ANY, to :: ANY) :: DURATION
-    The duration between two times in whole months.
-duration.inSeconds(from :: ANY, to :: ANY) :: DURATION
-    The duration between two times in seconds.
-""",
-)
+_GQL_NAMES = {
+    "datetime": ["zoned_datetime"],
+    "localdatetime": ["local_datetime"],
+    "localtime": ["local_time"],
+    "time": ["zoned_time"],
+}
+_CLOCKS = {
+    "realtime": "When the statement began; it is constant while a statement runs.",
+    "statement": "When the statement began.",
+    "transaction": "When the transaction began.",
+}
 
 Fields = Mapping[str, Any]
 _ZONE_FIELD = frozenset({"timezone"})
@@ -372,20 +347,39 @@ def _from_cells(name: str, single: Callable[..., Any]) -> VectorImplementation |
 for _name, (_build, _of_moment) in _KINDS.items():
     _single = _constructor(_name, _build, _of_moment)
     _vector = _from_cells(_name, _single)
-    FAMILY.add(_name, 0, 2, needs_context=True, reads=None, vector=_vector)(_single)
-    for _clock_name in ("transaction", "statement", "realtime"):
-        FAMILY.add(f"{_name}.{_clock_name}", 0, 1, needs_context=True, reads=None)(
-            _clock_reader(_clock_name, _of_moment)
-        )
+    _result = _RESULTS[_name]
+    FAMILY.add(
+        f"{_name}(input = {_DEFAULT}, pattern = null :: STRING) :: {_result}",
+        f"A {_result} from text, a map of fields or another temporal value; without an argument, "
+        "now. A pattern such as 'dd.MM.yyyy HH:mm' tells how the text is to be read.",
+        aliases=_GQL_NAMES.get(_name, ()),
+        needs_context=True,
+        reads=None,
+        vector=_vector,
+    )(_single)
+    for _clock, _text in _CLOCKS.items():
+        FAMILY.add(
+            f"{_name}.{_clock}(timezone = {_DEFAULT}) :: {_result}",
+            _text,
+            needs_context=True,
+            reads=None,
+        )(_clock_reader(_clock, _of_moment))
 
 
-@FAMILY.add("datetime.fromEpoch", 2)
+@FAMILY.add(
+    "datetime.fromEpoch(seconds :: INTEGER | FLOAT, "
+    "nanoseconds :: INTEGER | FLOAT) :: ZONED DATETIME",
+    "The moment at the given seconds and nanoseconds after 1970-01-01T00:00Z.",
+)
 def from_epoch(seconds: Any, nanos: Any) -> DateTime:
     total = expect_whole("datetime.fromEpoch", seconds) * NANOS_PER_SECOND
     return date_time_of_instant(total + expect_whole("datetime.fromEpoch", nanos), UTC)
 
 
-@FAMILY.add("datetime.fromEpochMillis", 1)
+@FAMILY.add(
+    "datetime.fromEpochMillis(milliseconds :: INTEGER | FLOAT) :: ZONED DATETIME",
+    "The moment at the given milliseconds after 1970-01-01T00:00Z.",
+)
 def from_epoch_millis(millis: Any) -> DateTime:
     return date_time_of_instant(expect_whole("datetime.fromEpochMillis", millis) * 1_000_000, UTC)
 
@@ -480,8 +474,16 @@ def _truncation(name: str) -> Callable[[Callable[..., Any]], Callable[..., Any]]
                 fields = usual_names(fields)
             return implementation(context, unit, value, {} if fields is None else fields)
 
-        vector = _from_cells(name, truncate)
-        FAMILY.add(name, 1, 3, needs_context=True, reads=None, nulls=True, vector=vector)(truncate)
+        result = _RESULTS[name.removesuffix(".truncate")]
+        FAMILY.add(
+            f"{name}(unit :: STRING, input = {_DEFAULT}, fields = null :: MAP) :: {result}",
+            "Truncates a value to a unit such as 'month' or 'hour', then sets the given fields.",
+            rules=TypeRules(accepts={"input": f"{INSTANT} | MAP"}),
+            needs_context=True,
+            reads=None,
+            nulls=True,
+            vector=_from_cells(name, truncate),
+        )(truncate)
         return implementation
 
     return note

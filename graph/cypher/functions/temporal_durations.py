@@ -206,14 +206,24 @@ def in_seconds(a: Any, b: Any) -> Duration:
 
 def register(family: Family) -> None:
     """Add the functions of this module to a family."""
-    family.add("duration", 1, 2, vector=_durations)(duration)
-    for name, unit, single in (
-        ("between", "all", between),
-        ("inMonths", "months", in_months),
-        ("inDays", "days", in_days),
-        ("inSeconds", "seconds", in_seconds),
+    family.add(
+        "duration(input :: ANY, pattern = null :: STRING) :: DURATION",
+        "A duration from text such as 'P1M2DT3H', from a map of fields, or from text of a pattern "
+        "such as 'h:mm'.",
+        vector=_durations,
+    )(duration)
+    for name, unit, single, units, aliases in (
+        ("between", "all", between, "months, days and seconds", ["duration_between"]),
+        ("inMonths", "months", in_months, "whole months", []),
+        ("inDays", "days", in_days, "whole days", []),
+        ("inSeconds", "seconds", in_seconds, "seconds", []),
     ):
-        family.add(f"duration.{name}", 2, vector=partial(_distances, unit, single))(single)
+        family.add(
+            f"duration.{name}(from :: ANY, to :: ANY) :: DURATION",
+            f"The duration between two times in {units}.",
+            aliases=aliases,
+            vector=partial(_distances, unit, single),
+        )(single)
 
 
 def _distances(

@@ -243,12 +243,9 @@ def read_duration(value: Any, pattern: Any) -> Duration:
 
 def register(family: Family) -> None:
     """Add the functions of this module to a family."""
-    family.add("format", 1, 2)(write)
-    family.describe(
-        "Temporal",
-        """
-format(value :: DATE | LOCAL TIME | ZONED TIME | LOCAL DATETIME | ZONED DATETIME | DURATION, \
-pattern = null :: STRING) :: STRING
-    A temporal value as text, by a pattern such as 'dd.MM.yyyy HH:mm' or in the form of ISO 8601.
-""",
-    )
+    family.add(
+        "format(value :: DATE | LOCAL TIME | ZONED TIME | LOCAL DATETIME | "
+        "ZONED DATETIME | DURATION, pattern = null :: STRING) :: STRING",
+        "A temporal value as text, by a pattern such as 'dd.MM.yyyy HH:mm' or in the form of ISO "
+        "8601.",
+    )(write)

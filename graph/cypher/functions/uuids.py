@@ -22,21 +22,7 @@ from rayft.graph.values.temporal.values import epoch_nanos
 
 __all__ = ["FAMILY", "random_bits"]
 
-FAMILY = Family()
-FAMILY.describe(
-    "UUID",
-    """
-uuid(value :: STRING | INTEGER, leastSignificantBits = null :: INTEGER) :: UUID
-    A UUID from its text, or from its two halves as INTEGERs.
-uuid.random() :: UUID
-    A UUID of the present time and random bits, so that later ones sort after earlier ones; uuid()
-    is the same.
-uuid.leastSignificantBits(uuid :: UUID) :: INTEGER
-    The last 64 bits of a UUID.
-uuid.mostSignificantBits(uuid :: UUID) :: INTEGER
-    The first 64 bits of a UUID.
-""",
-)
+FAMILY = Family("UUID")
 
 _TEXT = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}", re.IGNORECASE)
 _HALF = 1 << 64
@@ -50,7 +36,14 @@ def random_bits(context: Context) -> int:
     return bits & ~(0x3 << 62) | (0x2 << 62)
 
 
-@FAMILY.add("uuid.random", 0, needs_context=True, reads=None, volatile=True)
+@FAMILY.add(
+    "uuid.random() :: UUID",
+    "A UUID of the present time and random bits, so that later ones sort after earlier ones; "
+    "uuid() is the same.",
+    needs_context=True,
+    reads=None,
+    volatile=True,
+)
 def random(context: Context) -> UUID:
     """``uuid()`` without arguments. It is a separate function, since only this form is volatile."""
     millis = epoch_nanos(context.now) // 1_000_000
@@ -58,7 +51,10 @@ def random(context: Context) -> UUID:
     return UUID(int=random_bits(context) & ~(0xF << 76) & _LATER_BITS | millis << 80 | 0x7 << 76)
 
 
-@FAMILY.add("uuid", 1, 2)
+@FAMILY.add(
+    "uuid(value :: STRING | INTEGER, leastSignificantBits = null :: INTEGER) :: UUID",
+    "A UUID from its text, or from its two halves as INTEGERs.",
+)
 def uuid(first: Any, second: Any = None) -> UUID:
     if second is not None:
         most, least = (expect_int("uuid", half) % _HALF for half in (first, second))
@@ -73,12 +69,12 @@ def uuid(first: Any, second: Any = None) -> UUID:
     return UUID(text)
 
 
-@FAMILY.add("uuid.mostSignificantBits", 1)
+@FAMILY.add("uuid.mostSignificantBits(uuid :: UUID) :: INTEGER", "The first 64 bits of a UUID.")
 def most_significant_bits(value: Any) -> int:
     return _signed(_checked("uuid.mostSignificantBits", value).int >> 64)
 
 
-@FAMILY.add("uuid.leastSignificantBits", 1)
+@FAMILY.add("uuid.leastSignificantBits(uuid :: UUID) :: INTEGER", "The last 64 bits of a UUID.")
 def least_significant_bits(value: Any) -> int:
     return _signed(_checked("uuid.leastSignificantBits", value).int % _HALF)
 

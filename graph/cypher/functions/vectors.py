@@ -42,27 +42,7 @@ from rayft.graph.values.vector import Kind, ObjectArray, Vector
 
 __all__ = ["FAMILY", "FloatArray", "by_matrices"]
 
-FAMILY = Family()
-FAMILY.describe(
-    "Vector",
-    """
-vector(vectorValue :: STRING | LIST<INTEGER | FLOAT>, dimension :: INTEGER, \
-coordinateType :: STRING) :: VECTOR
-    A vector of numbers of one type: INTEGER8, INTEGER16, INTEGER32, INTEGER, FLOAT32 or FLOAT.
-vector_dimension_count(vector :: VECTOR) :: INTEGER
-    The dimension of a vector.
-vector_distance(a :: VECTOR, b :: VECTOR, metric :: STRING) :: FLOAT
-    The distance of two vectors: EUCLIDEAN, EUCLIDEAN_SQUARED, MANHATTAN, COSINE, DOT or HAMMING.
-vector_norm(vector :: VECTOR, metric :: STRING) :: FLOAT
-    The norm of a vector: EUCLIDEAN or MANHATTAN.
-vector.similarity.cosine(a :: VECTOR | LIST<INTEGER | FLOAT>, \
-b :: VECTOR | LIST<INTEGER | FLOAT>) :: FLOAT
-    The cosine similarity of two vectors, scaled from 0 to 1.
-vector.similarity.euclidean(a :: VECTOR | LIST<INTEGER | FLOAT>, \
-b :: VECTOR | LIST<INTEGER | FLOAT>) :: FLOAT
-    The Euclidean similarity of two vectors, from 0 to 1.
-""",
-)
+FAMILY = Family("Vector")
 
 FloatArray = npt.NDArray[np.float64]
 Measure = Callable[[FloatArray, FloatArray], FloatArray]
@@ -174,9 +154,22 @@ def _checked(name: str, value: Any, diagnostics: gql.Diagnostics = gql.DEFAULT) 
     return vector
 
 
-for _name, _measure in {"cosine": _cosine, "euclidean": _euclidean}.items():
-    _whole = f"vector.similarity.{_name}"
-    FAMILY.add(_whole, 2, vector=by_matrices(_measure))(_pair(_whole, _measure))
+_NUMBERS = "VECTOR | LIST<INTEGER | FLOAT>"
+for _name, _measure, _text in (
+    (
+        "vector.similarity.cosine",
+        _cosine,
+        "The cosine similarity of two vectors, scaled from 0 to 1.",
+    ),
+    (
+        "vector.similarity.euclidean",
+        _euclidean,
+        "The Euclidean similarity of two vectors, from 0 to 1.",
+    ),
+):
+    FAMILY.add(
+        f"{_name}(a :: {_NUMBERS}, b :: {_NUMBERS}) :: FLOAT", _text, vector=by_matrices(_measure)
+    )(_pair(_name, _measure))
 
 
 def _rounded_matrix(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
@@ -188,7 +181,7 @@ def _rounded_matrix(context: Context, arguments: Sequence[Vector], length: int) 
     return FloatLists(rounded) if np.isfinite(rounded).all() else None
 
 
-@FAMILY.add("@vector32", 1, nulls=True, vector=_rounded_matrix)
+@FAMILY.add("@vector32(input :: ANY) :: ANY", nulls=True, vector=_rounded_matrix)
 def vector32(value: Any) -> list[float]:
     """Round a vector to 32-bit floats. ``parser/clauses/vector_writes.py`` generates the calls."""
     numbers = numbers_of(value)
@@ -207,7 +200,11 @@ def vector32(value: Any) -> list[float]:
 # --- the type VECTOR ------------------------------------------------------------------------------
 
 
-@FAMILY.add("vector", 3)
+@FAMILY.add(
+    "vector(vectorValue :: STRING | LIST<INTEGER | FLOAT>, dimension :: INTEGER, "
+    "coordinateType :: STRING) :: VECTOR",
+    "A vector of numbers of one type: INTEGER8, INTEGER16, INTEGER32, INTEGER, FLOAT32 or FLOAT.",
+)
 def vector(numbers: Any, dimension: Any, coordinate_type: Any) -> NumberVector:
     """Make a vector. Numbers are rounded or truncated to its type, and must be in its range."""
     if isinstance(numbers, str):
@@ -274,14 +271,17 @@ def _number(text: str) -> float:
 _TEXT_CHARS_MAX = 131_072
 
 
-@FAMILY.add("vector_dimension_count", 1)
+@FAMILY.add("vector_dimension_count(vector :: VECTOR) :: INTEGER", "The dimension of a vector.")
 def dimension_count(value: Any) -> int:
     if type(value) is not NumberVector:
         raise wrong_type("vector_dimension_count", "a Vector", value)
     return len(value)
 
 
-@FAMILY.add("vector_norm", 2)
+@FAMILY.add(
+    "vector_norm(vector :: VECTOR, metric :: STRING) :: FLOAT",
+    "The norm of a vector: EUCLIDEAN or MANHATTAN.",
+)
 def norm(value: Any, metric: Any) -> float:
     numbers = _checked("vector_norm", value)
     if metric not in NORMS:
@@ -296,7 +296,11 @@ def _distances(context: Context, arguments: Sequence[Vector], length: int) -> Ve
     return by_matrices(_DISTANCES[metric])(context, arguments, length)
 
 
-@FAMILY.add("vector_distance", 3, vector=_distances)
+@FAMILY.add(
+    "vector_distance(a :: VECTOR, b :: VECTOR, metric :: STRING) :: FLOAT",
+    "The distance of two vectors: EUCLIDEAN, EUCLIDEAN_SQUARED, MANHATTAN, COSINE, DOT or HAMMING.",
+    vector=_distances,
+)
 def distance(a: Any, b: Any, metric: Any) -> float:
     name = "vector_distance"
     left, right = _checked(name, a), _checked(name, b)

@@ -38,20 +38,13 @@ __all__ = [
     "walk",
 ]
 
-# GQL's names for functions that have another name in Cypher.
+# GQL's names for aggregates that have another name in Cypher.
 GQL_NAMES = {
-    "ceiling": "ceil",
     "collect_list": "collect",
-    "duration_between": "duration.between",
-    "local_datetime": "localdatetime",
-    "local_time": "localtime",
-    "path_length": "length",
     "percentile_cont": "percentilecont",
     "percentile_disc": "percentiledisc",
     "stdev_pop": "stdevp",
     "stdev_samp": "stdev",
-    "zoned_datetime": "datetime",
-    "zoned_time": "time",
 }
 # Maps each function that behaves differently in Memgraph to the internal name of that variant.
 MEMGRAPH_NAMES = {
@@ -93,7 +86,7 @@ _AGGREGATES = frozenset(
         "apoc.agg.statistics",
     }
 )
-AGGREGATES = _AGGREGATES | {name for name, older in GQL_NAMES.items() if older in _AGGREGATES}
+AGGREGATES = _AGGREGATES | frozenset(GQL_NAMES)
 
 # The name of the accumulator in the ``reduce`` to which ``allReduce`` is rewritten.
 REDUCED_PAIR = " pair"

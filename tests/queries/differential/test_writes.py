@@ -79,12 +79,12 @@ def undeclared():
     """An engine with two built-in functions that read the graph, and declare nothing."""
     family = Family()
 
-    @family.add("undeclared", 0, needs_context=True)
+    @family.add("undeclared() :: INTEGER", needs_context=True)
     def undeclared(context):
         root = context.root
         return root.node_count + root.relationship_count + (root.node_reader("v")(1) or 0)
 
-    @family.add("unknownWay", 1, needs_context=True)
+    @family.add("unknownWay(node :: NODE) :: INTEGER", needs_context=True)
     def unknown_way(context, node):
         return len(context.root.fork().node_properties(node.id)) + len(context.root.labels())
 

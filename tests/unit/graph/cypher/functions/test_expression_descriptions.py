@@ -1,41 +1,141 @@
-"""SHOW FUNCTIONS has an entry for whatever can be called, and the entries say the truth."""
+"""One declaration gives a function its row in SHOW FUNCTIONS, its arity and its static types."""
 
-from rayft.graph.cypher.functions.descriptions import read_descriptions
-from rayft.graph.cypher.functions.registry import descriptions, find_function, known_names
+import pytest
+
+from rayft.graph.cypher.functions import signatures
+from rayft.graph.cypher.functions.definition import Family
+from rayft.graph.cypher.functions.descriptions import Description
+from rayft.graph.cypher.functions.registry import (
+    declarations,
+    descriptions,
+    find_function,
+    known_names,
+    signature_of,
+)
+from rayft.graph.cypher.functions.signatures import Signature, TypeRules
 from rayft.graph.cypher.syntax.trees import AGGREGATES
+from rayft.graph.engine import Engine
+from rayft.graph.errors import CypherSemanticError
 
 # Read by the parser, so that no table of functions has them.
 PARSED = {"allreduce", "property_exists", "all", "any", "none", "single", "reduce"}
 PARSED |= {"file", "linenumber"}
-# ``trim(c FROM s)``: what the parser makes of it has more arguments than can be written.
-SPECIAL = {"trim", "coalesce"}
 
 
 def test_every_function_is_described():
     described = {each.name.lower() for each in descriptions()}
     assert described == known_names() | PARSED
+    assert {e.name.lower() for e in descriptions() if e.category == "Aggregating"} <= AGGREGATES
 
 
-def test_signatures_have_the_numbers_of_arguments():
+def test_descriptions_are_complete():
     for each in descriptions():
         assert each.text.endswith("."), each.name
         assert each.result, each.name
-        function = find_function(each.name.lower())
-        if function is None or each.name in SPECIAL:
-            assert each.name.lower() in AGGREGATES | PARSED | SPECIAL | {"exists"}
-            continue
-        arguments = list(each.arguments())
-        required = [name for name, _, default in arguments if default is None]
-        assert (len(required), len(arguments)) == (function.min_args, function.max_args), each.name
         assert each.replaced_by is None or find_function(each.replaced_by.lower()), each.name
+        function = find_function(each.name.lower())
+        if function is not None and each.name.lower() not in declarations():  # of a library
+            defaults = [default for _, _, default in each.arguments()]
+            counts = defaults.count(None), len(defaults)
+            assert counts == (function.min_args, function.max_args), each.name
+
+
+def test_every_declaration_is_well_formed():
+    for name, declaration in declarations().items():
+        assert signature_of(name) == declaration.signature()  # it names only known types
+        arguments = list(declaration.description.arguments())
+        are_optional = [default is not None for _, _, default in arguments]
+        assert are_optional == sorted(are_optional), name
+        assert declaration.rules.accepts.keys() <= {each for each, _, _ in arguments}, name
+        assert not declaration.rules.is_accessor or len(arguments) == 1, name
 
 
 def test_a_signature_is_taken_apart():
-    [found] = read_descriptions(
-        "List", "f(a = 1 :: INTEGER | FLOAT, b :: LIST<ANY>) :: ZONED TIME\n    One.\n    Two.\n"
-    )
-    assert (found.name, found.text, found.result) == ("f", "One. Two.", "ZONED TIME")
-    assert list(found.arguments()) == [("a", "INTEGER | FLOAT", "1"), ("b", "LIST<ANY>", None)]
+    parsed = Description("List", "f(a = 1 :: INTEGER | FLOAT, b :: LIST<ANY>) :: ZONED TIME", "")
+    assert (parsed.name, parsed.result) == ("f", "ZONED TIME")
+    assert list(parsed.arguments()) == [("a", "INTEGER | FLOAT", "1"), ("b", "LIST<ANY>", None)]
     [reduce] = [each for each in descriptions() if each.name == "reduce"]
     names = [name for name, _, _ in reduce.arguments()]
     assert names == ["accumulator", "initial", "variable", "list", "expression"]
+
+
+@pytest.mark.parametrize(
+    ("declared", "families", "elements", "result"),
+    [
+        ("STRING", {"string"}, None, "string"),
+        ("FLOAT", {"float", "integer"}, None, "float"),
+        ("DATE | LOCAL TIME", {"temporal"}, None, "temporal"),
+        ("LIST<STRING>", {"list"}, {"string"}, "list of string"),
+        ("LIST<INTEGER | FLOAT>", {"list"}, {"float", "integer"}, "list of any"),
+        ("LIST<STRING> | MAP", {"list", "map"}, None, "any"),
+        ("VECTOR | LIST<FLOAT>", None, None, "any"),
+        ("ANY", None, None, "any"),
+    ],
+)
+def test_static_types_follow_from_the_signature(declared, families, elements, result):
+    [declaration] = Family().declare(f"f(x :: {declared}) :: {declared}", "")
+    assert declaration.signature() == Signature(result, None, (families,), (elements,))
+
+
+def test_all_names_of_a_function_share_its_declaration():
+    family = Family("String")
+    family.add(
+        "pad(text :: STRING, width = 8 :: ANY) :: STRING",
+        "Pads.",
+        aliases=["fill"],
+        older_names=["padOut"],
+        rules=TypeRules(accepts={"width": "INTEGER"}),
+    )(str.ljust)
+    assert [(each.name, each.text, each.replaced_by) for each in family.descriptions] == [
+        ("pad", "Pads.", None),
+        ("fill", "Pads.", None),
+        ("padOut", "An older name of pad.", "pad"),
+    ]
+    for name in ("pad", "fill", "padout"):
+        function = family.functions[name]
+        assert (function.min_args, function.max_args) == (1, 2)
+        signature = family.declarations[name].signature()
+        assert (signature.arguments, signature.result) == (({"string"}, {"integer"}), "string")
+
+
+def test_the_exemptions_from_checks_are_all_needed_and_never_grow(monkeypatch):
+    assert (len(signatures.CHECKED_ARGUMENTS), len(signatures.UNTYPED_RESULTS)) == (38, 94)
+    for table, empty in (("CHECKED_ARGUMENTS", {}), ("UNTYPED_RESULTS", frozenset())):
+        exempt = {name: signature_of(name) for name in getattr(signatures, table)}
+        with monkeypatch.context() as patch:
+            patch.setattr(signatures, table, empty)
+            assert [n for n in exempt if declarations()[n].signature() == exempt[n]] == []
+
+
+@pytest.mark.parametrize(
+    "call",
+    [
+        "lower(n.name) * 2",
+        "toInt([])",
+        "toInteger([])",
+        "rels(1)",
+        "toSet(1)",
+        "isEmpty(n)",
+        "normalize('a', 1)",
+        "replace('a', 'b', 'c', 'd')",
+        "NOT abs(n.x)",
+    ],
+)
+def test_what_a_release_checked_only_at_run_time_is_not_refused(call):
+    Engine().prepare(f"MATCH (n:None) RETURN {call}")
+
+
+@pytest.mark.parametrize(
+    ("call", "message"),
+    [
+        ("lower(1)", "expected String but was Integer"),
+        ("toLower(n.name) * 2", "but was String"),
+        ("string.join([1], '')", "expected List<String> but was List<Integer>"),
+        ("path_length('a')", "expected Path for path_length"),
+        ("timestamp('a')", "expected Duration or Temporal but was String"),
+        ("percentile_cont(1)", r"takes 2 argument\(s\), not 1"),
+    ],
+)
+def test_a_call_that_contradicts_the_signature_is_refused(call, message):
+    with pytest.raises(CypherSemanticError, match=message):
+        Engine().prepare(f"MATCH (n:None) RETURN {call}")
