@@ -29,7 +29,7 @@ fix:  ## format the code, and repair what the linter can
 	$(PYTHON) -m ruff check --fix .
 	$(PYTHON) -m ruff format .
 
-reference:  ## generate the manual's pages on commands, functions, the Python API and error codes
+reference:  ## generate the manual's pages on commands, functions, metrics, the Python API and error codes
 	$(PYTHON) -m tests.project.manual.reference
 
 site:  ## build the manual as a site with search, in build/site

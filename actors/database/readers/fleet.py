@@ -11,7 +11,7 @@ from math import inf
 
 from msgspec import msgpack
 
-from rayft.actors.base import limits
+from rayft.actors.base import limits, metrics
 from rayft.actors.base.errors import DirectoryRefused
 from rayft.actors.base.logs import log
 from rayft.actors.database.execution.context import OWN_GATEWAY, RequestContext
@@ -124,11 +124,11 @@ class Fleet:
         """The rows of SHOW STORAGE INFO about readers."""
         reports = [link.report for link in self.links]
         return [
-            ("readers", len(self.ready())),
-            ("reader_memory", sum(report.memory_bytes for report in reports)),
-            ("reader_queries", sum(report.running for report in reports)),
-            ("queries_run_by_readers", self.answered_count),
-            ("readers_lost", self._lost_count),
+            metrics.READERS.row(len(self.ready())),
+            metrics.READER_MEMORY_BYTES.row(sum(report.memory_bytes for report in reports)),
+            metrics.READER_QUERIES.row(sum(report.running for report in reports)),
+            metrics.QUERIES_RUN_BY_READERS.row(self.answered_count),
+            metrics.READERS_LOST.row(self._lost_count),
         ]
 
     def stop(self) -> None:

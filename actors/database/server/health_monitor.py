@@ -12,6 +12,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from math import inf, isclose
 
+from rayft.actors.base import metrics
 from rayft.actors.base.addresses import parse_address
 from rayft.actors.base.clock import next_round
 from rayft.actors.base.config import is_loopback
@@ -431,14 +432,14 @@ class HealthMonitor:
         """This server's figures, in seconds. Any thread may ask."""
         evidence = self.evidence
         own = evidence.figures[self._core.server_id]
-        items_ms = {
-            "sync_seconds": own.disk.usual_ms,
-            "sync_wait_seconds": own.disk_wait_ms,
-            "loop_delay_seconds": own.loop_delay_ms,
-            "majority_round_trip_seconds": self.distance_ms or 0.0,
-            "replication_wait_seconds": max(evidence.waits_ms.values(), default=0.0),
+        values_ms = {
+            metrics.SYNC_SECONDS: own.disk.usual_ms,
+            metrics.SYNC_WAIT_SECONDS: own.disk_wait_ms,
+            metrics.LOOP_DELAY_SECONDS: own.loop_delay_ms,
+            metrics.MAJORITY_ROUND_TRIP_SECONDS: self.distance_ms or 0.0,
+            metrics.REPLICATION_WAIT_SECONDS: max(evidence.waits_ms.values(), default=0.0),
         }
-        return [(item, round(value / 1000, 4)) for item, value in items_ms.items()]
+        return [metric.row(round(value / 1000, 4)) for metric, value in values_ms.items()]
 
 
 def _steadied(new_ms: float, old_ms: float) -> float:

@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 from operator import attrgetter
 from typing import Any
 
+from rayft.actors.base import metrics
 from rayft.actors.base.addresses import ServerLocation
 from rayft.actors.database.admission.usage import Overload
 from rayft.actors.database.databases.directory import SYSTEM_DATABASE
@@ -117,9 +118,9 @@ def _about_all_databases(request: Request, machine: StateMachine) -> list[tuple[
             largest.append([record.name, nodes, relationships])
     records = [record for record in databases.directory if record.parent is None]
     return [
-        ("database_count", len(records)),
-        ("stopped_database_count", sum(not record.online for record in records)),
-        ("largest_databases", largest),
+        metrics.DATABASES.row(len(records)),
+        metrics.DATABASES_STOPPED.row(sum(not record.online for record in records)),
+        metrics.DATABASE_NODES.row(largest),
     ]
 
 
@@ -133,7 +134,7 @@ def _overload_items(
     executor, runtime = machine.executor, machine.executor.runtime
     found = filter(None, [runtime.usage.overload, *of_readers])
     if (overload := min(found, key=attrgetter("since"), default=None)) is None:
-        return [("overloaded_seconds", 0.0)]
+        return [metrics.OVERLOADED_SECONDS.row(0.0)]
     seconds = runtime.clock() - overload.since
     since = datetime.fromtimestamp(runtime.time_of_day() - seconds, UTC)
     text = f"overloaded since {since:%Y-%m-%d %H:%M:%S} UTC"
@@ -146,7 +147,7 @@ def _overload_items(
             if statement := " ".join(overload.statement.split()):
                 is_long = len(statement) > STATEMENT_CHARS_MAX
                 text += f" and its statement {statement[:STATEMENT_CHARS_MAX]}{'...' * is_long}"
-    return [("overloaded_seconds", seconds), ("overload", text)]
+    return [metrics.OVERLOADED_SECONDS.row(seconds), ("overload", text)]
 
 
 def storage_info(
@@ -174,8 +175,8 @@ def storage_info(
             root = Root.empty()
         nodes, relationships = root.node_count, root.relationship_count
         items = [
-            ("vertex_count", nodes),
-            ("edge_count", relationships),
+            metrics.NODES.row(nodes),
+            metrics.RELATIONSHIPS.row(relationships),
             ("average_degree", 2 * relationships / nodes if nodes else 0.0),
             ("database_memory", graph_bytes(root) + pending_bytes(database.record, root)),
             ("structure_memory", structure_bytes(root)),
@@ -186,26 +187,34 @@ def storage_info(
             items += _about_all_databases(request, machine)
     backlogged = [one for one in list(replica.databases.backlogged) if one.is_open]
     items += [
-        ("memory_usage", pool.resident_bytes()),
-        ("disk_usage", directory.bytes_on_disk()),
-        ("memory_limit", pool.limit_bytes),
-        ("data_memory", pool.measured.data_bytes),
+        metrics.MEMORY_BYTES.row(pool.resident_bytes()),
+        metrics.DISK_BYTES.row(directory.bytes_on_disk()),
+        metrics.MEMORY_LIMIT_BYTES.row(pool.limit_bytes),
+        metrics.DATA_MEMORY_BYTES.row(pool.measured.data_bytes),
         ("cache_memory", COPIES.size_bytes + DECODED.size_bytes),
-        ("query_memory", pool.lent_bytes()),
-        ("transactions_stopped_for_memory", pool.stopped),
-        ("long_queries", load.long_running),
-        ("waiting_queries", machine.executor.waiting_count + sum(one.waiting for one in reports)),
-        ("waiting_writes", machine.writer.waiting_count),
+        metrics.QUERY_MEMORY_BYTES.row(pool.lent_bytes()),
+        metrics.TRANSACTIONS_STOPPED_FOR_MEMORY.row(pool.stopped),
+        metrics.LONG_QUERIES.row(load.long_running),
+        metrics.WAITING_QUERIES.row(
+            machine.executor.waiting_count + sum(one.waiting for one in reports)
+        ),
+        metrics.WAITING_WRITES.row(machine.writer.waiting_count),
         *_overload_items(request, machine, [one.overload for one in reports]),
-        ("trigger_backlog", sum(one.recent_root().triggers.backlog_count for one in backlogged)),
-        ("trigger_failures", machine.writer.firer.failures),
-        ("stuck", len(machine.stuck())),
+        metrics.TRIGGER_BACKLOG.row(
+            sum(one.recent_root().triggers.backlog_count for one in backlogged)
+        ),
+        metrics.TRIGGER_FAILURES.row(machine.writer.firer.failures),
+        metrics.STUCK.row(len(machine.stuck())),
         *fleet.storage_items(),
         *machine.expiry.storage_items(),
         *further,
     ]
     refused = machine.room.refused_writes()
-    texts = {"refused_writes": refused, "refusal": refusal_text(refused), "health": machine.health}
-    items += [(item, text) for item, text in texts.items() if text]
+    texts = [
+        metrics.WRITES_REFUSED.row(refused),
+        ("refusal", refusal_text(refused)),
+        metrics.SERVER_AILING.row(machine.health),
+    ]
+    items += [(item, text) for item, text in texts if text]
     rows = [[machine.host.server_id, item, value] for item, value in items]
     return Reply(request.id, Status.DONE, body=_PACKER.pack(rows))

@@ -9,6 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any
 
+from rayft.actors.base import metrics
 from rayft.actors.base.certificates import (
     BoltCertificate,
     CertificateFiles,
@@ -58,12 +59,12 @@ class SecretsReport:
             self.can_restart = False
 
     def storage_items(self) -> list[tuple[str, Any]]:
-        items = {
-            "certificates": self.certificates,
-            "secret_problems": self.problems,
-            "secret_transitions": self.transitions,
-        }
-        return [(item, value) for item, value in items.items() if value]
+        rows = [
+            metrics.CERTIFICATE_EXPIRY.row(self.certificates),
+            metrics.SECRET_PROBLEMS.row(self.problems),
+            metrics.SECRET_TRANSITIONS.row(self.transitions),
+        ]
+        return [(item, value) for item, value in rows if value]
 
 
 class SecretsWatch:

@@ -24,6 +24,7 @@ from math import inf
 
 import numpy as np
 
+from rayft.actors.base import metrics
 from rayft.actors.base.logs import log
 from rayft.actors.database.databases.stalls import Cause
 from rayft.actors.database.execution.database import Databases, ServerDatabase
@@ -184,10 +185,10 @@ class Expiry:
     def storage_items(self) -> list[tuple[str, int]]:
         """The TTL counters for SHOW STORAGE INFO, summed over all databases. Thread-safe."""
         return [
-            ("ttl_nodes_deleted", self._nodes_deleted),
-            ("ttl_relationships_deleted", self._relationships_deleted),
-            ("ttl_failures", self._failures),
-            ("ttl_databases_expiring", len(self._waiting) + len(self.writing)),
+            metrics.TTL_NODES_DELETED.row(self._nodes_deleted),
+            metrics.TTL_RELATIONSHIPS_DELETED.row(self._relationships_deleted),
+            metrics.TTL_FAILURES.row(self._failures),
+            metrics.TTL_DATABASES_EXPIRING.row(len(self._waiting) + len(self.writing)),
         ]
 
     def sweep(self, now: float) -> None:

@@ -14,6 +14,7 @@ from typing import Any, Final
 
 from msgspec import structs
 
+from rayft.actors.base import metrics
 from rayft.actors.base.server_notes import NoteKind, ServerNote
 from rayft.actors.database.databases.directory import SEPARATOR, DatabaseRecord, not_found
 from rayft.actors.database.execution.context import RequestContext
@@ -128,9 +129,9 @@ class JobBoard:
         if not found:
             return []
         return [
-            ("standby_healthy", int(not any(verdict.problems for _, verdict in found))),
-            ("standby_databases_behind", sum(job.databases_behind for job, _ in found)),
-            ("standby_lag_seconds", max(job.lag_seconds for job, _ in found)),
+            metrics.STANDBY_HEALTHY.row(int(not any(verdict.problems for _, verdict in found))),
+            metrics.STANDBY_DATABASES_BEHIND.row(sum(job.databases_behind for job, _ in found)),
+            metrics.STANDBY_LAG_SECONDS.row(max(job.lag_seconds for job, _ in found)),
         ]
 
     def _verdicts(self) -> Iterator[tuple[Job, Verdict]]:

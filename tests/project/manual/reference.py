@@ -8,6 +8,7 @@ from pathlib import Path
 from tests.project.manual.commands_page import commands_page
 from tests.project.manual.errors_page import errors_page
 from tests.project.manual.functions_page import functions_page
+from tests.project.manual.metrics_page import metrics_page
 from tests.project.manual.performance_chart import write_chart
 from tests.project.manual.python_page import python_page
 
@@ -16,6 +17,7 @@ PAGES: dict[str, Callable[[], str]] = {
     "commands.md": commands_page,
     "cypher/functions.md": functions_page,
     "errors.md": errors_page,
+    "metrics.md": metrics_page,
     "python-api.md": python_page,
 }
 

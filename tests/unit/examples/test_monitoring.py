@@ -7,13 +7,12 @@ import re
 import shutil
 import subprocess
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
 import yaml
 
-from rayft.actors.database.gateway.connections.metrics import Metrics, _ServerGauges
+from rayft.actors.base.metrics import MetricKind, declared_metrics
 
 EXAMPLES = Path(__file__).parents[3] / "examples"
 _METRIC = re.compile(r"\brayft_(?!group\b)\w+")
@@ -29,11 +28,12 @@ def questions(name: str) -> list[str]:
 
 @pytest.mark.parametrize("name", ["grafana.json", "alerts.yaml"])
 def test_each_metric_exists(name: str) -> None:
-    metrics = Metrics(SimpleNamespace(view=None, delivery=None))
-    metrics.requests.answered("Run", "Success", 0.1)
-    known = {sample.name for one in metrics._registry.collect() for sample in one.samples}
-    known |= {one.name for one in metrics._registry.collect()}
-    known |= {one.name for one in _ServerGauges(1, ["group"]).registry.collect()}
+    known = set()
+    for metric in declared_metrics():
+        if metric.kind is MetricKind.HISTOGRAM:
+            known |= {f"{metric.name}_{suffix}" for suffix in ("bucket", "count", "sum")}
+        else:
+            known |= {metric.name, metric.gauge_name}
     asked = {metric for question in questions(name) for metric in _METRIC.findall(question)}
     assert len(asked) > 5
     assert asked <= known

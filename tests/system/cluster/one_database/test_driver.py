@@ -11,6 +11,7 @@ import pytest
 from neo4j.exceptions import Neo4jError, TransactionError, TransientError
 from running import SERVERS, Cluster, connect, eventually, values
 
+from rayft.actors.base.metrics import declared_metrics
 from rayft.actors.platform.process_memory import machine_bytes
 
 pytestmark = pytest.mark.cluster
@@ -435,6 +436,9 @@ def test_storage_info_of_all_servers(cluster: Cluster) -> None:
     items |= {f"{time}_seconds" for time in times}
     parts = ("captured_changes", "graph", "names", "past", "projections", "triggers", "ttl")
     items |= {f"{part}_bytes" for part in parts}
+    # A new metric need not be listed here. The texts of troubles must still be absent.
+    numeric = {metric.item for metric in declared_metrics() if not metric.summarize}
+    items |= numeric & {r["item"] for r in records}
     assert {(r["server id"], r["item"]) for r in records} == {
         (s, i) for s in SERVERS for i in items
     }

@@ -14,11 +14,12 @@ from unittest.mock import Mock
 import pytest
 import trustme
 from polling import running_poller
+from prometheus_client import CollectorRegistry
 
 from rayft.actors.base.errors import RayftError
 from rayft.actors.cli.cluster_status import status_of
 from rayft.actors.database.gateway.cluster.server_channel import ServerChannel
-from rayft.actors.database.gateway.connections.metrics import _Facts, _ServerGauges
+from rayft.actors.database.gateway.connections.scrape import Scrape, ServerReport
 from rayft.actors.database.rpc import channels, connection
 from rayft.actors.database.rpc.bridge import RemoteActor, Switchboard, bridge_secrets
 from rayft.actors.database.rpc.dial import _dial, dial
@@ -235,9 +236,12 @@ def test_an_expiry_reaches_the_status_and_the_metrics(data, days, warns):
         "server 1: its certificate for clients",
         "server 1: its certificate for other hosts",
     ] * warns
-    gauges = _ServerGauges(1, [])
-    gauges.add(_Facts(storage, (True, 1), (), [], {}, ()), [])
-    value = gauges.registry.get_sample_value
+    scrape = Scrape()
+    items = {item: value for _, item, value in storage}
+    scrape.add_server(1, ServerReport(items, (True, 1), (), (), {}, ()))
+    registry = CollectorRegistry()
+    registry.register(scrape)
+    value = registry.get_sample_value
     for kind in ("bolt", "host"):
         labels = {"server": "1", "certificate": kind}
         assert value("rayft_certificate_expiring", labels) == warns
