@@ -25,6 +25,8 @@ from tests.queries.differential.writes import (
     statement,
 )
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 # The plain SET meets every read, and the plain read every write. ``make writes`` crosses them all.
 _SET, _READ = "SET b.v = 1 + @", "coalesce(a.v, 0)"
 # Only the planner makes this kind of expression.
@@ -47,16 +49,11 @@ def test_the_lists_have_every_kind_of_syntax():
     assert (expressions | clauses) - used == _WITHOUT_TEXT
 
 
-@pytest.mark.extended
-@pytest.mark.parametrize(
-    "number",
-    [pytest.param(n, marks=[pytest.mark.extended] * (n % 9 > 0)) for n in range(len(WRITES))],
-)
+@pytest.mark.parametrize("number", range(len(WRITES)))
 def test_a_write_sees_what_earlier_rows_wrote(number):
     _check(WRITES[number], _READ, number)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("number", range(len(READS)))
 def test_a_read_sees_what_earlier_rows_wrote(number):
     _check(
@@ -66,7 +63,6 @@ def test_a_read_sees_what_earlier_rows_wrote(number):
     )
 
 
-@pytest.mark.extended
 def test_a_function_that_depends_on_the_graph_declares_that():
     """A function of a library declares the whole graph if it gets the context at all."""
     reading = [name for name in function_names() if "." not in name and function_reads(name)]
@@ -102,11 +98,7 @@ def _forget_names():
     registry.arities.cache_clear()
 
 
-@pytest.mark.extended
-@pytest.mark.parametrize(
-    "number",
-    [pytest.param(n, marks=[pytest.mark.extended] * (n % 16 > 0)) for n in range(len(WRITES))],
-)
+@pytest.mark.parametrize("number", range(len(WRITES)))
 def test_a_function_need_not_declare_what_it_reads(number, undeclared):
     read = "undeclared()" if number % 4 else "(undeclared() + unknownWay(a))"
     _check(WRITES[number], read, number + 1, undeclared)
