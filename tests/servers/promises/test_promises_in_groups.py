@@ -6,11 +6,33 @@ import pytest
 
 from tests.servers.promises.further_group import GROUP
 from tests.servers.promises.server import running
-from tests.servers.promises.test_promises import CASES, DIRECT, HANDED_OVER, USERS, Check, fill
+from tests.servers.promises.test_promises import (
+    CASES,
+    DIRECT,
+    HANDED_OVER,
+    USERS,
+    Check,
+    fill,
+    has_its_database_and_dialect,
+    hides_what_is_denied,
+    knows_its_user,
+)
 
 pytestmark = pytest.mark.extended(needs="whole servers")
 
 ONLY_OPENED = DIRECT  # ``rayft.open`` has no groups
+# A further group gets its users and databases from the first one. So CI checks these promises on
+# each way, and the others on one way. ``make slow`` checks all pairs.
+OF_THE_FIRST_GROUP = knows_its_user, hides_what_is_denied, has_its_database_and_dialect
+CASES_IN_GROUPS = [
+    pytest.param(
+        way,
+        promise,
+        marks=[] if way == "operators" or promise in OF_THE_FIRST_GROUP else [pytest.mark.slow],
+    )
+    for way, promise in CASES
+    if way not in ONLY_OPENED
+]
 
 
 @pytest.fixture(
@@ -28,6 +50,6 @@ def server(request, tmp_path_factory):
         yield server
 
 
-@pytest.mark.parametrize(("way", "promise"), [case for case in CASES if case[0] not in ONLY_OPENED])
+@pytest.mark.parametrize(("way", "promise"), CASES_IN_GROUPS)
 def test_a_statement_in_a_further_group(server, way, promise):
     promise(Check(server, way, promise in HANDED_OVER.get(way, ())))

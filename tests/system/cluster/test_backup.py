@@ -33,7 +33,7 @@ from rayft.actors.tools.backup.files import (
 from rayft.actors.tools.backup.saved import SavedBackup
 from rayft.actors.tools.backup.upload import Uploader
 
-pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
+pytestmark = [pytest.mark.slow, pytest.mark.cluster]
 
 NODES = 12_000  # several megabytes that do not compress
 SMALL = "RETURN 1"
@@ -224,7 +224,6 @@ def test_into_a_directory_and_back(saved: Saved, cluster: Cluster) -> None:
     assert digests(cluster, saved.folder) == before
 
 
-@pytest.mark.slow
 def test_a_moment_after_a_change_of_leader(saved: Saved, cluster: Cluster) -> None:
     place = saved.folder / "moments"
     address = f"--address={cluster.address(1)}"
@@ -297,7 +296,6 @@ def send_backup(file: Path, run: Any) -> None:
         Uploader(replace=True).send(graph, run)
 
 
-@pytest.mark.slow
 def test_the_leader_dies_half_way(saved: Saved, cluster: Cluster) -> None:
     leader = cluster.wait_until_whole()
     follower = next(server for server in SERVERS if server != leader)

@@ -12,7 +12,7 @@ import neo4j
 import pytest
 from running import SERVERS, Cluster, Place, eventually, frozen, values, write_configuration
 
-pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
+pytestmark = [pytest.mark.slow, pytest.mark.cluster]
 
 THRESHOLD = 50
 CHUNK_BYTES = 256 * 1024

@@ -13,7 +13,7 @@ import rayft
 from tests.support import sql_servers
 from tests.support.follow_workload import ACCOUNTS, BALANCE, TOTAL, Workload, dump, fresh_import
 
-pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
+pytestmark = [pytest.mark.slow, pytest.mark.cluster]
 
 SHORT = ["follower", "leader", "postgresql"]
 ALL = [*SHORT, "second follower", "column", "slot"]
@@ -103,7 +103,7 @@ class Scene:
 @pytest.mark.parametrize(
     ("seed", "faults"),
     [pytest.param(3, SHORT, id="short")]
-    + [pytest.param(seed, ALL * 2, marks=pytest.mark.slow, id=str(seed)) for seed in range(4)],
+    + [pytest.param(seed, ALL * 2, id=str(seed)) for seed in range(4)],
 )
 def test_the_graph_equals_a_fresh_import_after_kills(cluster, seed, faults):
     pytest.importorskip("adbc_driver_postgresql")

@@ -16,7 +16,7 @@ from running import Place, Servers, eventually, frozen, new_place, values
 
 from tests.system.cluster.gateways import gateway_pids
 
-pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
+pytestmark = [pytest.mark.slow, pytest.mark.cluster]
 
 ADA, BOB = ("ada", "first-secret-8271"), ("bob", "reader-secret-3390")
 CLIENTS = 12
@@ -117,7 +117,6 @@ def test_the_limit_holds_and_counters_begin_anew_after_the_first_process(gateway
         assert CLIENTS < answered_count(earlier + later) <= CLIENTS_MAX
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("process", [1, 0])
 def test_a_paused_process_is_replaced(gateway: Gateway, process: int) -> None:
     paused, joined = gateway_pids(gateway.place, 1)[process], gateway.joined_count()

@@ -14,7 +14,7 @@ from running import RAY_WORKER_PORTS, Command, connect, eventually, free_ports, 
 from rayft.actors.cli.backup_commands import backup, restore
 from rayft.actors.database.storage.catalog_file import stored_catalog
 
-pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
+pytestmark = [pytest.mark.slow, pytest.mark.cluster]
 
 COUNT = "MATCH (n) RETURN count(n)"
 
@@ -39,7 +39,6 @@ def test_a_group_is_started_kept_running_and_dropped() -> None:
         assert cluster.run("SHOW GROUPS YIELD group") == [[0]]
 
 
-@pytest.mark.slow
 def test_hosts_outside_the_first_group_are_replaced_and_restart_without_it() -> None:
     with new_place() as place:
         bolt, rpc = free_ports(4) - 1, free_ports(4, RAY_WORKER_PORTS) - 1
@@ -78,7 +77,6 @@ def test_hosts_outside_the_first_group_are_replaced_and_restart_without_it() -> 
         assert run("SHOW GROUPS YIELD status") == [["no leader"], ["online"]]
 
 
-@pytest.mark.slow
 def test_users_functions_and_the_past_of_a_further_group_survive_restarts() -> None:
     with new_place() as place:
         hosts, ada = place.path / "coordination.json", place.path / "administrator"
@@ -111,7 +109,6 @@ def test_users_functions_and_the_past_of_a_further_group_survive_restarts() -> N
         cluster.stop()
 
 
-@pytest.mark.slow
 def test_a_host_with_a_lower_id_replaces_a_member_of_the_first_group() -> None:
     with new_place() as place:
         entries = [[n, "127.0.0.1", 7000 + n, *["join"] * (n > 1)] for n in (1, 2, 3)]
@@ -135,7 +132,6 @@ def test_a_host_with_a_lower_id_replaces_a_member_of_the_first_group() -> None:
         cluster.stop()
 
 
-@pytest.mark.slow
 def test_a_group_that_starts_with_empty_directories_is_given_up() -> None:
     with grouped_cluster() as cluster:
         address, data = f"127.0.0.1:{cluster.first_port}", cluster.place.data

@@ -13,7 +13,7 @@ from running import (
     values,
 )
 
-pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
+pytestmark = [pytest.mark.slow, pytest.mark.cluster]
 
 NAME = "rayft.transaction_id"
 KILLS = 3

@@ -18,7 +18,7 @@ import pytest
 from neo4j.exceptions import DriverError, Neo4jError
 from running import SERVERS, Cluster, eventually
 
-pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
+pytestmark = [pytest.mark.slow, pytest.mark.cluster]
 
 READS = int(os.environ.get("RAYFT_READS", "600"))
 KILLS = 2

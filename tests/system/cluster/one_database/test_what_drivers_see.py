@@ -223,7 +223,8 @@ def steps_of(action: str, file: str, text: str) -> list[Step]:
     return [run("RETURN 1"), pause(file), run(*create)]
 
 
-@pytest.mark.parametrize("driver", DRIVERS)
+# Each case kills a process of its own, so CI takes one driver.
+@pytest.mark.parametrize("driver", ["Python", pytest.param("JavaScript", marks=pytest.mark.slow)])
 @pytest.mark.parametrize("action", DURING)
 @pytest.mark.parametrize("fault", FAULTS)
 def test_the_write_is_committed_and_not_answered(
