@@ -27,6 +27,8 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from cachetools import LRUCache
+
 from rayft.actors.base.open_directory import DIRECTORY_MODE, OpenDirectory
 
 if TYPE_CHECKING:
@@ -159,7 +161,7 @@ class Repetitions:
         self._clock = clock
         self._lock = threading.Lock()
         # When each message was logged, and its repeats since.
-        self._said: dict[str, tuple[float, int]] = {}
+        self._said: LRUCache[str, tuple[float, int]] = LRUCache(REPEATED_MAX)
 
     def __call__(self, _logger: Any, method: str, event: EventDict) -> EventDict:
         if not self.admits(method, event):
@@ -175,11 +177,9 @@ class Repetitions:
         key = f"{method} {event!r}"
         now = self._clock()
         with self._lock:
-            when, count = self._said.pop(key, (-REPEATED_SECONDS, 0))
+            when, count = self._said.get(key, (-REPEATED_SECONDS, 0))
             again = now - when < REPEATED_SECONDS
             self._said[key] = (when, count + 1) if again else (now, 0)
-            if len(self._said) > REPEATED_MAX:
-                del self._said[next(iter(self._said))]
         if count and not again:
             event["repeated"] = count
         return not again

@@ -7,6 +7,8 @@ which names that user may see.
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from functools import lru_cache, partial
 from typing import Final
 from weakref import WeakKeyDictionary
 
@@ -18,7 +20,7 @@ __all__ = ["nearest_name"]
 _NAME_CHARS_MAX: Final = 64  # longer names take long to compare
 _REMEMBERED_MAX: Final = 256  # the maximum number of cached unknown names per catalog
 
-_remembered: WeakKeyDictionary[Names, dict[str, list[str]]] = WeakKeyDictionary()
+_remembered: WeakKeyDictionary[Names, Callable[[str], list[str]]] = WeakKeyDictionary()
 
 
 def nearest_name(root: GraphReads, kind: str, unknown: str) -> str | None:
@@ -36,9 +38,8 @@ def _is_used(root: GraphReads, kind: str, name: str) -> bool:
 
 
 def _similar(names: Names, unknown: str) -> list[str]:
-    remembered = _remembered.setdefault(names, {})
-    if (found := remembered.get(unknown)) is None:
-        if len(remembered) >= _REMEMBERED_MAX:
-            remembered.clear()
-        found = remembered[unknown] = similar_names(unknown, names.names)
-    return found
+    search = _remembered.get(names)
+    if search is None:
+        search = lru_cache(_REMEMBERED_MAX)(partial(similar_names, known=names.names))
+        _remembered[names] = search
+    return search(unknown)

@@ -33,11 +33,12 @@ import hmac
 import json
 import secrets
 import time
-from collections import OrderedDict
 from collections.abc import Callable, Mapping
 from dataclasses import asdict, dataclass, field, fields
 from math import ceil, inf
 from typing import TYPE_CHECKING, Any
+
+from cachetools import FIFOCache, LRUCache
 
 from rayft.actors.base.errors import NotDone, NotLeader, OutcomeUnknown, Overloaded
 from rayft.actors.base.logs import log
@@ -163,9 +164,9 @@ class Authenticator:
         self._failures = LoginFailures(clock)
         self._key = secrets.token_bytes(32)
         # The digests of verified passwords, by login number.
-        self._proven: OrderedDict[int, bytes] = OrderedDict()
+        self._proven: FIFOCache[int, bytes] = FIFOCache(PROVEN_MAX)
         # Keyed by login number and client address.
-        self._known: OrderedDict[tuple[int, str], _KnownAddress] = OrderedDict()
+        self._known: LRUCache[tuple[int, str], _KnownAddress] = LRUCache(PROVEN_MAX)
         self._threads = threads_for(usable_cores())
         self._hashing = asyncio.Semaphore(self._threads)
         self._waiting: dict[str, _WaitingLogins] = {}  # by user name
@@ -227,8 +228,6 @@ class Authenticator:
             if not waiting.count:
                 del self._waiting[name]
         self._known.setdefault((proven.login, address), _KnownAddress())
-        if len(self._known) > PROVEN_MAX:
-            self._known.popitem(last=False)
         return proven
 
     async def _prove_in_turn(self, identity: _UserIdentity, password: str, address: str) -> bool:
@@ -242,7 +241,6 @@ class Authenticator:
         known, now = self._known.get((identity.login, address)), self._clock()
         if known is None:
             return False
-        self._known.move_to_end((identity.login, address))
         wait, digest = known.next_turn - now, self._digest(identity, password)
         if wait > (0.0 if self._first else TURN_SECONDS_MAX) or digest == known.last_guess:
             return False
@@ -355,8 +353,6 @@ class Authenticator:
 
     def _remember(self, identity: _UserIdentity, password: str) -> None:
         self._proven[identity.login] = self._digest(identity, password)
-        while len(self._proven) > PROVEN_MAX:
-            self._proven.popitem(last=False)
 
     # ----------------------------------------------------------------- servers
 
@@ -503,7 +499,8 @@ class LoginFailures:
 
     def __init__(self, clock: Callable[[], float]) -> None:
         self._clock = clock
-        self._records: OrderedDict[tuple[str, str], _UserRecord] = OrderedDict()
+        # The record whose last failure is the oldest is evicted first.
+        self._records: FIFOCache[tuple[str, str], _UserRecord] = FIFOCache(ENTRIES_MAX)
 
     def wait(self, name: str, host: str) -> float:
         """The seconds that a user must wait before the next login from ``host``; 0 for none."""
@@ -524,8 +521,6 @@ class LoginFailures:
             if record.count >= free:
                 doubled = WAIT_SECONDS_MIN * 2.0 ** min(record.count - free, 10)
                 record.until = now + min(doubled, WAIT_SECONDS_MAX)
-        while len(self._records) > ENTRIES_MAX:
-            self._records.popitem(last=False)
 
     def forgive(self, name: str, host: str) -> None:
         """Clear a user's failures at ``host`` after a login. The host's own count stays."""

@@ -15,6 +15,7 @@ from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from typing import Any, Final
 
 import jwt
+from cachetools import FIFOCache
 
 from rayft.actors.base.logs import log
 from rayft.actors.database.auth.authentication_settings import OidcSettings
@@ -57,7 +58,8 @@ class TokenVerifier:
         role_names: Callable[[], Awaitable[Collection[str] | None]] | None = None,
     ) -> None:
         self._role_names = role_names
-        self._seen_groups: set[int] = set()  # hashes of group names, since a name may be long
+        # The keys are hashes of group names, since a name may be long.
+        self._seen_groups: FIFOCache[int, None] = FIFOCache(_SEEN_GROUPS_MAX)
         self._settings = settings
         self._clock = clock
         self._keys = IssuerKeys(settings, clock)
@@ -164,9 +166,7 @@ class TokenVerifier:
         new = [group for group in roles if hash(group) not in self._seen_groups]
         if not new:
             return
-        if len(self._seen_groups) >= _SEEN_GROUPS_MAX:
-            self._seen_groups.clear()
-        self._seen_groups.update(map(hash, new))
+        self._seen_groups.update(dict.fromkeys(map(hash, new)))
         known = await self._role_names() if self._role_names else None
         if unmapped := [g for g in new if not roles[g] or (known and roles[g].difference(known))]:
             log.warning("groups of a token map to no role", user=user, groups=sorted(unmapped))

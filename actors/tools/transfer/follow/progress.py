@@ -8,6 +8,8 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 from typing import Final
 
+from cachetools import FIFOCache
+
 from rayft.actors.tools.transfer.follow.pgoutput import lsn_text
 from rayft.actors.tools.transfer.follow.status import FollowStatus, State
 
@@ -22,7 +24,7 @@ class FollowProgress:
     def __init__(self, slot: str, report: Callable[[str], None], *, shows_values: bool) -> None:
         self.report = report
         self.shows_values = shows_values  # whether reports may quote the source's values
-        self._reported: set[str] = set()
+        self._reported: FIFOCache[str, None] = FIFOCache(_REMEMBERED_LINES_MAX)
         self._status = FollowStatus("starting", slot)
         # The time of the oldest commit that the graph may lack, or None if it has all.
         self.behind_since: float | None = time.monotonic()
@@ -34,10 +36,8 @@ class FollowProgress:
         return replace(status, lag_seconds=max(status.lag_seconds, lag))
 
     def report_once(self, lines: Iterable[str]) -> None:
-        if len(self._reported) > _REMEMBERED_LINES_MAX:
-            self._reported.clear()
         new = [line for line in dict.fromkeys(lines) if line not in self._reported]
-        self._reported.update(new)
+        self._reported.update(dict.fromkeys(new))
         for line in new:
             self.report(line)
 
