@@ -81,6 +81,9 @@ def pytest_configure(config):
 
 def pytest_collection():
     gc.disable()  # nearly all that the collection makes stays to the end
+    from tests.support.confinement import check_confinement  # it must follow ``--cores``
+
+    check_confinement()
 
 
 @pytest.hookimpl(wrapper=True)

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
+from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.base.timeline import SKEW_MS
 
 __all__ = ["WallClock"]
@@ -18,7 +19,7 @@ STEPS_MAX: Final = 64
 
 
 class WallClock:
-    """The time of day in milliseconds since 1970. Only the state machine's thread changes it."""
+    """The time of day in milliseconds since 1970."""
 
     def __init__(self, time_of_day: Callable[[], float], clock: Callable[[], float]) -> None:
         self._time_of_day = time_of_day
@@ -27,11 +28,13 @@ class WallClock:
         # Each former offset, with the monotonic time at which it was given up.
         self._former: tuple[tuple[float, float], ...] = ()
 
+    @confined_to(MACHINE)
     def stamp_ms(self) -> int:
         """The time for a log entry. It follows a step only after ``accept_step``."""
         wall, step = self._read()
         return int((wall - step) * 1000)
 
+    @confined_to(MACHINE)
     def accept_step(self) -> int:
         """Follow the clock's step from now on, and return its size in milliseconds, or 0."""
         step = self._read()[1]

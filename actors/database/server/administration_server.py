@@ -29,6 +29,7 @@ from dataclasses import dataclass, field, replace
 
 from rayft.actors.base import formats
 from rayft.actors.base.addresses import ServerLocation
+from rayft.actors.base.confinement import LOOP, confined_to
 from rayft.actors.base.formats import installed_version
 from rayft.actors.base.installation import installation
 from rayft.actors.base.logs import log
@@ -222,6 +223,7 @@ class Administrator:
 
     # ----------------------------------------------------------------- events
 
+    @confined_to(LOOP)
     def take(self, event: AdministratorEvent, now: float) -> None:
         """Handle a request or an event about a peer.
 
@@ -376,12 +378,14 @@ class Administrator:
 
     # --- results from Raft --------------------------------------------------------------
 
+    @confined_to(LOOP)
     def proposed(self, token: int, index: int, term: int) -> None:
         """Record the index and term at which a membership change was appended."""
         pending = self._pending.get(token)
         if pending is not None:
             pending.index, pending.term = index, term
 
+    @confined_to(LOOP)
     def refused(self, token: int, reason: RefusalReason) -> None:
         """Handle the core's refusal of a membership change, a leadership transfer or a read."""
         if token in self._notes:
@@ -401,6 +405,7 @@ class Administrator:
         else:
             self._refuse(pending, reason)
 
+    @confined_to(LOOP)
     def read_ready(self, token: int) -> None:
         """Answer a statement that waited for a majority to confirm the leadership."""
         if (pending := self._pending.pop(token, None)) is not None:
@@ -416,6 +421,7 @@ class Administrator:
         """
         return bool(self._pending or self._core.log.membership.learners)
 
+    @confined_to(LOOP)
     def turn(self, now: float) -> None:
         """Answer, retry or give up the pending statements. It runs after a batch of events."""
         self._now = now

@@ -16,6 +16,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import NamedTuple
 
+from rayft.actors.base.confinement import MACHINE, any_thread, confined_to
 from rayft.actors.database.execution.database import Databases, ServerDatabase
 from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.storage.block_directory import BlockDirectory
@@ -58,6 +59,7 @@ class Adoption:
         self._clock = clock
         self._to_reopen: list[ServerDatabase] = []
 
+    @confined_to(MACHINE)
     def choose_reopened(self) -> None:
         """Choose the graphs that the next checkpoint reopens. Call this between checkpoints."""
         for database in self._databases.open:
@@ -77,6 +79,7 @@ class Adoption:
                     found.append(_Reopened(database, root, opened))
         return found
 
+    @confined_to(MACHINE)
     def begin(
         self, roots: Roots, written: WrittenCheckpoint, reopened: list[_Reopened], done: Task
     ) -> None:
@@ -94,8 +97,9 @@ class Adoption:
         ]
         self._step(waiting, done)
 
+    @any_thread
     def release_pages(self) -> None:
-        """Release the resident pages of the newest checkpoint's mapped files, from any thread."""
+        """Release the resident pages of the newest checkpoint's mapped files."""
         for file in self._blocks.base.files.values():
             file.release_pages()
 

@@ -1,4 +1,4 @@
-"""Routes the requests of gateways. One thread at a time calls the dispatcher.
+"""Routes the requests of gateways.
 
 ::
 
@@ -24,6 +24,7 @@ from typing import Any
 
 from msgspec import json, structs
 
+from rayft.actors.base.confinement import REQUESTS, confined_to
 from rayft.actors.base.errors import OLDER, NotLeader
 from rayft.actors.database.auth.users import CLUSTER
 from rayft.actors.database.databases.directory import (
@@ -107,6 +108,7 @@ class Dispatcher:
         self._reads: list[RequestContext] = []
         self._writes: list[RequestContext] = []
 
+    @confined_to(REQUESTS)
     def submit(self, gateway: int, batch: Sequence[Request]) -> None:
         """Dispatch the requests of one message from a gateway, in their order."""
         executor = self._executor

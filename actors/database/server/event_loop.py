@@ -17,6 +17,7 @@ from dataclasses import dataclass, replace
 from typing import Protocol
 
 from rayft.actors.base.addresses import directories_of
+from rayft.actors.base.confinement import LOOP, confined_to
 from rayft.actors.database.health.figures import HealthNote
 from rayft.actors.database.rpc import envelope
 from rayft.actors.database.rpc.part_notes import PartNote
@@ -171,8 +172,6 @@ class PeerNetwork(Protocol):
 class RaftServer:
     """The Raft core, with the code that carries out its decisions.
 
-    ``advance`` is called by one thread.
-
     Args:
         administrator: executes statements about the cluster.
         dismiss: tells a server that it is no member any more.
@@ -226,6 +225,7 @@ class RaftServer:
         self._committed = core.membership
         self._note_committed()
 
+    @confined_to(LOOP)
     def advance(self, events: Sequence[Event], now_ms: int) -> bool:
         """Process a batch of events, and hand all resulting effects to the ports.
 

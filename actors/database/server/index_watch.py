@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 
 from rayft._lazy_modules import LazyModule
 from rayft.actors.base import limits
+from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.base.logs import log
 from rayft.actors.database.execution.database import Databases, ServerDatabase
 from rayft.actors.database.execution.runtime import Task
@@ -42,7 +43,7 @@ _NAMED_MAX = 4
 
 
 class IndexWatch:
-    """Checks and repairs a server's indexes. The state machine's thread calls ``sweep``.
+    """Checks and repairs a server's indexes.
 
     ``save`` asks for a checkpoint, from which reader processes get a rebuilt index.
     """
@@ -67,6 +68,7 @@ class IndexWatch:
         self._rebuilt_at: dict[tuple[str, str], float] = {}  # by the names of database and index
         self._duplicates: dict[ServerDatabase, list[str]] = {}
 
+    @confined_to(MACHINE)
     def sweep(self) -> list[str]:
         """Repair what has proved wrong, go on checking, and return the notes for ``status``."""
         now = self._clock()

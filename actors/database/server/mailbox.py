@@ -17,6 +17,7 @@ from typing import Any
 
 from rayft.actors.base import limits
 from rayft.actors.base.clock import server_clock
+from rayft.actors.base.confinement import LOG, LOOP, MACHINE, REQUESTS, confined_to
 from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.rpc.message_order import Receiver
 from rayft.actors.database.server.event_loop import FromPeer
@@ -106,9 +107,9 @@ class Mailbox:
     def __init__(self, wake: Callable[[], None], clock: Callable[[], float] = server_clock) -> None:
         self.clock = clock
         self.lock = threading.Lock()
-        self.requests = Lane("requests", self)
-        self.machine = Lane("machine", self)
-        self.log = Lane("log", self, inf)  # all appends that wait share one sync
+        self.requests = Lane(REQUESTS, self)
+        self.machine = Lane(MACHINE, self)
+        self.log = Lane(LOG, self, inf)  # all appends that wait share one sync
         self.statements = Lane("statements", self)
         self.lanes = self.requests, self.machine, self.log, self.statements
         self.events: list[Any] = []
@@ -145,6 +146,7 @@ class Mailbox:
         self.note_awake()
         self._wake()
 
+    @confined_to(LOOP)
     def take_events(self) -> list[Any]:
         """Remove and return the Raft core's events. A new applied index comes first among them."""
         with self.lock:
@@ -198,23 +200,27 @@ class Mailbox:
         receiver = self._receivers.get(gateway)
         return receiver.taken if receiver is not None else 0
 
+    @confined_to(REQUESTS)
     def _order(self, gateway: int, data: bytes, stream: int, number: int) -> None:
         if (receiver := self._receivers.get(gateway)) is None:
             receiver = self._receivers[gateway] = Receiver()
         due = receiver.take(stream, number, data, self.clock())
         self._messages.setdefault(gateway, []).extend(due)
 
+    @confined_to(REQUESTS)
     def take_messages(self) -> dict[int, list[bytes]]:
-        """Remove and return each gateway's in-sequence messages. Runs in the request lane."""
+        """Remove and return each gateway's in-sequence messages."""
         messages, self._messages = self._messages, {}
         return messages
 
+    @confined_to(REQUESTS)
     def skip_missing(self) -> None:
-        """Skip missing messages that have long blocked later ones. Runs in the request lane."""
+        """Skip missing messages that have long blocked later ones."""
         for gateway, receiver in self._receivers.items():
             self._messages.setdefault(gateway, []).extend(receiver.sweep(self.clock()))
 
+    @confined_to(REQUESTS)
     def forget(self, gateway: int) -> None:
-        """Drop the messages of a gateway that has ended. Runs in the request lane."""
+        """Drop the messages of a gateway that has ended."""
         self._receivers.pop(gateway, None)
         self._messages.pop(gateway, None)

@@ -24,6 +24,7 @@ from math import inf
 from rayft.actors.base import limits
 from rayft.actors.base.addresses import ServerLocation
 from rayft.actors.base.config import host_key, is_loopback
+from rayft.actors.base.confinement import MACHINE, any_thread, confined_to
 from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.memory_pool import LARGE_WRITES_PART
 from rayft.actors.database.execution.query_threads import give_way
@@ -97,7 +98,7 @@ def servers_on_host(
 class Reclaimer:
     """Gives a server's unused memory back: by compaction, snapshots and trimming the heap.
 
-    One thread calls ``sweep``; any thread may call ``free``.
+    One thread calls ``sweep``.
     """
 
     def __init__(self, thread: MachineThread, clock: Callable[[], float]) -> None:
@@ -136,6 +137,7 @@ class Reclaimer:
             if cached > cache.bytes_max + most // parts:
                 cache.clear()
 
+    @any_thread
     def free(self, done: Callable[[], None]) -> None:
         """Free all memory that can be freed, then call ``done``. Callers share the work."""
         self._asking.append(done)
@@ -179,12 +181,14 @@ class Reclaimer:
         for done in answers:
             done()
 
+    @confined_to(MACHINE)
     def _close_branches(self) -> None:
         self._machine.close_idle(self._clock(), all_branches=True)
         self._compacting = False
 
+    @confined_to(MACHINE)
     def _compact(self, *, thorough: bool) -> None:
-        """Compact written graphs in turn, for a limited time. In the state machine's thread."""
+        """Compact written graphs in turn, for a limited time."""
         if not self._machine.has_graph:
             self._compacting = False
             return
@@ -292,18 +296,17 @@ class Reclaimer:
     def _note_large_work(self) -> None:
         self._last_due = self._clock() + _CALM_SECONDS
 
+    @confined_to(MACHINE)
     def want_checkpoint(self) -> None:
-        """Have a checkpoint taken soon, even if nobody writes. In the state machine's thread."""
+        """Have a checkpoint taken soon, even if nobody writes."""
         self._last_due = inf
         self._last_index = self._machine.replica.applied_index + 1
         self._last_deadline = self._clock() + _ENTRY_SECONDS_MAX
         self._machine.ask_for_entry(self._last_index)
 
+    @confined_to(MACHINE)
     def _take_last_checkpoint(self) -> None:
-        """Begin the final checkpoint after bulk work, once its log entry is applied or overdue.
-
-        Runs in the state machine's thread.
-        """
+        """Begin the final checkpoint after bulk work, once its log entry is applied or overdue."""
         if self._machine.replica.applied_index < self._last_index:
             self._machine.ask_for_entry(self._last_index)
             if self._clock() < self._last_deadline:

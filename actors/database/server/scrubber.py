@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 
+from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.storage.block_directory import BlockDirectory
 from rayft.graph.errors import CorruptionError
@@ -24,7 +25,7 @@ STEP_BLOCKS = 4_000
 
 
 class Scrubber:
-    """Verifies a server's block files step by step. One thread calls ``sweep``."""
+    """Verifies a server's block files step by step."""
 
     def __init__(
         self,
@@ -41,6 +42,7 @@ class Scrubber:
         self._running = False
         self._names: Iterator[bytes] | None = None  # the blocks that this pass has yet to verify
 
+    @confined_to(MACHINE)
     def sweep(self) -> None:
         if not self._running and self._clock() >= self._due_at:
             self._running = True

@@ -13,6 +13,7 @@ from functools import partial
 from typing import Protocol
 
 from rayft.actors.base import limits
+from rayft.actors.base.confinement import LOG, MACHINE, any_thread, confined_to
 from rayft.actors.base.errors import DirectoryRefused, NoDiskRoom, Restart
 from rayft.actors.base.logs import log, new_thread
 from rayft.actors.base.throttle import Throttle
@@ -153,6 +154,7 @@ class LogThread:
         """Record the commit index for the next write, without waking the thread."""
         self._committed = index
 
+    @confined_to(LOG)
     def sync(self) -> float:
         """Sync after a batch of tasks. Returns the seconds after which to be called again, or 0."""
         self._meter.begin()
@@ -346,6 +348,7 @@ class MachineThread:
             self._run = deque()
             self.lane.submit(lambda: None)
 
+    @confined_to(MACHINE)
     def _apply(self, run: deque[Entry]) -> None:
         """Apply the queued entries.
 
@@ -399,24 +402,21 @@ class MachineThread:
     def snapshot_index(self) -> int:
         return self._compaction.snapshot_index
 
+    @confined_to(MACHINE)
     def save_again(self) -> None:
-        """Take a checkpoint soon, asking for an empty log entry if the log has not grown.
-
-        Call this in the state machine's thread.
-        """
+        """Take a checkpoint soon, asking for an empty log entry if the log has not grown."""
         self._is_owed = True
         self._maybe_save()
 
+    @confined_to(MACHINE)
     def limit_log(self, bytes_max: int, kept_bytes_max: int) -> None:
-        """Set the memory limits for the log. Call this in the state machine's thread."""
+        """Set the memory limits for the log."""
         self._compaction.bytes_max, self._compaction.kept_bytes_max = bytes_max, kept_bytes_max
         self._maybe_save()
 
+    @confined_to(MACHINE)
     def sweep(self, *, frees_memory: bool) -> None:
-        """Take a checkpoint if writes have ended, or if it ``frees_memory`` that is needed.
-
-        Call this in the state machine's thread.
-        """
+        """Take a checkpoint if writes have ended, or if it ``frees_memory`` that is needed."""
         compaction = self._compaction
         is_idle = self._clock() - self._applied_at >= IDLE_SECONDS
         compaction.is_in_burst &= not is_idle
@@ -459,6 +459,7 @@ class MachineThread:
             self._is_owed and awaits_entry and is_alone and self._snapshots.has_room()
         )
 
+    @any_thread
     def save_now(self, at_least: int) -> None:
         """Take a snapshot now, unless there is one of log index ``at_least`` or later."""
 
@@ -468,6 +469,7 @@ class MachineThread:
 
         self.lane.submit(task)
 
+    @any_thread
     def save_before_end(self, seconds: float) -> None:
         """Take a last snapshot if a restart would replay a long log; wait up to ``seconds``.
 
@@ -489,6 +491,7 @@ class MachineThread:
         if not self._last.wait(seconds):
             log.warning("no time for a snapshot: the next start has to apply the log")
 
+    @confined_to(MACHINE)
     def _maybe_save(self) -> None:
         replica, compaction = self.machine.replica, self._compaction
         self._awaits_whole = False
@@ -549,6 +552,7 @@ class MachineThread:
         except BaseException as error:
             self._on_failure(error)
 
+    @confined_to(MACHINE)
     def _given_up(self, wanted: int) -> None:
         """Record that a snapshot has failed, and retry for index ``wanted`` once there is room."""
         self._saving, self._wanted = False, wanted
@@ -571,6 +575,7 @@ class MachineThread:
         lacks_room = self.is_short or bool(self.machine.room.disk_trouble)
         return is_awaited or lacks_room or (self._saving and self._compaction.is_outrun)
 
+    @confined_to(MACHINE)
     def _saved(self, meta: SnapshotMeta) -> None:
         self._saving, self._has_image = False, not meta.is_checkpoint
         self.saved_count += 1

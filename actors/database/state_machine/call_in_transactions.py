@@ -36,6 +36,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from rayft.actors.base import limits
+from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.database.admission.job import rank_after
 from rayft.actors.database.execution.context import ContextOf, RequestContext
 from rayft.actors.database.execution.database import View
@@ -123,6 +124,7 @@ class BatchedRun:
 
     # ----------------------------------------------------------------- the state machine's thread
 
+    @confined_to(MACHINE)
     def _proposed(self, batch: _Batch) -> None:
         batch.is_proposed = True
         self._wake()
@@ -134,6 +136,7 @@ class BatchedRun:
         batch.outcome = _Outcome(context, reply, root)
         self._wake()
 
+    @confined_to(MACHINE)
     def _check_place(self) -> None:
         """End the statement, whatever its ON ERROR says, unless a batch may enter the log now."""
         if self._has_gap:  # the client gets the earlier batch's error

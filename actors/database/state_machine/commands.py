@@ -16,6 +16,7 @@ from uuid import UUID
 
 from rayft._lazy_modules import LazyModule
 from rayft.actors.base import formats
+from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.database.auth.restored_access import AccessRequest
 from rayft.actors.database.auth.users import Users
 from rayft.actors.database.databases.catalog import FIRST_GROUP
@@ -84,11 +85,9 @@ _UNCHANGED = Packer().pack("unchanged")
 _READING_STEPS = StandbyStatus(None), DenialsWanted()
 
 
+@confined_to(MACHINE)
 class CommandQueue:
-    """The queue of requests that change databases, users or functions, or restore a backup.
-
-    It belongs to the state machine's thread.
-    """
+    """The queue of requests that change databases, users or functions, or restore a backup."""
 
     def __init__(
         self, replica: Replica, executor: Executor, writer: Writer, restorer: Restorer, host: Host

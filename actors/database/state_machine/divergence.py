@@ -32,6 +32,7 @@ from functools import partial
 from math import inf
 
 from rayft.actors.base import limits
+from rayft.actors.base.confinement import MACHINE, any_thread, confined_to
 from rayft.actors.base.logs import log
 from rayft.actors.base.throttle import Throttle
 from rayft.actors.database.rpc.peer_messages import DigestFound
@@ -92,8 +93,9 @@ class Divergence:
     found: str  # a description of the divergence
 
 
+@confined_to(MACHINE)
 class DigestWatch:
-    """One server's part in comparing digests. It belongs to the state machine's thread.
+    """One server's part in comparing digests.
 
     Args:
         server_id: this server.
@@ -150,6 +152,7 @@ class DigestWatch:
         """Whether a digest is being taken, which keeps an earlier state and its files in use."""
         return self._busy
 
+    @any_thread
     def started_with(self, stored_bytes: int) -> None:
         """Delay the first digest of a large store, so that it does not slow the first queries."""
         self._stretch = min(max(1.0, stored_bytes / CHEAP_BYTES), STRETCH_MAX)

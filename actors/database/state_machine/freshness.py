@@ -21,6 +21,7 @@ from collections.abc import Callable
 from math import inf
 from typing import NamedTuple
 
+from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.database.rpc.peer_messages import FreshnessAsked, FreshnessTold
 from rayft.actors.raft.round_trip import RoundTrip
 
@@ -50,8 +51,9 @@ class _FreshnessAnswer(NamedTuple):
     log_index: int
 
 
+@confined_to(MACHINE)
 class Freshness:
-    """Tracks how stale this server's graph may be. It belongs to the state machine's thread.
+    """Tracks how stale this server's graph may be.
 
     Args:
         ask: sends the leader a read index request; returns False if no leader is known.

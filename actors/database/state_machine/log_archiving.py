@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Protocol
 
+from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.database.execution.context import RequestContext, parameters_of
 from rayft.actors.database.execution.responder import Responder
 from rayft.actors.database.execution.rights import PrivilegeGuard
@@ -69,8 +70,9 @@ class ArchivedLog(Progress, Protocol):
     def archived(self) -> LogArchived: ...
 
 
+@confined_to(MACHINE)
 class LogArchiving:
-    """Answers BackupLog requests. It belongs to the state machine's thread.
+    """Answers BackupLog requests.
 
     ``post`` asks the server loop for log entries.
     """

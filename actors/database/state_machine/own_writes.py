@@ -15,6 +15,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.database.execution.context import OWN_GATEWAY, RequestContext
 from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.failures import failure, terminated
@@ -34,8 +35,9 @@ __all__ = ["OwnWrites", "Then"]
 Then = Callable[[Result | GraphError | None], None]
 
 
+@confined_to(MACHINE)
 class OwnWrites:
-    """Starts the leader's own writes. It belongs to the state machine's thread.
+    """Starts the leader's own writes.
 
     ``prepare`` parses a request's statement, and ``submit`` puts the request into the write queue.
     """

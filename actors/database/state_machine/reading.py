@@ -27,6 +27,7 @@ from math import inf
 from typing import Any
 
 from rayft.actors.base import limits
+from rayft.actors.base.confinement import MACHINE, any_thread, confined_to
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.database import ServerDatabase, View
 from rayft.actors.database.execution.executor import Executor
@@ -45,12 +46,9 @@ __all__ = ["PendingReads"]
 _IN_USE_SECONDS = 10.0
 
 
+@confined_to(MACHINE)
 class PendingReads:
-    """The requests that wait for a view. Each gets its ``on_view`` called, or is refused.
-
-    Any thread may call ``submit``, ``confirmed``, ``refused`` and ``shed``. The rest belongs to the
-    state machine's thread.
-    """
+    """The requests that wait for a view. Each gets its ``on_view`` called, or is refused."""
 
     def __init__(self, replica: Replica, executor: Executor, host: Host) -> None:
         self._replica = replica
@@ -77,6 +75,7 @@ class PendingReads:
         self._applying_since: float | None = None
         self._published_index = -1  # the applied index, for other threads
 
+    @any_thread
     def submit(self, contexts: Sequence[RequestContext]) -> None:
         """Accept read requests, and serve each once the graph is new enough for it."""
         local: list[RequestContext] = []
@@ -110,11 +109,13 @@ class PendingReads:
         self._unconfirmed[token] = contexts
         self._host.post(ReadRequest(token))
 
+    @any_thread
     def confirmed(self, reads: Sequence[tuple[int, int]]) -> None:
         """Take Raft's (token, read index) pairs, and serve the reads once that index is applied."""
         for token, index in reads:
             self._await_index(index, self._unconfirmed.pop(token, ()))
 
+    @any_thread
     def refused(self, tokens: Sequence[int]) -> None:
         """Refuse the requests with these tokens, since this server does not lead."""
         self._refuse([context for token in tokens for context in self._unconfirmed.pop(token, ())])
@@ -129,6 +130,7 @@ class PendingReads:
         with self._mutex:
             self._applying_since = None
 
+    @any_thread
     def shed(self) -> None:
         """Refuse the reads that wait behind a large entry, so that another server answers them."""
         if self._applying_since is None:
@@ -143,6 +145,7 @@ class PendingReads:
             self._too_old, self._unapplied = [], []
         self._refuse(waiting)
 
+    @confined_to(MACHINE)
     def _submit_local(self) -> None:
         contexts = [self._arrived.popleft() for _ in range(len(self._arrived))]
         if not contexts:
@@ -168,6 +171,7 @@ class PendingReads:
         """Whether this server has lately been asked to answer a read from its own graph."""
         return self._clock() - self._read_at < _IN_USE_SECONDS
 
+    @any_thread
     def is_current(self) -> bool:
         """Whether all entries that were in the log at startup have been reapplied or overwritten.
 

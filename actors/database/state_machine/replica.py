@@ -29,6 +29,7 @@ from msgspec import convert, structs, to_builtins
 
 from rayft._lazy_modules import LazyModule
 from rayft.actors.base import formats
+from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.base.errors import Outdated
 from rayft.actors.database.auth.identities import moved_homes
 from rayft.actors.database.auth.users import Users
@@ -710,6 +711,7 @@ class Replica:
 
     # ----------------------------------------------------------------- leading
 
+    @confined_to(MACHINE)
     def lead(self, term: int) -> None:
         """Start executing writes as the leader of ``term``. All earlier entries must be applied."""
         assert not self.pending
@@ -730,6 +732,7 @@ class Replica:
         """Whether this server may execute a request that was sent to the leader of ``term``."""
         return term == self.leading_term != 0
 
+    @confined_to(MACHINE)
     def follow(self) -> list[Speculation]:
         """Stop leading, and return the dropped uncommitted proposals, whose outcome is unknown."""
         dropped, self.pending = list(self.pending), deque()
@@ -739,6 +742,7 @@ class Replica:
         self._led = {}
         return dropped
 
+    @confined_to(MACHINE)
     def speculate(
         self,
         payload: bytes,
@@ -768,6 +772,7 @@ class Replica:
         """Whether the proposal ``version`` and all earlier ones are committed or undone."""
         return not self.pending or self.pending[0].version > version
 
+    @confined_to(MACHINE)
     def take_back(self, version: int) -> list[Speculation]:
         """Undo the uncommitted proposal ``version`` and all later ones, and return them."""
         undone = [speculation for speculation in self.pending if speculation.version >= version]
@@ -785,6 +790,7 @@ class Replica:
                 last.views[database] = root, database.version
         return undone
 
+    @confined_to(MACHINE)
     def exchange(self, database: ServerDatabase, root: Root) -> None:
         """On the leader, replace a database's whole graph with ``root``, as a restore does.
 

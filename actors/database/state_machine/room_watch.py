@@ -26,6 +26,7 @@ from dataclasses import dataclass
 from math import inf
 
 from rayft.actors.base import limits
+from rayft.actors.base.confinement import MACHINE, any_thread, confined_to
 from rayft.actors.base.logs import log
 from rayft.actors.base.server_notes import NoteKind, ServerNote
 from rayft.actors.database.execution.database import Databases, ServerDatabase
@@ -123,8 +124,7 @@ class _FreeSpace:
 class RoomWatch:
     """Tracks the servers' free disk space and memory, and refuses writes that do not fit.
 
-    The state machine's thread changes it. Any thread may call ``check_growth`` and read the
-    descriptions of shortages.
+    Any thread may read the descriptions of shortages.
     """
 
     def __init__(
@@ -150,6 +150,7 @@ class RoomWatch:
 
     # ----------------------------------------------------------------- reports
 
+    @confined_to(MACHINE)
     def look(self, has_graph: bool) -> list[DiskRoom | MemoryRoom]:
         """Measure this server's free disk and memory, and return its reports for the leader."""
         own, now, measured = self._own, self._clock(), self._pool.measured
@@ -183,6 +184,7 @@ class RoomWatch:
             log.info("there is room in memory again")
         self._troubled = bool(troubles)
 
+    @confined_to(MACHINE)
     def on_report(self, peer: int, report: DiskRoom | MemoryRoom) -> None:
         self._rooms.setdefault(peer, _FreeSpace()).update(report, self._clock())
 
@@ -212,11 +214,13 @@ class RoomWatch:
         free = [room.disk_free for _, room in self._voters() if room.when]
         return max(min(free) - limits.DISK_FREE_BYTES_MIN, 0) if free else None
 
+    @any_thread
     def troubles(self) -> dict[int, list[ServerNote]]:
         """The notes on each server's shortage of disk space or memory, by server id."""
         now, rooms = self._clock(), list(self._rooms.items())
         return {server: notes for server, room in rooms if (notes := room.notes(now))}
 
+    @any_thread
     def refused_writes(self) -> str:
         """Which writes this leader refuses now (``statements/refused_writes.py``); "" for none."""
         if self.disk_refusal:
@@ -229,12 +233,14 @@ class RoomWatch:
 
     # ----------------------------------------------------------------- writes
 
+    @confined_to(MACHINE)
     def admit(self, database: ServerDatabase, write_set: WriteSet, encoded_bytes: int) -> None:
         """Reserve memory for a write set before it is proposed, or raise ``GraphError``."""
         asks = encoded_bytes > SMALL_ENCODED_BYTES or self._pool.refusing or write_set.has_schema
         if asks and (size_bytes := self.check(database, write_set, encoded_bytes)):
             self._count(size_bytes, encoded_bytes)
 
+    @confined_to(MACHINE)
     def check(self, database: ServerDatabase, write_set: WriteSet, encoded_bytes: int) -> int:
         """Return the bytes that a write set adds, or raise ``GraphError`` if they do not fit."""
         if growth := memory_growth_bytes(database.head, write_set):
@@ -278,6 +284,7 @@ class RoomWatch:
                     )
                 )
 
+    @confined_to(MACHINE)
     def reserve(self, size_bytes: int) -> None:
         """Reserve memory on all voters for data about to be proposed, or raise ``GraphError``."""
         self.check_growth(size_bytes)
@@ -295,6 +302,7 @@ class RoomWatch:
                 if room.memory_full:
                     room.reserve_used_bytes += size_bytes + _ENTRY_BYTES
 
+    @any_thread
     def check_growth(self, size_bytes: int, part: float = LARGE_WRITES_PART) -> None:
         """Raise ``GraphError`` if ``size_bytes`` more would exceed ``part`` of a voter's limit."""
         if size_bytes and self.disk_refusal:
@@ -332,6 +340,7 @@ class RoomWatch:
         names = ", ".join(str(server) for server in sorted(full))
         return _disk_text(f"each of the servers {names}{group}", min(full.values()))
 
+    @confined_to(MACHINE)
     def successors(self) -> tuple[int, ...]:
         """The servers that may take over from this leader, if its disk is nearly full.
 

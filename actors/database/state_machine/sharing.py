@@ -8,6 +8,7 @@ from typing import Protocol
 from msgspec import json
 
 from rayft.actors.base.addresses import ServerLocation
+from rayft.actors.base.confinement import MACHINE, any_thread, confined_to
 from rayft.actors.database.databases.directory import DirectoryChange
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.database import Databases
@@ -45,8 +46,9 @@ class GroupState(Protocol):
     def membership(self) -> bytes: ...
 
 
+@confined_to(MACHINE)
 class GroupSharing:
-    """Executes requests about groups, in the state machine's thread except for ``status``."""
+    """Executes requests about groups."""
 
     def __init__(self, state: GroupState, databases: Databases, host: Host) -> None:
         self._state = state
@@ -56,6 +58,7 @@ class GroupSharing:
         self._copied: dict[int, SharedState] = {}
         self.refusal = ""  # if set, the reason why no group can be added
 
+    @any_thread
     def status(self, *, with_counts: bool) -> GroupStatus:
         directory = self._databases.directory
         records = directory if with_counts else ()

@@ -13,6 +13,7 @@ from math import inf
 from typing import NoReturn
 
 from rayft.actors.base import formats, limits
+from rayft.actors.base.confinement import MACHINE, any_thread, confined_to
 from rayft.actors.base.errors import Diverged, EntryFailed
 from rayft.actors.base.logs import log
 from rayft.actors.base.server_notes import NoteKind, ServerNote, joined
@@ -155,8 +156,9 @@ class StateMachine:
         text = f"the servers' graphs differ as of log index {self.watch.undecided}"
         return [ServerNote(NoteKind.PROBLEM, f"{text}, and no majority agrees")]
 
+    @any_thread
     def stuck(self) -> list[str]:
-        """Describe this server's findings, and a leader's stuck background work. Thread-safe."""
+        """Describe this server's findings, and a leader's stuck background work."""
         databases, found, now = self._databases, [], self._clock()
         for database in list(databases.open) if self.replica.leading_term else ():
             if database.is_open and database.is_available and database.record.number >= 0:
@@ -167,6 +169,7 @@ class StateMachine:
             found += migration.stuck()
         return found + self._findings
 
+    @confined_to(MACHINE)
     def report_findings(self, about_indexes: list[str]) -> None:
         """Have SHOW SERVERS show what needs attention here, but leaves the server fit to serve."""
         before = self._findings
@@ -177,25 +180,26 @@ class StateMachine:
             notes = tuple(_stuck_notes(self._findings.copy()))
             self._tell_leader(DamageReport(notes, are_findings=True))
 
+    @confined_to(MACHINE)
     def note_findings(self, peer: int, notes: Sequence[ServerNote]) -> None:
         """Record what another server has sent with ``report_findings``."""
         self._peer_findings[peer] = self._clock(), notes
 
+    @any_thread
     def note_health(self, peer: int, *notes: ServerNote) -> None:
         """Record a server's health problems. A call without notes clears them."""
         self._unhealthy[peer] = (self._clock() if notes else -inf), notes
 
+    @any_thread
     def reported_problems(self) -> dict[int, Sequence[ServerNote]]:
-        """The health problems that servers have reported lately, by server id. Thread-safe."""
+        """The health problems that servers have reported lately, by server id."""
         since = self._clock() - UNHEALTHY_SECONDS
         told = {peer: notes for peer, (at, notes) in list(self._unhealthy.items()) if at > since}
         return {**self.room.troubles(), **told}
 
+    @any_thread
     def unhealthy(self) -> dict[int, Sequence[ServerNote]]:
-        """The health problems of this server and of others, by server id.
-
-        Any thread may call it.
-        """
+        """The health problems of this server and of others, by server id."""
         own = self._problems()
         if text := self.room.memory_trouble:
             own.append(ServerNote(NoteKind.MEMORY, text))
@@ -209,6 +213,7 @@ class StateMachine:
 
     # ----------------------------------------------------------------- the log
 
+    @any_thread
     def may_put_off(self, entries: Sequence[Entry]) -> bool:
         """Whether applying these entries may be deferred, since no request waits for them.
 
@@ -219,6 +224,7 @@ class StateMachine:
             return False
         return all(log_commands.is_transactions(entry.data) for entry in entries)
 
+    @confined_to(MACHINE)
     def apply(self, entries: Sequence[Entry]) -> None:
         """Apply committed entries, and answer the requests in them."""
         replies: Replies = []
@@ -273,6 +279,7 @@ class StateMachine:
             self._look_for_divergence()
         return speculation
 
+    @confined_to(MACHINE)
     def restored(self) -> None:
         """Update the executor and serve waiting reads, after a snapshot has replaced the state."""
         self.watch.reset()
@@ -299,6 +306,7 @@ class StateMachine:
 
     # ----------------------------------------------------------------- leading
 
+    @confined_to(MACHINE)
     def role_changed(self, state: SoftState) -> None:
         replica = self.replica
         before, replica.soft_state = replica.soft_state, state
@@ -313,6 +321,7 @@ class StateMachine:
         if state.leader != before.leader:
             self.reading.leader_changed()
 
+    @confined_to(MACHINE)
     def proposal_refused(self, token: int, reason: RefusalReason) -> None:
         """Undo a proposal that Raft has refused to append, and those that build on it."""
         # A proposal that is no longer pending was already undone, with all that built on it.
@@ -345,6 +354,7 @@ class StateMachine:
             named = self.replica.name_graph(self.replica.cluster_id, common)
             self.writer.propose(encode(FormatRaised(common)), written=named)
 
+    @confined_to(MACHINE)
     def turn(self) -> float:
         """Execute the waiting commands and writes, after each batch of tasks.
 
@@ -366,6 +376,7 @@ class StateMachine:
             return min(delay or inf, seconds)
         return delay
 
+    @confined_to(MACHINE)
     def sweep(self, now: float) -> None:
         """Do the periodic work, and drop the requests that have waited for too long."""
         self.reading.sweep(now)
@@ -406,6 +417,7 @@ class StateMachine:
                 stepped = PastChanged(PastChange(clock_step_ms=step_ms), NOBODY)
                 self.writer.propose(log_commands.encode(stepped))
 
+    @confined_to(MACHINE)
     def close_idle(self, now: float, *, all_branches: bool = False) -> None:
         """Close the graphs of idle databases; with ``all_branches``, of any branch not in use."""
         databases = self._databases
@@ -417,6 +429,7 @@ class StateMachine:
 
     # ----------------------------------------------------------------- other servers
 
+    @confined_to(MACHINE)
     def on_peer_note(self, peer: int, note: Note) -> None:
         if isinstance(note, DigestFound) and peer in self.host.voters():
             self.watch.reported(peer, note)
@@ -434,12 +447,14 @@ class StateMachine:
         elif isinstance(note, ViewsWanted) and self._memory.can_spare(0):
             self.kept_views.want(note.views)
 
+    @confined_to(MACHINE)
     def want_views(self, wanted: ViewsWanted) -> None:
         """Ask this server and the leader to retain the snapshots that reader processes need."""
         self.on_peer_note(self.host.server_id, wanted)
         if self.replica.soft_state.leader != self.host.server_id:
             self._tell_leader(wanted)
 
+    @confined_to(MACHINE)
     def ask_for_entry(self, index: int) -> None:
         """Ask the leader, possibly this server, for an empty entry so the log reaches ``index``."""
         if self.replica.leading_term:

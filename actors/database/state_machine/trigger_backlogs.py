@@ -11,6 +11,7 @@ from collections.abc import Callable
 from functools import partial
 
 from rayft.actors.base import limits
+from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.database.databases.stalls import Cause
 from rayft.actors.database.execution.database import Databases, ServerDatabase
 from rayft.actors.database.rpc.requests import Begin, Statement
@@ -24,8 +25,9 @@ from rayft.graph.errors import CorruptionError, GraphError
 __all__ = ["TriggerBacklogs"]
 
 
+@confined_to(MACHINE)
 class TriggerBacklogs:
-    """Starts the writes that execute queued trigger runs, in the state machine's thread."""
+    """Starts the writes that execute queued trigger runs."""
 
     def __init__(
         self,

@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from itertools import islice
 
+from rayft.actors.base.confinement import MACHINE, any_thread, confined_to
 from rayft.actors.base.logs import log
 from rayft.actors.database.execution.database import Databases, ServerDatabase
 from rayft.actors.database.past.journal import journal_in
@@ -35,6 +36,7 @@ _GRAPHS_AT_ONCE = 32
 _RETRY_SECONDS = 600.0
 
 
+@confined_to(MACHINE)
 class ZoneMigration:
     """Migrates graphs in short steps, during one term of a leader.
 
@@ -53,8 +55,9 @@ class ZoneMigration:
         self._retry_at: dict[int, float] = {}
         self._troubles: dict[int, str] = {}
 
+    @any_thread
     def stuck(self) -> list[str]:
-        """Describe the migrations that cannot go on. Any thread may call this."""
+        """Describe the migrations that cannot go on."""
         waiting = self._databases.unmigrated
         return [text for number, text in list(self._troubles.items()) if number in waiting]
 

@@ -15,6 +15,7 @@ from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
+from rayft.actors.base.confinement import LOOP
 from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.rpc.peer_messages import FreshnessTold
 from rayft.actors.database.storage.damage import DamageError
@@ -35,6 +36,7 @@ from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import Root
 from tests.servers.simulation.world import SimulationFailure
 from tests.support.checkers.integrity import check_integrity
+from tests.support.confinement import run_in
 
 if TYPE_CHECKING:
     from rayft.actors.raft.log import RaftLog
@@ -229,7 +231,7 @@ class Checks:
             reads_ready(reads)
 
         def advance_() -> None:
-            advance()
+            run_in(LOOP, advance)
             self.advanced(process)
 
         def told_(note: FreshnessTold) -> None:

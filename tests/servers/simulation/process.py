@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any
 from neo4j.time import DateTime
 
 from rayft.actors.base.addresses import ServerLocation
+from rayft.actors.base.confinement import LOG
 from rayft.actors.base.errors import DiskFailure, Diverged, Restart, RolledBack
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.health.announcement import GroupHealth
@@ -44,6 +45,7 @@ from tests.servers.simulation.disk import PowerCut, Trap
 from tests.servers.simulation.readers import SimulatedLauncher
 from tests.servers.simulation.wall_clocks import time_of_day
 from tests.servers.simulation.world import US, SimulationFailure
+from tests.support.confinement import check_confinement, run_in
 
 if TYPE_CHECKING:
     from tests.servers.simulation.gateway import SimulatedGateway
@@ -138,6 +140,7 @@ class Process:
     """One incarnation of a simulated server. The constructor raises as ``Assembly`` does."""
 
     def __init__(self, host: Host) -> None:
+        check_confinement()
         self.host = host
         self.world = host.world
         self.random: Random = self.world.random
@@ -220,7 +223,9 @@ class Process:
         swarm, random = self.world.swarm, self.random
         read_us = swarm.think_us if swarm.long_writes else swarm.task_us  # others write meanwhile
         surroundings = ServerEnvironment(
-            run_reads=lambda task: self.after(random.randint(0, read_us), task),
+            run_reads=lambda task: self.after(
+                random.randint(0, read_us), partial(run_in, "a query thread", task)
+            ),
             thread_time=lambda: 0.0,
             fail=self.fail,
             clock=self.host.clock.seconds,
@@ -260,12 +265,12 @@ class Process:
         disk, world = self.host.disk, self.world
         aims = name == "snapshot" and world.swarm.checkpoint_us and not world.network.calm
         if not aims or disk.trap is not None or self.random.random() > CHECKPOINT_CUTS:
-            task()
+            run_in(name, task)
             return
         steps = "create", "sync", "rename", "remove"
         disk.trap = Trap("power", steps, self.random.randint(1, 8))
         try:
-            task()
+            run_in(name, task)
         finally:
             disk.trap = None
 
@@ -391,7 +396,7 @@ class Process:
     def _write(self, lane: Lane, sync: Finish, count: int) -> None:
         """Run a step of the log, in which time passes between the writes and their sync."""
         for _ in range(min(count, len(lane._tasks))):
-            lane._tasks.popleft()()
+            run_in(LOG, lane._tasks.popleft())
         # A disk does not wait longer because its host is slow.
         end = partial(self.run, partial(lane.run, sync, 0))
         self.world.scheduler.after(self.host.sync_delay_us(), end)
@@ -419,7 +424,7 @@ class Process:
         return SWEEP_US // 5 if self.world.swarm.readers else SWEEP_US
 
     def _sweep(self) -> None:
-        self.assembly.sweep()
+        run_in("housekeeping", self.assembly.sweep)
         self.after(self._sweep_us(), self._sweep)
 
     # ----------------------------------------------------------------- mailbox

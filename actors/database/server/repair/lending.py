@@ -6,6 +6,7 @@ from collections.abc import Callable, Collection
 from contextlib import suppress
 
 from rayft.actors.base import limits
+from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.database.rpc.repair_messages import (
     BlocksFound,
     BlocksWanted,
@@ -24,8 +25,9 @@ ANSWER_BYTES_MAX = 512 * 1024
 NAMES_MAX = 256
 
 
+@confined_to(MACHINE)
 class Lending:
-    """Serves verified blocks, even if others are damaged. Runs in the state machine's thread."""
+    """Serves verified blocks, even if others are damaged."""
 
     def __init__(
         self, thread: MachineThread, snapshots: SnapshotStore, clock: Callable[[], float]

@@ -13,6 +13,7 @@ from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
 
 from rayft.actors.base import limits
+from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.database.databases.directory import DatabaseDirectory
 from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.server.repair.jobs import Job
@@ -58,11 +59,9 @@ class SideReplica(Replica):
             super()._apply_command(command, index)
 
 
+@confined_to(MACHINE)
 class Rebuilder:
-    """Keeps the entries applied since the newest checkpoint, and rebuilds databases from them.
-
-    It belongs to the state machine's thread.
-    """
+    """Keeps the entries applied since the newest checkpoint, and rebuilds databases from them."""
 
     def __init__(self, machine: StateMachine) -> None:
         self._machine = machine

@@ -8,6 +8,7 @@ from functools import partial
 from math import inf
 from typing import NoReturn
 
+from rayft.actors.base.confinement import MACHINE, any_thread, confined_to
 from rayft.actors.base.errors import RayftError
 from rayft.actors.base.logs import log
 from rayft.actors.base.server_notes import NoteKind, ServerNote
@@ -54,10 +55,9 @@ _NAMED_MAX = 5
 _REMEDY = "Restore a backup of it (rayft restore --database NAME --replace), or drop it"
 
 
+@confined_to(MACHINE)
 class Repairer:
     """Repairs a server's damaged blocks and databases.
-
-    Only ``on_missing`` may be called outside the state machine's thread.
 
     ``members`` gives the ids of the other members, and ``connected`` those that can be reached.
     """
@@ -105,8 +105,9 @@ class Repairer:
 
     # ----------------------------------------------------------------- events
 
+    @any_thread
     def on_missing(self, name: bytes, what: str) -> NoReturn:
-        """Fail the read of a damaged block, in any thread."""
+        """Fail the read of a damaged block."""
         self._has_found_damage = True
         is_lost = name in self._damage.lost
         if not is_lost and what not in self._logged:
@@ -115,9 +116,11 @@ class Repairer:
             self._thread.lane.submit(self._begin)
         raise self._error(is_lost)
 
+    @any_thread
     def error_of(self, database: int) -> DamageError:
         return self._error(database in self._lost)
 
+    @any_thread
     def may_have_last_copy(self) -> bool:
         machine = self._machine
         return machine.has_graph and machine.replica.applied_index > 0 and not self._lost
@@ -168,6 +171,7 @@ class Repairer:
             return waited < HOLD_SECONDS and not fresh <= self._replayed
         return waited < HOLD_SECONDS_MAX
 
+    @any_thread
     def holds_log(self) -> bool:
         """Whether the log must not be truncated, because a repair may need it.
 

@@ -12,6 +12,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
 
+from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.database.server.repair.jobs import Job, JobRunner
 from rayft.actors.database.server.threads import MachineThread
 from rayft.actors.database.storage.holes import clean_files, punch
@@ -34,8 +35,9 @@ RELEASE_SECONDS = 5.0
 DIGEST_SECONDS_MAX = 120.0
 
 
+@confined_to(MACHINE)
 class Space:
-    """Frees one server's disk space, in the state machine's thread. Jobs raise ``GraphError``."""
+    """Frees one server's disk space. Jobs raise ``GraphError``."""
 
     def __init__(self, thread: MachineThread, snapshots: SnapshotStore) -> None:
         self._thread = thread

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Sequence
 
+from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.server.repair.erasure import Erasure
 from rayft.actors.database.server.repair.jobs import JobRunner
@@ -17,8 +18,9 @@ from rayft.actors.raft.messages import Entry
 __all__ = ["Upkeep"]
 
 
+@confined_to(MACHINE)
 class Upkeep:
-    """Runs repair, erasure and the freeing of disk space, in the state machine's thread."""
+    """Runs repair, erasure and the freeing of disk space."""
 
     def __init__(
         self,

@@ -31,6 +31,7 @@ from functools import partial
 from math import inf
 
 from rayft.actors.base import limits
+from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.database.admission.job import Job
 from rayft.actors.database.admission.line import Line
 from rayft.actors.database.execution.context import ContextOf, OpenTransaction, RequestContext
@@ -154,10 +155,11 @@ class LongWrite:
         return self.read_set.is_disturbed_by(write_set, attempt.start)
 
 
+@confined_to(MACHINE)
 class LongWrites:
     """The long writes of a leader, and the writes that they hold up.
 
-    Only the state machine's thread may use it. ``submit`` schedules a task in that thread.
+    ``submit`` schedules a task in the state machine's thread.
     """
 
     def __init__(
@@ -415,6 +417,7 @@ class LongWrites:
         if start.triggers.active:
             self.runner.fire(attempt.write, start, supervision)
 
+    @confined_to(MACHINE)
     def _finished(self, context: RequestContext, attempt: WriteAttempt, seconds: float) -> None:
         attempt.finished = True
         if attempt.error is None:

@@ -21,6 +21,7 @@ from collections.abc import Callable
 from itertools import chain
 
 from rayft.actors.base import formats, limits
+from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.database.databases.quota import check_names
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.database import ServerDatabase
@@ -66,11 +67,9 @@ class BatchLost(BaseException):
     """A batch's graph cannot be rebuilt. Nothing catches this error, so the server restarts."""
 
 
+@confined_to(MACHINE)
 class CommitPipeline:
-    """Validates and applies one log entry's writes to one database.
-
-    Only the state machine's thread may use it.
-    """
+    """Validates and applies one log entry's writes to one database."""
 
     def __init__(
         self,

@@ -27,6 +27,7 @@ from math import inf
 from operator import attrgetter
 
 from rayft.actors.base import formats, limits
+from rayft.actors.base.confinement import MACHINE, any_thread, confined_to
 from rayft.actors.base.logs import log
 from rayft.actors.database.admission.job import FINISHING, Job
 from rayft.actors.database.admission.shares import FairQueue
@@ -75,12 +76,9 @@ _NUMBER = attrgetter("number")
 _STEP_SECONDS = 0.00002  # about the time to commit one step of a write set
 
 
+@confined_to(MACHINE)
 class Writer:
-    """Queues, executes and proposes the leader's writes.
-
-    It belongs to the state machine's thread; only ``submit`` and ``resubmit`` may be called
-    by others.
-    """
+    """Queues, executes and proposes the leader's writes."""
 
     def __init__(self, replica: Replica, executor: Executor, host: Host) -> None:
         self._replica = replica
@@ -131,8 +129,9 @@ class Writer:
         with self._mutex:
             return min(self._queue.waits_since, self.long_writes.waits_since)
 
+    @any_thread
     def submit(self, contexts: Iterable[RequestContext], *, admitted: bool = False) -> None:
-        """Queue writes, from any thread.
+        """Queue writes.
 
         Those whose parameters would take too much memory are refused, unless ``admitted``.
         """
@@ -167,8 +166,9 @@ class Writer:
             if left := self._bytes_of.pop(job.tenant.database, 0) + size:
                 self._bytes_of[job.tenant.database] = left
 
+    @any_thread
     def resubmit(self, context: RequestContext) -> None:
-        """Queue a write to which the queue's limits do not apply, from any thread."""
+        """Queue a write to which the queue's limits do not apply."""
         self.submit([context], admitted=True)
 
     def defer(self, task: Task) -> None:

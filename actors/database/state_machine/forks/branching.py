@@ -17,6 +17,7 @@ from typing import Any, Final, NamedTuple
 from msgspec import structs
 
 from rayft.actors.base import limits
+from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.database.databases.branches import decide_branch, expired, find_branch
 from rayft.actors.database.databases.changes import (
     BranchChange,
@@ -92,6 +93,7 @@ class _MergeAttempt(NamedTuple):
     merge: PreparedMerge
 
 
+@confined_to(MACHINE)
 class Branching:
     """Executes statements about branches when ``CommandQueue`` reaches them.
 

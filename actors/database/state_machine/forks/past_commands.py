@@ -13,6 +13,7 @@ from functools import partial
 from math import inf
 from typing import Final
 
+from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.database.databases.changes import ErasePast, ResetDatabase
 from rayft.actors.database.databases.positions import position_of
 from rayft.actors.database.execution.context import RequestContext
@@ -41,11 +42,11 @@ _BUILT_STATE_SECONDS: Final = 30.0
 _MEASURING_PAUSE: Final = 20
 
 
+@confined_to(MACHINE)
 class PastCommands:
     """Executes RESET DATABASE and ERASE PAST, and trims time-travel history to its limits.
 
-    It belongs to the state machine's thread. ``resume`` queues a command again, with the past state
-    that was built for it.
+    ``resume`` queues a command again, with the past state that was built for it.
     """
 
     def __init__(

@@ -13,6 +13,7 @@ from functools import partial
 from math import inf
 from typing import Final, NamedTuple
 
+from rayft.actors.base.confinement import MACHINE, any_thread, confined_to
 from rayft.actors.database.databases.positions import PastPosition
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.database import ServerDatabase
@@ -43,11 +44,11 @@ class _PastStateRequest(NamedTuple):
     then: Callable[[PastState], None]
 
 
+@confined_to(MACHINE)
 class PastStates:
     """Finds or builds past versions of a graph, and queues the requests that wait for them.
 
-    It belongs to the state machine's thread. Any thread may call ``is_settled``. ``window``
-    returns a database's time-travel range, or None if it keeps no history.
+    ``window`` returns a database's time-travel range, or None if it keeps no history.
     """
 
     def __init__(
@@ -70,6 +71,7 @@ class PastStates:
         # By database number and moment: the bookmark, and the time until which it is used.
         self._resolved: dict[tuple[int, int], tuple[PastPosition, float]] = {}
 
+    @any_thread
     def is_settled(self, database: ServerDatabase, position: PastPosition) -> bool:
         """Whether the state at ``position`` is final, because a later write is already applied."""
         window = self._window(database)
@@ -152,6 +154,7 @@ class PastStates:
             self._responder.fail(wanted.context, error)
         self._side_work.submit(partial(self._on_resolved, wanted, resolved, latest))
 
+    @confined_to(MACHINE)
     def _on_resolved(
         self, wanted: _PastStateRequest, resolved: PastPosition | None, latest: str
     ) -> None:
@@ -171,6 +174,7 @@ class PastStates:
             self._responder.fail(wanted.context, error)
         self._side_work.submit(partial(self._built, wanted, state))
 
+    @confined_to(MACHINE)
     def _built(self, wanted: _PastStateRequest, state: PastState | None) -> None:
         if state is not None:
             self._pasts.remember(state)

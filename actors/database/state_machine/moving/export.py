@@ -15,6 +15,7 @@ from typing import Final
 from msgspec import msgpack, structs
 
 from rayft.actors.base import formats
+from rayft.actors.base.confinement import MACHINE, any_thread, confined_to
 from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.moves.manifest import MoveManifest
 from rayft.actors.database.moves.protocol import Fetch, MoveAnswer, MoveStage
@@ -74,8 +75,9 @@ class Export:
         self._size = 0
         self._top = b""
 
+    @confined_to(MACHINE)
     def go_on(self, replica: Replica, database: ServerDatabase, stage: MoveStage) -> None:
-        """Start the next batch of blocks, or a new copy round, in the state machine's thread."""
+        """Start the next batch of blocks, or a new copy round."""
         if self._round is None:
             family = replica.databases.with_branches(database)
             roots = _roots(replica, family)
@@ -84,8 +86,9 @@ class Export:
             self._round = self._write(roots, manifest)
         self.piece, self.answer = self.piece + 1, None
 
+    @any_thread
     def next_piece(self, stage: MoveStage) -> MoveAnswer:
-        """Read the batch that ``go_on`` has started, in any thread. Raises ``CorruptionError``."""
+        """Read the batch that ``go_on`` has started. Raises ``CorruptionError``."""
         for _ in islice(self._round or (), _PIECE_STEPS):
             if self._size >= PIECE_BYTES:
                 break

@@ -14,6 +14,7 @@ from typing import Final
 
 from msgspec import msgpack
 
+from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.base.logs import log
 from rayft.actors.database.databases.catalog import Move
 from rayft.actors.database.databases.changes import refused
@@ -69,8 +70,9 @@ _HELD_BYTES_MAX: Final = 3 * CHECKPOINT_BYTES
 _NAMES_MAX: Final = 500_000
 
 
+@confined_to(MACHINE)
 class Mover:
-    """Executes the steps of database moves, in the state machine's thread.
+    """Executes the steps of database moves.
 
     ``resume`` queues a step again after a query thread has worked on it.
     """

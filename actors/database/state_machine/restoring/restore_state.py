@@ -6,6 +6,7 @@ from functools import partial
 
 from msgspec import json, structs
 
+from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.database.auth.restored_access import AccessRequest, decide_access, readers_of
 from rayft.actors.database.auth.role_changes import refused
 from rayft.actors.database.auth.roles import EVERY_DATABASE, HOME_DATABASE
@@ -39,6 +40,7 @@ _TO_RESTORE_USERS = (
 )
 
 
+@confined_to(MACHINE)
 class StateSteps:
     """Executes ACCESS, DENIALS and STATUS on the leader. Its methods raise ``GraphError``."""
 

@@ -30,6 +30,7 @@ from functools import partial
 from msgspec import structs
 
 from rayft.actors.base import limits
+from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.base.logs import log
 from rayft.actors.database.databases.directory import DirectoryChange
 from rayft.actors.database.execution.context import RequestContext, parameters_of
@@ -102,8 +103,9 @@ class _Upload:
     tops: tuple[bytes, ...] = ()  # the top blocks of the branches and their bases
 
 
+@confined_to(MACHINE)
 class Restorer:
-    """The leader's side of a restore. It belongs to the state machine's thread."""
+    """The leader's side of a restore."""
 
     def __init__(
         self,

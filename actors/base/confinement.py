@@ -1,0 +1,42 @@
+"""Marks that say where in a server a method may be called.
+
+The tasks of one lane never overlap, so the data that only one lane uses needs no lock
+(``actors/DESIGN.md``). A mark returns its function or class itself, and so costs nothing in a call.
+The tests and the simulator check the marks (``tests/support/confinement.py``).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final, TypeVar
+
+__all__ = ["LOG", "LOOP", "MACHINE", "MARK", "REQUESTS", "any_thread", "confined_to"]
+
+_Marked = TypeVar("_Marked")
+
+# The names of a server's lanes, and the loop itself between their steps.
+REQUESTS: Final = "requests"
+MACHINE: Final = "machine"
+LOG: Final = "log"
+LOOP: Final = "loop"
+
+MARK: Final = "__confined_to__"  # the attribute that holds one of these names, or None
+
+
+def confined_to(lane: str) -> Callable[[_Marked], _Marked]:
+    """Only ``lane`` may call this method, or the public methods of this class.
+
+    The mark of a class says nothing about its properties and attributes.
+    """
+
+    def mark(target: _Marked) -> _Marked:
+        setattr(target, MARK, lane)
+        return target
+
+    return mark
+
+
+def any_thread(method: _Marked) -> _Marked:
+    """Any thread may call this method, although others of its class are confined."""
+    setattr(method, MARK, None)
+    return method
