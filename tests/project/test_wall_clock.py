@@ -13,7 +13,7 @@ ROOT = Path(__file__).parents[2]
 READS_THE_CLOCK = re.compile(
     r"\btime\.(time|time_ns|strftime|gmtime|localtime|ctime)\b|\bfrom time import|CLOCK_REALTIME"
     r"|\b(datetime|DateTime|date|Date)\.(now|utcnow|utc_now|today)\b|\.st_[acm]time|\buuid[17]\b"
-    r"|\.time_of_day\b|\bwall_clock\.|(runtime|around)\.now\b"
+    r"|\.time_of_day\b|(\b|_)wall_clock\.|(runtime|around)\.now\b"
 )
 # The beginning of each row in the manual, and the files below ``actors/`` that it speaks for.
 USES = {
@@ -60,7 +60,7 @@ USES = {
     "a restarted gateway": ["database/gateway/gateway.py"],
     "ids and file names": [
         "cli/recovery_command.py",
-        "database/server/assembly.py",
+        "database/server/keeper.py",
         "launch/supervisor.py",
         "platform/worker_forks.py",
         "tools/backup/packs.py",

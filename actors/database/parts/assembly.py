@@ -21,7 +21,7 @@ __all__ = ["reader_exchange", "server_exchange"]
 def server_exchange(
     runtime: Runtime,
     threads: PartThreads,
-    views: Callable[[], KeptViews],
+    views: KeptViews,
     host: Host,
     context: Callable[[], StatementContext],
     readers: Readers,
@@ -53,5 +53,5 @@ def reader_exchange(
 
     A reader helps other processes with only one thread, since the other cores have readers, too.
     """
-    helper = Helper(runtime, threads.one(), lambda: views, in_lane, context, send)
+    helper = Helper(runtime, threads.one(), views, in_lane, context, send)
     return Exchange(runtime, threads, helper, send, lambda is_asked: True, 1)

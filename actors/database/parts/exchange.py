@@ -98,7 +98,7 @@ class Exchange:
         return self._newer_view(transaction) or transaction.view
 
     def _newer_view(self, transaction: OpenTransaction) -> View | None:
-        view, views = self._shared_view(transaction, True), self.helper.views()
+        view, views = self._shared_view(transaction, True), self.helper.views
         if view is None:
             return None
         number, in_lane = transaction.database.record.number, self.helper.in_lane

@@ -61,7 +61,7 @@ class Helper:
         self,
         runtime: Runtime,
         threads: PartThreads,
-        views: Callable[[], KeptViews],
+        views: KeptViews,
         in_lane: Callable[[Task], None],
         context: Callable[[], StatementContext],
         send: Callable[[PartNote], None],
@@ -83,7 +83,7 @@ class Helper:
 
         ``is_own`` says that this process is that coordinator. It then declines.
         """
-        views, now = self.views(), self._runtime.clock()
+        views, now = self.views, self._runtime.clock()
         if self._threads.count and not hold.index:
             self.in_lane(lambda: self._tell(sender, hold, views.watch(hold.database), 0))
             return

@@ -50,6 +50,8 @@ from rayft.actors.database.rpc.requests import ANY_STALENESS, Request, StateRequ
 from rayft.actors.database.server.administration_server import AdminRequest
 from rayft.actors.database.server.group_status import group_status
 from rayft.actors.database.server.outcome_reply import outcome_reply
+from rayft.actors.database.server.reclaimer import Reclaimer
+from rayft.actors.database.server.repair.erasure import Erasure
 from rayft.actors.database.state_machine.call_in_transactions import BatchedRun
 from rayft.actors.database.state_machine.state_machine import StateMachine
 from rayft.actors.database.state_machine.user_registry import identity, shown_users
@@ -85,14 +87,22 @@ _STATE_GONE = (
 class Dispatcher:
     """Routes each request of a gateway to the part of the server that handles it.
 
-    ``inform`` answers RaftInfo, StorageInfo, Restart and KeepCatalog.
+    ``inform`` answers RaftInfo, StorageInfo, Restart and KeepCatalog. A state machine that runs
+    without a server has no ``fleet``, ``reclaimer`` or ``erasure``.
     """
 
     def __init__(
-        self, machine: StateMachine, inform: Callable[[Request], Reply], fleet: Fleet | None = None
+        self,
+        machine: StateMachine,
+        inform: Callable[[Request], Reply],
+        fleet: Fleet | None = None,
+        reclaimer: Reclaimer | None = None,
+        erasure: Erasure | None = None,
     ) -> None:
         self._machine = machine
         self._fleet = fleet
+        self._reclaimer = reclaimer
+        self._erasure = erasure
         self._executor = executor = machine.executor
         self._responder = executor.responder
         self._transactions = executor.transactions
@@ -567,7 +577,8 @@ class Dispatcher:
 
     def _free_memory(self, context: RequestContext) -> None:
         reply = _packed(context, True)
-        self._machine.host.free_memory(partial(self._responder.reply, context, reply))
+        assert self._reclaimer is not None, "every server has one"
+        self._reclaimer.free(partial(self._responder.reply, context, reply))
 
     def _erase(self, context: RequestContext) -> None:
         request, machine = context.request_as(requests.EraseDeletedData), self._machine
@@ -585,7 +596,8 @@ class Dispatcher:
         def answer(*result: Any) -> None:
             self._responder.reply(context, _packed(context, list(result)))
 
-        machine.host.erase(number, request, answer)
+        assert self._erasure is not None, "every server has one"
+        self._erasure.request(number, request, answer)
 
     def _unknown(self, context: RequestContext) -> None:
         raise GraphError(OLDER, code=codes.DATABASE_UNAVAILABLE)

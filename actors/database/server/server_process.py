@@ -63,7 +63,8 @@ from rayft.actors.database.server.administration_server import (
     PeerMet,
     PeerRefused,
 )
-from rayft.actors.database.server.assembly import Assembly, ServerEnvironment
+from rayft.actors.database.server.assembly import Assembly
+from rayft.actors.database.server.environment import ServerEnvironment
 from rayft.actors.database.server.info import (
     acknowledged,
     raft_info,
@@ -328,7 +329,7 @@ class ServerProcess:
 
     def _announce_again(self) -> None:
         """Announce the leader again, for a gateway that may have missed it."""
-        self._assembly.announce_again()
+        self._assembly.announcer.announce_again()
         self._send_tick()
 
     def _meet_server(self, newcomer: Introduction) -> None:

@@ -1,13 +1,12 @@
-"""The interface through which the state machine uses its server (``server/assembly.py``)."""
+"""The interface through which the state machine uses its server (``server/server_host.py``)."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Collection
 from typing import Any, Protocol
 
 from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.rpc.peer_messages import ImageWanted
-from rayft.actors.database.rpc.requests import EraseDeletedData
 from rayft.actors.database.state_machine.divergence import Divergence
 from rayft.actors.raft.round_trip import QuorumRoundTrip
 
@@ -50,14 +49,6 @@ class Host(Protocol):
 
     def free_bytes(self) -> int:
         """The number of free bytes on the disk of the data directory."""
-
-    def free_memory(self, done: Callable[[], None]) -> None:
-        """Return the memory that is not in use to the operating system, and then call ``done``."""
-
-    def erase(
-        self, database: int | None, request: EraseDeletedData, done: Callable[..., None]
-    ) -> None:
-        """Queue an erasure of deleted data (``server/repair/erasure.py``)."""
 
     def new_id(self) -> str:
         """Generate 32 random hexadecimal digits, such as the id of a new cluster or a restore."""

@@ -83,6 +83,7 @@ class StateMachine:
     """Applies committed entries to ``replica``, which nothing else may change.
 
     ``watch`` compares digests between servers; None gives one with the default settings.
+    ``kept_views`` is given if another component shares them.
     """
 
     has_graph = True
@@ -91,7 +92,12 @@ class StateMachine:
     damage: tuple[ServerNote, ...] = ()  # which databases are damaged here, and the remedy
 
     def __init__(
-        self, replica: Replica, executor: Executor, host: Host, watch: DigestWatch | None = None
+        self,
+        replica: Replica,
+        executor: Executor,
+        host: Host,
+        watch: DigestWatch | None = None,
+        kept_views: KeptViews | None = None,
     ) -> None:
         runtime = executor.runtime
         settings = executor.settings
@@ -106,7 +112,7 @@ class StateMachine:
         self._turns = executor.refresher.turns
         self._clock = runtime.clock
         self.reading = PendingReads(replica, executor, host)
-        self.kept_views = KeptViews(lambda: replica, self._clock)
+        self.kept_views = kept_views or KeptViews(lambda: replica, self._clock)
         self.writer = writer = Writer(replica, executor, host)
         self.own_writes = OwnWrites(
             replica, self._transactions, executor.prepare, writer.resubmit, settings, self._clock

@@ -181,7 +181,7 @@ class InProcessGateway:
                 with suppress(OSError):  # the event loop may have closed the descriptor already
                     os.close(one.detach())
 
-    # ----------------------------------------------------------- assembly.ServerLinks
+    # ----------------------------------------------------------- environment.ServerLinks
 
     def send(self, peer: int, data: bytes, traffic: Traffic) -> None:
         raise AssertionError("a cluster of one has no peers")
@@ -337,7 +337,7 @@ class InProcessGateway:
             Introduction("gateway", SERVER_ID, 1, None, address, self._key, format=formats.NEWEST)
         )
         if address:
-            self._server.assembly.post(GatewayMet(SERVER_ID, address, True, self._key))
+            self._server.assembly.mailbox.post(GatewayMet(SERVER_ID, address, True, self._key))
 
     def _sweep(self) -> None:
         self._loop.call_later(SWEEP_SECONDS, self._sweep)

@@ -28,7 +28,8 @@ from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.codec import decode_requests
 from rayft.actors.database.rpc.poller import Poller
 from rayft.actors.database.rpc.replies import Reply, Status
-from rayft.actors.database.server.assembly import Assembly, ServerEnvironment, ServerLinks
+from rayft.actors.database.server.assembly import Assembly
+from rayft.actors.database.server.environment import ServerEnvironment, ServerLinks
 from rayft.actors.database.server.info import raft_info, storage_info
 from rayft.actors.database.server.mailbox import Mailbox
 from rayft.actors.database.server.server_loop import ServerLoop

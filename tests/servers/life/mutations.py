@@ -18,7 +18,7 @@ from pytest import MonkeyPatch
 from rayft.actors.database.databases import quota
 from rayft.actors.database.execution.database import Databases
 from rayft.actors.database.gateway.commands import tables
-from rayft.actors.database.server.assembly import Assembly
+from rayft.actors.database.server.keeper import ServerKeeper
 from rayft.actors.database.server.repair import erasure
 from rayft.actors.database.server.repair.lending import Lending
 from rayft.actors.database.server.repair.repairing import Repairer
@@ -64,7 +64,7 @@ _ERASURE = "create_nodes update_node take_checkpoint delete_node erase_deleted_d
 
 @mutation(_DAMAGE)
 def damage_ends_the_server(patch: MonkeyPatch) -> None:
-    patch.setattr(Assembly, "on_missing", lambda self, _, what: self.on_damage(what))
+    patch.setattr(ServerKeeper, "on_missing", lambda self, _, what: self.on_damage(what))
 
 
 @mutation(_DAMAGE)

@@ -139,7 +139,9 @@ def stop_one(world: World, leader: Process, ill: list[Host]) -> None:
         if (found := serving_leader(world)) is not None:
             if found.assembly.replica.applied_index >= index:
                 return
-            found.assembly.submit(lambda found=found: found.assembly.machine.ask_for_entry(index))
+            found.assembly.mailbox.machine.submit(
+                lambda found=found: found.assembly.machine.ask_for_entry(index)
+            )
         wait(world, 1)
     text = f"nothing is committed without server {stopped.id}: {cores(world)}"
     raise SimulationFailure("liveness", "May be stopped", text)

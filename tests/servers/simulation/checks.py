@@ -343,7 +343,7 @@ class Checks:
             for host in self.world.hosts.values():
                 if host.process is not None and host.process.alive:
                     host.process.launcher.check_lease(self.committed_index)
-        if 0 <= process.assembly.leased_index() < self.committed_index:
+        if 0 <= process.assembly.machine.host.leased_index() < self.committed_index:
             fail("Stale lease", f"server {core.server_id} would read at {log.commit_index}")
         last = log.commit_index
         if last > log.base_index and log.term_at(last) != self.committed[last]:
@@ -358,7 +358,7 @@ class Checks:
 
     def _lease(self, process: Process, core: RaftCore) -> None:
         """While a leader has a lease, a majority may not vote. A server that is down does not."""
-        if process.assembly.leased_index() < 0:
+        if process.assembly.machine.host.leased_index() < 0:
             return
         voters = core.membership.voters
         others = (host.process for host in self.world.hosts.values() if host.id in voters)

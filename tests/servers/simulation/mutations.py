@@ -37,8 +37,8 @@ from rayft.actors.database.gateway.cluster import vouching
 from rayft.actors.database.past import past
 from rayft.actors.database.rpc.message_order import Receiver
 from rayft.actors.database.rpc.replies import Status
-from rayft.actors.database.server.assembly import Assembly
 from rayft.actors.database.server.event_loop import RaftServer
+from rayft.actors.database.server.opening import OpenedState
 from rayft.actors.database.state_machine.commit.writer import Writer
 from rayft.actors.database.state_machine.freshness import Freshness
 from rayft.actors.database.state_machine.outcomes import OutcomeTable
@@ -498,11 +498,11 @@ def followers_write_to_newest_database(patch: Patch) -> None:
 
 def set_iterated_in_apply(patch: Patch) -> None:
     """The order of a set of names depends on the process: here, on the life of the server."""
-    load_state, apply_entry, add_names = Assembly._load_state, Replica.apply, Pieces.add_names
+    load_state, apply_entry, add_names = OpenedState._load_state, Replica.apply, Pieces.add_names
     hashes: dict[Replica, bytes] = {}
     applying: list[bytes] = []
 
-    def load_state_(self: Assembly) -> Any:
+    def load_state_(self: OpenedState) -> Any:
         life = f"{self.settings.server_id} {self.directory.identity.incarnation}"
         hashes[self.replica] = life.encode()
         return load_state(self)
@@ -521,7 +521,7 @@ def set_iterated_in_apply(patch: Patch) -> None:
         life = applying[-1] if applying else b""
         return sorted(names, key=lambda name: zlib.crc32(life + name.encode()))
 
-    patch.setattr(Assembly, "_load_state", load_state_)
+    patch.setattr(OpenedState, "_load_state", load_state_)
     patch.setattr(Replica, "apply", apply_entry_)
     patch.setattr(Pieces, "add_names", add_names_)
 

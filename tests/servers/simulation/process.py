@@ -30,7 +30,8 @@ from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import KeepCatalog, RaftInfo, Request
 from rayft.actors.database.rpc.traffic import Traffic
 from rayft.actors.database.server.administration_server import GatewayMet, PeerMet
-from rayft.actors.database.server.assembly import Assembly, ServerEnvironment
+from rayft.actors.database.server.assembly import Assembly
+from rayft.actors.database.server.environment import ServerEnvironment
 from rayft.actors.database.server.mailbox import Finish, Lane, Mailbox
 from rayft.actors.database.server.server_settings import ServerSettings
 from rayft.actors.database.state_machine.events import ReadRequest
@@ -90,7 +91,7 @@ class _Mailbox(Mailbox):
 
 
 class _Links:
-    """``assembly.ServerLinks``: to the lives of others that this process has met."""
+    """``environment.ServerLinks``: to the lives of others that this process has met."""
 
     def __init__(self, process: Process) -> None:
         self._process = process
@@ -495,7 +496,7 @@ class Process:
         def tell() -> None:
             address = f"gateway {gateway.home}"
             self.mailbox.post(GatewayMet(gateway.home, address, key=gateway.key))
-            self.assembly.announce_again()
+            self.assembly.announcer.announce_again()
             self.mailbox.tick()
 
         self.run(tell)

@@ -67,7 +67,7 @@ def spoil(assembly: Any) -> bool:
             database._view = None
         done.put(has_nodes)
 
-    assembly.submit(change)
+    assembly.mailbox.machine.submit(change)
     return done.get(timeout=20)
 
 

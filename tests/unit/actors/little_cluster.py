@@ -23,7 +23,8 @@ from rayft.actors.database.parts.threads import NO_THREADS, PartThreads
 from rayft.actors.database.rpc.replies import Reply
 from rayft.actors.database.rpc.requests import RaftInfo, Request
 from rayft.actors.database.server.administration_server import PeerMet
-from rayft.actors.database.server.assembly import Assembly, ServerEnvironment
+from rayft.actors.database.server.assembly import Assembly
+from rayft.actors.database.server.environment import ServerEnvironment
 from rayft.actors.database.server.info import raft_info, storage_info
 from rayft.actors.database.server.mailbox import Mailbox
 from rayft.actors.database.server.server_loop import run_here

@@ -100,9 +100,9 @@ def test_a_leader_is_not_blocked_while_it_is_stalled_again_and_again():
     cluster.wire.faulty = {link for link in permutations(cluster.servers, 2) if first.id in link}
     for _ in range(24):
         cluster.pass_time(0.25)
-        first.assembly.post(Stalled(200))
+        first.assembly.mailbox.post(Stalled(200))
         for other in cluster.others:
-            cluster.servers[other].assembly.post(PeerBusy(first.id, term, first.id))
+            cluster.servers[other].assembly.mailbox.post(PeerBusy(first.id, term, first.id))
     assert first.leads and not first.assembly.health.verdict
 
 

@@ -452,7 +452,7 @@ def test_what_is_compacted_after_the_last_write_goes_to_files(by_command: bool) 
     cluster.pass_time(1.0)
     if by_command:
         answers: list[bool] = []
-        server.assembly.free_memory(lambda: answers.append(True))
+        server.assembly.reclaimer.free(lambda: answers.append(True))
         assert cluster.pass_time(1.0, lambda: bool(answers))
         assert server.view().node_columns[server.view().key_names.ids["name"]].heap.count == 8501
     else:

@@ -14,7 +14,7 @@ SLEPT_SECONDS = 10**6
 AFTER_SLEEP = ["unshare", "--time", f"--boottime={SLEPT_SECONDS}", "--fork"]
 PROGRAM = """
 import time
-from rayft.actors.database.server.assembly import ServerEnvironment
+from rayft.actors.database.server.environment import ServerEnvironment
 from rayft.actors.database.server.mailbox import Mailbox
 for clock in ServerEnvironment(run_reads=print, fail=print).clock, Mailbox(print).clock:
     print(clock() - time.monotonic())

@@ -31,7 +31,7 @@ def test_the_entries_outlive_restarts_until_they_are_archived() -> None:
 
     def entries_after(index: int) -> tuple[Entry, ...]:
         found = []
-        server.assembly.post(committed_entries.EntriesAsked(index, 100, found.append))
+        server.assembly.mailbox.post(committed_entries.EntriesAsked(index, 100, found.append))
         cluster.settle()
         entries = found[0].entries
         return entries + entries_after(entries[-1].index) if entries else ()

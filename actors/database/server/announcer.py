@@ -1,0 +1,128 @@
+"""Tells gateways and other servers who leads, which members answer, and how healthy they are."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from rayft.actors.base.confinement import LOOP, any_thread, confined_to
+from rayft.actors.base.formats import SIGHTINGS
+from rayft.actors.base.logs import log
+from rayft.actors.database.rpc.envelope import EnvelopeSealer
+from rayft.actors.database.rpc.peer_messages import (
+    Connected,
+    Note,
+    Sighting,
+    Sightings,
+)
+from rayft.actors.database.server.administration_server import (
+    Administrator,
+)
+from rayft.actors.database.server.environment import (
+    ServerEnvironment,
+    ServerLinks,
+)
+from rayft.actors.database.server.health_monitor import HealthMonitor
+from rayft.actors.database.server.rollbacks import RollbackGuard
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.ready import Role
+
+__all__ = ["Announcer"]
+
+
+class Announcer:
+    """Announces each value once, when it changes. ``send`` sends a note to another server."""
+
+    def __init__(
+        self,
+        core: RaftCore,
+        sender: EnvelopeSealer,
+        administrator: Administrator,
+        health: HealthMonitor,
+        rollbacks: RollbackGuard,
+        links: ServerLinks,
+        surroundings: ServerEnvironment,
+        send: Callable[[int, Note], None],
+    ) -> None:
+        self._server_id = core.server_id
+        self._core = core
+        self._sender = sender
+        self._administrator = administrator
+        self._health = health
+        self._rollbacks = rollbacks
+        self._links = links
+        self._around = surroundings
+        self._send = send
+        self._leader_logged = -1  # the leader that was logged last
+        # The arguments last passed to each announcing function.
+        self._told: dict[Callable[..., None], tuple[Any, ...]] = {}
+        self._unheard_due = False  # set once per sweep, because finding silent members takes time
+
+    @confined_to(LOOP)
+    def announce(self) -> None:
+        """Announce what the Raft core's last events have changed."""
+        core = self._core
+        own = self._server_id, self._sender.incarnation
+        if self._tell(self._links.announce, *own, core.term, core.leader, int(core.role)):
+            self._log_leader()
+            self._tell_connected()
+        if core.role is Role.LEADER:
+            self._tell(self._around.tell_readers, core.term, self._administrator.readers)
+            self._tell(self._around.tell_health, self._health.announcement)
+            if self._unheard_due:
+                self._unheard_due = False
+                self._tell(self._around.tell_unheard, core.term, self._administrator.unheard)
+                self._observe_members()
+        elif core.removed:
+            self._around.removed()
+
+    @any_thread
+    def announce_again(self) -> None:
+        """Have the leader announced after the next event even if unchanged, for a new gateway."""
+        self._told = {}
+
+    @any_thread
+    def sweep(self) -> None:
+        self._unheard_due = True
+        self._tell_connected()
+
+    def _observe_members(self) -> None:
+        """As the leader, note how far each member has stored the committed log."""
+        status = self._core.status()
+        stored = {one.peer: one.match_index for one in status.progress}
+        stored[self._server_id] = status.persisted_index
+        durable = {server: min(index, status.commit_index) for server, index in stored.items()}
+        sightings = self._rollbacks.observe(durable)
+        if self._sender.common_format >= SIGHTINGS:
+            self._tell(self._send_sightings, sightings)
+
+    def _send_sightings(self, sightings: tuple[Sighting, ...]) -> None:
+        for seen in sightings:
+            if seen.server_id != self._server_id:
+                self._send(seen.server_id, Sightings(sightings))
+
+    def _tell_connected(self) -> None:
+        """Report to the leader which peers this server reaches, and its unapplied entries."""
+        leader = self._core.leader
+        if leader not in (0, self._server_id):
+            unapplied = self._core.commit_index - self._core.applied_index
+            self._send(leader, Connected(self._links.connected(), unapplied))
+
+    def _tell(self, tell: Callable[..., None], *news: Any) -> bool:
+        """Announce a value if it has changed, and return whether it has."""
+        told = self._told  # ``announce_again`` may replace it meanwhile
+        if is_new := told.get(tell) != news:
+            told[tell] = news
+            tell(*news)
+        return is_new
+
+    def _log_leader(self) -> None:
+        """Log a change of leader as a follower sees it. The leader logs its own election."""
+        leader = self._core.leader
+        if leader == self._leader_logged:
+            return
+        self._leader_logged = leader
+        if not leader:
+            log.warning("no leader", term=self._core.term)
+        elif leader != self._server_id:
+            log.info("new leader", leader=leader, term=self._core.term)

@@ -1,0 +1,93 @@
+"""What a server does for its state machine (``state_machine/host.py``)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+
+from rayft.actors.base.logs import log
+from rayft.actors.database.rpc.envelope import EnvelopeSealer
+from rayft.actors.database.rpc.peer_messages import (
+    ImageWanted,
+)
+from rayft.actors.database.server.environment import (
+    OpenDataDirectory,
+    ServerEnvironment,
+)
+from rayft.actors.database.server.keeper import ServerKeeper
+from rayft.actors.database.server.mailbox import Mailbox
+from rayft.actors.database.server.server_settings import ServerSettings
+from rayft.actors.database.state_machine.divergence import Divergence
+from rayft.actors.database.state_machine.failed_entry import note_failed_index, read_failed_index
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.round_trip import QuorumRoundTrip
+
+__all__ = ["ServerHost"]
+
+
+class ServerHost:
+    """The ``Host`` of a server's state machine.
+
+    ``send_image`` sends a peer a piece of a snapshot.
+    """
+
+    def __init__(
+        self,
+        settings: ServerSettings,
+        directory: OpenDataDirectory,
+        surroundings: ServerEnvironment,
+        mailbox: Mailbox,
+        core: RaftCore,
+        sender: EnvelopeSealer,
+        keeper: ServerKeeper,
+        send_image: Callable[[int, ImageWanted], None],
+    ) -> None:
+        self.server_id = settings.server_id
+        self.replication_timeout_s = settings.replication_timeout_ms / 1000
+        self.failed_index = read_failed_index(directory.disk)
+        self.post = mailbox.post
+        self.post_applied = mailbox.post_applied
+        self.submit = mailbox.machine.submit
+        self._send_image = send_image
+        self._directory = directory
+        self._clock = surroundings.clock
+        self._new_id = surroundings.new_cluster_id
+        self._core = core
+        self._sender = sender
+        self._keeper = keeper
+
+    def leased_index(self) -> int:
+        return self._core.leased_index(int(self._clock() * 1000))
+
+    def round_trip(self) -> QuorumRoundTrip:
+        return self._core.quorum_round_trip
+
+    def voters(self) -> Collection[int]:
+        return self._core.membership.voters
+
+    def witnesses(self) -> Collection[int]:
+        return self._core.membership.witnesses
+
+    def member_formats(self) -> tuple[int, bool]:
+        return self._sender.common_format, self._sender.all_alike
+
+    def free_bytes(self) -> int:
+        return self._directory.disk.free_bytes()
+
+    def new_id(self) -> str:
+        return self._new_id()
+
+    def cluster_changed(self, cluster_id: str, log_format: int) -> None:
+        if cluster_id:
+            self._directory.join(cluster_id)
+            self._sender.join(cluster_id)
+        self._sender.format_in_force = log_format
+        log.info("member of cluster", cluster_id=cluster_id, log_format=log_format)
+
+    def diverged(self, divergence: Divergence) -> None:
+        self._keeper.open_case(divergence)
+
+    def entry_failed(self, index: int) -> None:
+        note_failed_index(self._directory.disk, index)
+
+    def send_image(self, peer: int, wanted: ImageWanted) -> None:
+        self._send_image(peer, wanted)
