@@ -380,7 +380,7 @@ _LAUNCH_FLAGS = (
         default="sockets",
         show_default=True,
         help="Transport for the messages between servers and gateways. With ray, each message and "
-        "each timer tick is a Ray actor call, which takes more processor time.",
+        "each timer tick is a Ray actor call, which takes more CPU time.",
     ),
     Flag(
         "--zone",
