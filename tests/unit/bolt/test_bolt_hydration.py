@@ -46,6 +46,8 @@ from rayft.bolt.records import (
 from rayft.bolt.versions import Dialect
 from rayft.graph.values import Node, Path, Relationship
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 LEGACY = DIALECTS[1]
 HOUR = timezone(timedelta(hours=1))
 

@@ -14,6 +14,8 @@ import yaml
 
 from rayft.actors.base.metrics import MetricKind, declared_metrics
 
+pytestmark = pytest.mark.extended(needs="other programs")
+
 EXAMPLES = Path(__file__).parents[3] / "examples"
 _METRIC = re.compile(r"\brayft_(?!group\b)\w+")
 
@@ -171,7 +173,6 @@ def promtool_case(alert: str, series: dict[str, str], jobs: list[str]) -> dict[s
     }
 
 
-@pytest.mark.extended
 @pytest.mark.skipif(shutil.which("promtool") is None, reason="needs promtool, of Prometheus")
 def test_alerts_fire_for_the_cluster_in_trouble_and_for_no_other(tmp_path: Path) -> None:
     tests = [promtool_case(*case) for case in CASES]

@@ -109,7 +109,6 @@ def test_a_statement_that_fails_ends_its_transaction(session: neo4j.Session) -> 
     assert count(session, "Spoilt") == 0
 
 
-@pytest.mark.extended
 def test_of_two_conflicting_transactions_the_second_is_told_to_try_again(
     driver: neo4j.Driver,
 ) -> None:
@@ -161,7 +160,6 @@ def test_managed_transactions_that_conflict_are_all_done_in_the_end(driver: neo4
 # --- Results --------------------------------------------------------------------------------------
 
 
-@pytest.mark.extended
 def test_many_rows_in_small_pieces(driver: neo4j.Driver) -> None:
     with driver.session(fetch_size=500) as session:
         result = session.run("UNWIND range(1, 20000) AS x RETURN x, toString(x) AS s")
@@ -208,7 +206,6 @@ def test_a_result_is_discarded(driver: neo4j.Driver) -> None:
         assert values(session, "RETURN 1") == [[1]]
 
 
-@pytest.mark.extended
 def test_an_error_in_mid_stream_comes_after_the_rows_before_it(driver: neo4j.Driver) -> None:
     with driver.session(fetch_size=100) as session:
         result = session.run("UNWIND range(1, 30000) AS x RETURN 1 / (20000 - x)")
@@ -325,7 +322,6 @@ def test_databases_by_name(either: neo4j.Driver) -> None:
 # --- Time -----------------------------------------------------------------------------------------
 
 
-@pytest.mark.extended
 def test_a_query_without_end_is_stopped_while_others_go_on(driver: neo4j.Driver) -> None:
     def endless() -> str | None:
         with driver.session() as session:

@@ -17,6 +17,8 @@ from rayft.actors.raft.membership import (
     Membership,
 )
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 V, L, J = MemberRole.VOTER, MemberRole.LEARNER, MemberRole.JOINING
 M = MemberEntry
 THREE = Membership.of_voters((1, 2, 3))

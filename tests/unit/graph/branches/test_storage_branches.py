@@ -30,7 +30,7 @@ from rayft.graph.values.vector import Vector
 from tests.support.block_store import BlockStore
 from tests.unit.graph.engine_support import all_ids
 
-pytestmark = pytest.mark.drawn
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
 
 VALUES = (None, 1, 1.0, 2, True, float("nan"), "a", "b", [1], ["a"], [0.5] * 8)
 

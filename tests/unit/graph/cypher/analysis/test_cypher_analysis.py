@@ -8,6 +8,8 @@ from rayft.graph.cypher.syntax.kinds import common, list_of, shown
 from rayft.graph.errors import CypherSemanticError
 from tests.unit.graph.cypher.frontend_support import refused
 
+pytestmark = pytest.mark.extended(needs="large data")
+
 FUNCTIONS = frozenset({"abs", "coalesce", "head", "labels", "rand", "size", "tointeger", "tolower"})
 
 PROCEDURES = {

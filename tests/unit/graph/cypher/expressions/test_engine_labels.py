@@ -13,7 +13,7 @@ from rayft.graph.errors import GraphError
 from rayft.graph.storage.digest import digest
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = pytest.mark.drawn
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
 
 # Nodes 1 to 5 in a chain, each relationship with the number of the node it leaves.
 _SCRIPT = (

@@ -6,6 +6,8 @@ import pytest
 
 from rayft.graph.cypher.parser.scripts import ScriptReader, split_script
 
+pytestmark = pytest.mark.extended(needs="large data")
+
 SCRIPT = """// a comment; with a semicolon
 /* another;
 */ RETURN ';', ";", `a;b` // after; it

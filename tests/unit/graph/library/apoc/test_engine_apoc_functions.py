@@ -13,7 +13,7 @@ from rayft.graph.errors import GraphError
 from rayft.graph.storage.digest import digest
 from tests.unit.graph.engine_support import Graph, answer_to, lines, shown
 
-pytestmark = pytest.mark.drawn
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
 
 
 def test_functions() -> None:

@@ -15,7 +15,7 @@ from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.values.vector import Vector
 from tests.unit.graph.engine_support import Graph, all_ids
 
-pytestmark = pytest.mark.drawn
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
 
 ALTER, SHOW = "ALTER CURRENT GRAPH TYPE", "SHOW CURRENT GRAPH TYPE"
 TRACKER = f"""{ALTER} SET {{

@@ -15,6 +15,8 @@ from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from tests.unit.graph.storage.stored.test_storage_blocks import run_history
 
+pytestmark = pytest.mark.extended(needs="generated cases")
+
 
 def test_forks_behave_like_copies_of_a_dictionary(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(part_map, "_COPIED_MAX", 3)

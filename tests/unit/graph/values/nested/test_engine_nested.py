@@ -23,7 +23,7 @@ from rayft.graph.storage.writes.growth import graph_bytes, growth_bytes
 from rayft.graph.values.semantics import order_key
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = pytest.mark.drawn
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
 
 _ENGINES = {"operators": Engine(), "generated": Engine()}
 _ENGINES["operators"].code_generation, _ENGINES["generated"].code_generation = NEVER, ALWAYS

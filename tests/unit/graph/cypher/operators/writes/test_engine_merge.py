@@ -14,7 +14,7 @@ from rayft.graph.errors import GraphError
 from rayft.graph.storage.digest import digest
 from tests.unit.graph.engine_support import Graph, plain
 
-pytestmark = pytest.mark.drawn
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
 
 _DUMP = "MATCH (n) RETURN labels(n), properties(n) ORDER BY id(n)"
 
