@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 import numpy as np
 from neo4j.time import DateTime
 
+from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.base.value_codec import encode_value
 from rayft.graph.storage.base.zone_codec import (
     RULELESS,
@@ -143,7 +144,7 @@ def _objects(
             tags, cells = column.gather(slots)
             yield root.key_names.names[key], column, ids[tags == OBJECT], cells[tags == OBJECT]
     for rows, keys, tags, cells in table.sparse.rows(slots):
-        for key in np.unique(keys[tags == OBJECT]).tolist():
+        for key in distinct(keys[tags == OBJECT]).tolist():
             chosen = (keys == key) & (tags == OBJECT)
             yield root.key_names.names[key], table.sparse, ids[rows[chosen]], cells[chosen]
 
