@@ -15,6 +15,8 @@ from tests.system.cluster.running import eventually
 from tests.system.nemesis.network import MACHINE, Network, why_not
 from tests.system.nemesis.wire import Link, Wire
 
+pytestmark = pytest.mark.extended(needs="a real cluster")
+
 ECHO = """
 import socket, sys
 while True:
