@@ -23,6 +23,7 @@ from rayft.graph.values.temporal.wide_dates import WideDate, refuse_wide
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = [
+    "ColumnarValue",
     "NodeRef",
     "PathRef",
     "RelationshipRef",
@@ -156,6 +157,15 @@ class PathRef:
 
     def __repr__(self) -> str:
         return f"PathRef({self.nodes}, {self.relationships})"
+
+
+class ColumnarValue:
+    """A parameter's list or map that refers to many entities, as a vector with one row."""
+
+    __slots__ = ("vector",)
+
+    def __init__(self, vector: Vector) -> None:
+        self.vector = vector
 
 
 def boxed(vector: Vector, length: int | None = None) -> list[Any]:
@@ -344,7 +354,7 @@ def has_references(values: Sequence[Any], check: Callable[[], None] | None = Non
         elif check is not None:
             check()
         types = set(map(type, piece))
-        if not types.isdisjoint((NodeRef, PathRef, RelationshipRef)):
+        if not types.isdisjoint((NodeRef, PathRef, RelationshipRef, ColumnarValue)):
             return True
         if not types.isdisjoint(_CONTAINERS):
             if not types.issubset(_CONTAINERS):

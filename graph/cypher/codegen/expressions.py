@@ -42,7 +42,7 @@ from rayft.graph.cypher.runtime.value_types import conforms
 from rayft.graph.cypher.syntax.trees import junction_operands, variables_in, walk
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.nested.lists import ListVector
-from rayft.graph.values.references import boxed, has_references
+from rayft.graph.values.references import ColumnarValue, boxed, has_references
 from rayft.graph.values.semantics import as_list, equals
 from rayft.graph.values.vector import Kind
 
@@ -176,7 +176,9 @@ def _checked(value: Any) -> Any:
     cls = type(value)
     if cls is int and not INT_MIN <= value <= INT_MAX:
         raise FallbackError
-    if cls is ListVector or (cls in _GROWING and len(value) > _PARAMETER_LENGTH_MAX):
+    if cls is ListVector or cls is ColumnarValue:
+        raise FallbackError
+    if cls in _GROWING and len(value) > _PARAMETER_LENGTH_MAX:
         raise FallbackError
     return value
 

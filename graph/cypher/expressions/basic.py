@@ -30,7 +30,7 @@ from rayft.graph.values import Node, Relationship, semantics
 from rayft.graph.values.nested.base import NESTED_ROWS_MIN
 from rayft.graph.values.nested.structs import MapVector
 from rayft.graph.values.points import point_field
-from rayft.graph.values.references import NodeRef, RelationshipRef, boxed, tighten
+from rayft.graph.values.references import ColumnarValue, NodeRef, RelationshipRef, boxed, tighten
 from rayft.graph.values.temporal import values
 from rayft.graph.values.temporal.vector import TemporalVector, as_cells
 from rayft.graph.values.temporal.vector_fields import component_vector
@@ -96,6 +96,8 @@ class ParameterNode(Compiled):
         if cached is None:
             if isinstance(given := context.parameters.get(self.name), Vector):
                 return given
+            if type(given) is ColumnarValue:
+                return given.vector
             try:
                 cached = context.cache[self] = Vector.constant(self.value(context), 1)
             except OverflowError:
@@ -107,6 +109,8 @@ class ParameterNode(Compiled):
         if self.name not in context.parameters:
             raise missing_parameter(self.name)
         given = context.parameters[self.name]
+        if type(given) is ColumnarValue:
+            given = given.vector
         return given.data[0] if isinstance(given, Vector) else given
 
 

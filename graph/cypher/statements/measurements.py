@@ -26,6 +26,8 @@ from rayft.graph.cypher.syntax.trees import walk
 from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import RANGE
+from rayft.graph.values.nested.lists import ListVector
+from rayft.graph.values.references import ColumnarValue
 from rayft.graph.values.temporal.values import Moment
 from rayft.graph.values.temporal.vector import TemporalVector
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
@@ -164,6 +166,10 @@ class _ListLength(Measurement):
         self._members = compile_expression(members, Scope({}))
 
     def _size(self, context: Context) -> float | None:
+        if any(type(context.parameters.get(n)) is ColumnarValue for n in self._members.parameters):
+            lists = self._members.operand(Chunk({}, 1), context)
+            if isinstance(lists, ListVector):
+                return float(lists.sizes[0])
         members = self._members.value(context)
         return float(len(members)) if isinstance(members, (list, tuple)) else None
 
@@ -208,7 +214,7 @@ def is_small(value: object, levels: int = 1) -> bool:
     if isinstance(value, (bytes, str)):
         return len(value) <= _CHARS_MAX
     if not isinstance(value, (dict, list, tuple)):
-        return True
+        return type(value) is not ColumnarValue
     members = value.values() if isinstance(value, dict) else value
     is_short = levels > 0 and len(members) <= _MEMBERS_MAX
     return is_short and all(is_small(member, levels - 1) for member in members)

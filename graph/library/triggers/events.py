@@ -3,7 +3,8 @@
 They are found by comparing the graphs before and after the transaction, for the entities in its
 write set. So a value that was set twice gives one event, and a node that was created and deleted
 gives none. Both graphs are read through the view of the user for whom the trigger runs, so an event
-never contains anything that is hidden from that user.
+never contains anything that is hidden from that user. Few entities are read one by one, and many
+as columns (``updates.py``).
 
 Rayft's own tools record their progress in nodes called *notes*, which raise no events. A note has
 exactly one label, and only the tool's property keys. Any client can create such a node. To keep
@@ -15,19 +16,30 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Callable, Iterator, Sequence
-from itertools import islice
+from itertools import chain, islice
 from typing import Any, Final
 
 import numpy as np
 
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.errors import CorruptionError
-from rayft.graph.storage import entity_changes as e
-from rayft.graph.storage import write_set as w
-from rayft.graph.storage.base.value_codec import encode_value, read_value, write_value
+from rayft.graph.library.triggers.updates import (
+    EVENT_BYTES,
+    UpdateColumn,
+    Updates,
+    alive,
+    changed_cells,
+    differ,
+    initial_cells,
+    value_bytes,
+)
+from rayft.graph.storage.base.value_codec import read_value, write_value
+from rayft.graph.storage.capture.touched import CREATE, DELETE, UPDATE, Kind, Touched
+from rayft.graph.storage.entity_changes import ENTITY_CHANGES
 from rayft.graph.storage.schema import NODE, RELATIONSHIP
 from rayft.graph.storage.store import Root
 from rayft.graph.values import Node, Relationship
+from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = [
     "CREATE",
@@ -35,15 +47,14 @@ __all__ = [
     "KINDS",
     "METADATA",
     "UPDATE",
+    "EventFinder",
     "Events",
     "Kind",
     "decode_events",
     "encode_events",
-    "events_of",
+    "is_many",
 ]
 
-CREATE, UPDATE, DELETE = "create", "update", "delete"
-Kind = tuple[str, str]  # (entity, event), such as ("node", "create")
 KINDS: Final = tuple(
     (entity, event) for event in (CREATE, UPDATE, DELETE) for entity in (NODE, RELATIONSHIP)
 )
@@ -54,30 +65,13 @@ _ENCODED: Final = (*KINDS, METADATA)
 #   update   (id, key, old value, new value), and (id, label, whether it was added)
 #   delete   ``Node`` and ``Relationship`` values
 #   metadata the bytes of the transaction's metadata, in a backlog
-Events = dict[Kind, list[Any]]
+# Many updates are not a list, but ``Updates``.
+Events = dict[Kind, Any]
 
-_KINDS_OF_STEPS: Final[dict[type, Kind]] = {
-    step: kind
-    for kind, steps in {
-        (NODE, CREATE): (e.NewNode, w.CreateNodes),
-        (RELATIONSHIP, CREATE): (e.NewRelationship, w.CreateRelationships),
-        (NODE, UPDATE): (
-            e.NodeValue,
-            w.SetNodeProperty,
-            e.LabelAdded,
-            w.AddLabel,
-            e.LabelRemoved,
-            w.RemoveLabel,
-        ),
-        (RELATIONSHIP, UPDATE): (e.RelationshipValue, w.SetRelationshipProperty),
-        (NODE, DELETE): (e.NodeDeleted, w.DeleteNodes),
-        (RELATIONSHIP, DELETE): (e.RelationshipDeleted, w.DeleteRelationships),
-    }.items()
-    for step in steps
-}
-# The estimated memory of one event or property as Python objects, including its entry in a trigger
-# variable such as ``createdVertices``.
-_EVENT_BYTES: Final = 256
+# From this many rows on, events are found as columns, and variables are vectors.
+_MANY_ROWS: Final = 128  # drawn: 1..4
+# Reading one more label or property as a column costs as much as reading this many single values.
+_ROWS_PER_NAME: Final = 32  # drawn: 0..1
 # The number of entities that are read between two checks of the budget.
 _PAGE: Final = 1_024  # drawn: 1..16
 # Imports and writes of Ray datasets record their progress in nodes (notes) that fire no triggers.
@@ -98,148 +92,190 @@ def has_notes(root: Root) -> bool:
     return any(root.label_count(label) for (label,) in _NOTE_KEYS)
 
 
-def events_of(
-    steps: Sequence[w.Step],
-    before: Root,
-    after: Root,
-    kinds: Sequence[Kind],
-    budget: Budget,
-    *,
-    creations_update: bool = False,
-) -> Events:
-    """Find the events of the given kinds in the steps that turned ``before`` into ``after``.
+def is_many(rows: int, names: int = 1) -> bool:
+    """Whether to handle rows as columns, given the number of labels and keys among them."""
+    return rows >= max(_MANY_ROWS, _ROWS_PER_NAME * names)
+
+
+class EventFinder:
+    """Finds the events of the steps that turned ``before`` into ``after``.
 
     With ``creations_update``, the labels and properties of a new entity count as updates, as in
-    APOC. Raises what ``budget`` raises.
+    APOC. The methods raise what ``budget`` raises.
     """
-    by_kind: dict[Kind | None, list[Any]] = {}
-    for step in steps:
-        by_kind.setdefault(_KINDS_OF_STEPS.get(type(step)), []).append(step)
-    if has_notes(before) or has_notes(after):
-        _add_disguises(by_kind, before, after, budget)
-    events: Events = {}
-    for kind in kinds:
-        (entity, event), own = kind, by_kind.get(kind, ())
-        found: list[Any]
-        if event == CREATE:
-            found = _ids(own, entity, after, budget)
-        elif event == UPDATE:
-            found = _updates(own, entity, before, after, budget)
-            if creations_update:
-                created = _entities(by_kind.get((entity, CREATE), ()), entity, after, budget)
-                found += [update for each in created for update in _as_updates(each)]
+
+    def __init__(
+        self, touched: Touched, before: Root, after: Root, budget: Budget, *, creations_update: bool
+    ) -> None:
+        self._touched = touched
+        self._before = before
+        self._after = after
+        self._budget = budget
+        self._creations_update = creations_update
+        self._has_notes = has_notes(before) or has_notes(after)
+        self._disguised = self._disguises() if self._has_notes else {}
+
+    def events(self, needs: Sequence[Kind], fired_by: Sequence[Kind]) -> Events | None:
+        """Return the events of the kinds ``needs``, or None if no event has a kind in ``fired_by``.
+
+        For the kinds that are not needed, the search ends at the first event.
+        """
+        events = {kind: self._all(kind) for kind in needs}
+        if not any(events[kind] if kind in events else self._has(kind) for kind in fired_by):
+            return None
+        return {kind: listed for kind, listed in events.items() if listed}
+
+    def _all(self, kind: Kind) -> Any:
+        entity, event = kind
+        if event != UPDATE:
+            return self._entities(kind) if event == DELETE else self._ids(kind)
+        self._charge(kind)
+        if self._has_many_updates(entity):
+            return Updates(chain(self._update_columns(entity), self._initial_columns(entity)))
+        updates = {(id, name, len(rest)): (id, name, *rest) for id, name, *rest in self._rows(kind)}
+        return [*updates.values(), *self._initial_rows(entity)]
+
+    def _has(self, kind: Kind) -> bool:
+        entity, event = kind
+        if event != UPDATE:
+            return bool(self._ids(kind))
+        if self._has_many_updates(entity):
+            return any(chain(self._update_columns(entity), self._initial_columns(entity)))
+        return any(self._rows(kind)) or bool(self._initial_rows(entity))
+
+    def _charge(self, kind: Kind) -> int:
+        """Charge the memory for an event in each row of one kind, and return the number of rows."""
+        if rows := self._touched.rows(kind):
+            self._budget.before_rows(rows)
+            self._budget.charge(EVENT_BYTES * rows)
+        return rows
+
+    # creations and deletions
+
+    def _ids(self, kind: Kind) -> list[int]:
+        """The entities that were created and still exist, or that existed and were deleted."""
+        entity, event = kind
+        root = self._after if event == CREATE else self._before
+        if is_many(self._charge(kind)):
+            column = self._touched.ids(kind)
+            ids = column[alive(root, entity, column) & ~self._are_notes(root, entity, column)]
+            return [*ids.tolist(), *self._disguised.get(kind, ())]
+        existing = filter(_existence(root, entity), self._touched.id_list(kind))
+        ordinary = [id for id in existing if not self._is_note(root, entity, id)]
+        return [*ordinary, *self._disguised.get(kind, ())]
+
+    def _entities(self, kind: Kind) -> list[Any]:
+        """Read the distinct entities that were created or deleted, with their properties."""
+        ids = [*dict.fromkeys(self._ids(kind))]
+        root = self._after if kind[1] == CREATE else self._before
+        read = root.nodes if kind[0] == NODE else root.relationships
+        entities: list[Any] = []
+        for start in range(0, len(ids), _PAGE):
+            self._budget.check()
+            page = read(np.array(ids[start : start + _PAGE], np.int64))
+            values = [value for each in page for value in each.properties.values()]
+            self._budget.charge(64 * len(values) + sum(map(value_bytes, values)))
+            entities += page
+        return entities
+
+    # updates
+
+    def _has_many_updates(self, entity: str) -> bool:
+        touched = self._touched
+        creations = touched.steps((entity, CREATE)) if self._creations_update else ()
+        rows = touched.rows((entity, UPDATE)) + (touched.rows((entity, CREATE)) if creations else 0)
+        if not is_many(rows):
+            return False
+        keys = touched.keys(entity).union(*[step.properties for step in creations])
+        return is_many(rows, len(keys) + len(touched.labels()))
+
+    def _rows(self, kind: Kind) -> Iterator[tuple[Any, ...]]:
+        """Yield an event for each row of the steps whose label or property has changed."""
+        entity, before, after = kind[0], self._before, self._after
+        for step in self._touched.steps(kind):
+            is_label = hasattr(step, "label")
+            name = step.label if is_label else step.key
+            existed, exists = _existence(before, entity), _existence(after, entity)
+            old_of = _reader(before, entity, name, is_label)
+            new_of = _reader(after, entity, name, is_label)
+            for id in (step.id,) if type(step) in ENTITY_CHANGES else step.ids.tolist():
+                self._budget.check()
+                if not (existed(id) and exists(id)):
+                    continue
+                if self._is_note(before, entity, id) and self._is_note(after, entity, id):
+                    continue
+                if differ(old := old_of(id), new := new_of(id)):
+                    self._budget.charge(value_bytes(old) + value_bytes(new))
+                    yield (id, name, new) if is_label else (id, name, old, new)
+
+    def _initial_rows(self, entity: str) -> list[tuple[Any, ...]]:
+        created = self._entities((entity, CREATE)) if self._creations_update else ()
+        return [update for each in created for update in _as_updates(each)]
+
+    def _update_columns(self, entity: str) -> Iterator[UpdateColumn]:
+        before, after = self._before, self._after
+        self._budget.before_rows(self._touched.rows((entity, UPDATE)))
+        for cells in self._touched.cells(entity):
+            is_note = self._are_notes(before, entity, cells.ids)
+            is_note[is_note] = self._are_notes(after, entity, cells.ids[is_note])
+            ordinary = cells._replace(ids=cells.ids[~is_note], ranks=cells.ranks[~is_note])
+            yield from changed_cells(ordinary, entity, before, after, self._budget)
+
+    def _initial_columns(self, entity: str) -> Iterator[UpdateColumn]:
+        if self._creations_update:
+            ids = np.array([*dict.fromkeys(self._ids((entity, CREATE)))], np.int64)
+            first_rank = self._touched.rows((entity, UPDATE))
+            yield from initial_cells(ids, entity, self._after, first_rank, self._budget)
+
+    # notes
+
+    def _disguises(self) -> dict[Kind, list[int]]:
+        """Report updates that turn a node into a progress note, or back, as deletions or creations.
+
+        Progress notes fire no triggers, so such an update could otherwise hide data from them.
+        """
+        before, after, kind = self._before, self._after, (NODE, UPDATE)
+        if is_many(rows := self._touched.rows(kind)):
+            self._budget.before_rows(rows)
+            column = self._touched.ids(kind)
+            ids = column[_may_be_notes(before, column) | _may_be_notes(after, column)].tolist()
         else:
-            found = _entities(own, entity, before, budget)
-        if found:
-            events[kind] = found
-    return events
+            ids = self._touched.id_list(kind)
+        disguised: dict[Kind, list[int]] = {}
+        for id in dict.fromkeys(ids):
+            self._budget.check()
+            if before.has_node(id) and after.has_node(id):
+                was_note = self._is_note(before, NODE, id)
+                if was_note is not self._is_note(after, NODE, id):
+                    disguised.setdefault((NODE, CREATE if was_note else DELETE), []).append(id)
+        return disguised
+
+    def _is_note(self, root: Root, entity: str, id: int) -> bool:
+        keys = _NOTE_KEYS.get(root.labels_of(id)) if self._has_notes and entity == NODE else None
+        return keys is not None and root.node_properties(id).keys() - keys[1] == keys[0]
+
+    def _are_notes(self, root: Root, entity: str, ids: IntArray) -> BoolArray:
+        are_notes = np.zeros(len(ids), np.bool_)
+        if self._has_notes and entity == NODE:
+            for row in np.flatnonzero(_may_be_notes(root, ids)).tolist():
+                self._budget.check()
+                are_notes[row] = self._is_note(root, entity, ids.item(row))
+        return are_notes
 
 
-def _add_disguises(
-    by_kind: dict[Kind | None, list[Any]], before: Root, after: Root, budget: Budget
-) -> None:
-    """Report updates that turn a node into a progress note, or back, as deletions or creations.
-
-    Progress notes fire no triggers, so such an update could otherwise hide data from them.
-    """
-    pages = _pages(by_kind.get((NODE, UPDATE), ()), budget)
-    for id in dict.fromkeys(id for ids in pages for id in ids):
-        if before.has_node(id) and after.has_node(id):
-            was_note = _is_note(before, NODE, id)
-            if was_note is not _is_note(after, NODE, id):
-                step = e.NodeDeleted(id)  # also serves for a creation, since only the id is read
-                by_kind.setdefault((NODE, CREATE if was_note else DELETE), []).append(step)
+def _may_be_notes(root: Root, ids: IntArray) -> BoolArray:
+    mask: BoolArray = np.any([root.has_label(ids, label) for (label,) in _NOTE_KEYS], axis=0)
+    return mask
 
 
 def _existence(root: Root, entity: str) -> Callable[[int], bool]:
     return root.has_node if entity == NODE else root.has_relationship
 
 
-def _is_note(root: Root, entity: str, id: int) -> bool:
-    keys = _NOTE_KEYS.get(root.labels_of(id)) if entity == NODE else None
-    return keys is not None and root.node_properties(id).keys() - keys[1] == keys[0]
-
-
-def _ids(steps: Sequence[Any], entity: str, root: Root, budget: Budget) -> list[int]:
-    """Return the ids of the entities that the write ``steps`` touch and that exist in ``root``.
-
-    The nodes in which an import records its progress are left out (``_NOTE_KEYS``).
-    """
-    exists, pages = _existence(root, entity), _pages(steps, budget)
-    return [id for ids in pages for id in ids if exists(id) and not _is_note(root, entity, id)]
-
-
-def _pages(steps: Sequence[Any], budget: Budget) -> Iterator[list[int]]:
-    """Yield the entity ids in write steps by pages, and charge the memory of their events."""
-    for step in steps:
-        if type(step) in e.ENTITY_CHANGES:
-            budget.check()
-            budget.charge(_EVENT_BYTES)
-            yield [step.id]
-            continue
-        budget.before_rows(len(step.ids))
-        for start in range(0, len(step.ids), _PAGE):
-            ids = step.ids[start : start + _PAGE].tolist()
-            budget.check()
-            budget.charge(_EVENT_BYTES * len(ids))
-            yield ids
-
-
-def _updates(
-    steps: Sequence[Any], entity: str, before: Root, after: Root, budget: Budget
-) -> list[Any]:
-    found: dict[tuple[int, str, bool], tuple[Any, ...]] = {}
-    existed, exists = _existence(before, entity), _existence(after, entity)
-    for step in steps:
-        is_label = hasattr(step, "label")
-        name = step.label if is_label else step.key
-        old_of, new_of = (
-            _reader(before, entity, name, is_label),
-            _reader(after, entity, name, is_label),
-        )
-        for ids in _pages((step,), budget):
-            for id in ids:
-                if not (existed(id) and exists(id)):
-                    continue
-                if _is_note(before, entity, id) and _is_note(after, entity, id):
-                    continue
-                if _differ(old := old_of(id), new := new_of(id)):
-                    budget.charge(_size(old) + _size(new))
-                    values = (new,) if is_label else (old, new)
-                    found[id, name, is_label] = (id, name, *values)
-    return list(found.values())
-
-
 def _reader(root: Root, entity: str, name: str, is_label: bool) -> Any:
     if is_label:
         return root.label_test(name)
     return root.node_reader(name) if entity == NODE else root.relationship_reader(name)
-
-
-def _differ(old: Any, new: Any) -> bool:
-    if type(old) is not type(new):
-        return True
-    return old != new if type(old) in (str, int, bool) else encode_value(old) != encode_value(new)
-
-
-def _size(value: Any) -> int:
-    """Estimate the memory of a string, byte array, list or map. Other values count as 0."""
-    if isinstance(value, str | bytes | bytearray):
-        return len(value)
-    return 32 * len(value) if isinstance(value, list | dict) else 0
-
-
-def _entities(steps: Sequence[Any], entity: str, root: Root, budget: Budget) -> list[Any]:
-    """Read from ``root`` the distinct entities that write steps touch, with their properties."""
-    ids = [*dict.fromkeys(_ids(steps, entity, root, budget))]
-    read = root.nodes if entity == NODE else root.relationships
-    found: list[Any] = []
-    for start in range(0, len(ids), _PAGE):
-        budget.check()
-        page = read(np.array(ids[start : start + _PAGE], np.int64))
-        budget.charge(sum([64 + _size(value) for each in page for value in each.values()]))
-        found += page
-    return found
 
 
 def _as_updates(created: Node | Relationship) -> list[tuple[Any, ...]]:

@@ -38,14 +38,13 @@ class Body(NamedTuple):
     text: str  # with parameters in the place of predefined variables
     fired_by: tuple[Kind, ...]
     needs: tuple[Kind, ...]  # the event kinds from which the trigger's variables are built
-    watches: tuple[Kind, ...]  # the union of ``fired_by`` and ``needs``
     variables: Mapping[str, TriggerVariable]  # the predefined variables that the statement uses
     constants: Mapping[str, Any]  # the parameters given when the trigger was installed
     uses_metadata: bool  # whether the statement may read the firing transaction's metadata
 
     def parameters(self, events: Events, root: Root, metadata: dict[str, Any]) -> dict[str, Any]:
         """The parameters for a run on ``root``."""
-        values = {name: variable.value(events, root) for name, variable in self.variables.items()}
+        values = {name: each.parameter(events, root) for name, each in self.variables.items()}
         return {_METADATA: metadata, **self.constants, **values}
 
 
@@ -74,10 +73,9 @@ def body_of(definition: TriggerDefinition) -> Body:
         needs.add((NODE, DELETE))
     values = list(map(decode_value, definition.parameters))
     constants = dict(zip(values[::2], values[1::2], strict=True))
-    watches = tuple(sorted(needs.union(fired_by)))
     # Search the text for tx.getMetaData, because it may be called from Cypher inside a string.
     uses_metadata = _METADATA in used - constants.keys() or "getmetadata" in text.lower()
-    return Body(text, fired_by, tuple(sorted(needs)), watches, variables, constants, uses_metadata)
+    return Body(text, fired_by, tuple(sorted(needs)), variables, constants, uses_metadata)
 
 
 def _with_parameters(statement: str, names: Collection[str]) -> str:

@@ -3,6 +3,9 @@
 Both are built from the same events when the trigger runs. A created or updated entity is read from
 the graph at that time, and is omitted if it has since been deleted. A deleted entity is a virtual
 one, with the labels and properties that it had before the transaction.
+
+A variable of few events is a Python list or map. One of many events has the same value as a vector
+(``columnar_variables.py``).
 """
 
 from __future__ import annotations
@@ -11,7 +14,9 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import cache
 from typing import Any, Final, NamedTuple
 
-from rayft.graph.library.triggers.events import CREATE, DELETE, KINDS, UPDATE, Events, Kind
+from rayft.graph.library.triggers import columnar_variables as columnar
+from rayft.graph.library.triggers.events import CREATE, DELETE, KINDS, UPDATE, Events, Kind, is_many
+from rayft.graph.library.triggers.updates import Updates
 from rayft.graph.storage.schema import NODE, RELATIONSHIP
 from rayft.graph.storage.store import Root
 from rayft.graph.values import Node
@@ -21,7 +26,7 @@ from rayft.graph.values.values import DeletedRelationship
 __all__ = ["APOC", "MEMGRAPH", "TriggerVariable", "kinds_of"]
 
 _WORDS: Final = {NODE: "vertex", RELATIONSHIP: "edge"}
-_SET, _REMOVED = "set", "removed"
+_SET, _REMOVED = columnar.SET, columnar.REMOVED
 
 
 class TriggerVariable(NamedTuple):
@@ -29,6 +34,24 @@ class TriggerVariable(NamedTuple):
 
     kinds: tuple[Kind, ...]
     value: Callable[[Events, Root], Any]
+    columns: Callable[[Events, Root], Any]  # builds the same value from many events
+
+    def parameter(self, events: Events, root: Root) -> Any:
+        """Build the variable's value for a run on ``root``."""
+        kinds = [kind for kind in self.kinds if kind in events]
+        # A deleted entity is a Python object in any case.
+        has_deletions = any(event == DELETE for _, event in kinds)
+        if not has_deletions and any(_is_large(kind, events[kind]) for kind in kinds):
+            return self.columns(events, root)
+        return self.value(events, root)
+
+
+def _is_large(kind: Kind, listed: Any) -> bool:
+    if isinstance(listed, Updates):
+        return True
+    if kind[1] == UPDATE and is_many(len(listed)):
+        return is_many(len(listed), len({event[1] for event in listed}))
+    return is_many(len(listed))
 
 
 @cache
@@ -38,7 +61,7 @@ def kinds_of(entity: str, event: str) -> tuple[Kind, ...]:
 
 
 def _entities(events: Events, root: Root, entity: str, event: str) -> list[Any]:
-    found = events.get((entity, event), [])
+    found: list[Any] = events.get((entity, event), [])
     if event == CREATE and entity == NODE:
         return [NodeRef(id) for id in found if root.has_node(id)]
     if event == CREATE:
@@ -111,21 +134,31 @@ def _objects(events: Events, root: Root, entity: str, event: str) -> list[Any]:
 
 def _entities_variable(entity: str, event: str) -> TriggerVariable:
     return TriggerVariable(
-        ((entity, event),), lambda events, root: _entities(events, root, entity, event)
+        ((entity, event),),
+        lambda events, root: _entities(events, root, entity, event),
+        lambda events, root: columnar.as_list([columnar.created(events, root, entity)]),
     )
 
 
 def _objects_variable(entity: str, event: str) -> TriggerVariable:
     kinds = kinds_of(entity, event)
-    return TriggerVariable(
-        kinds, lambda events, root: [o for kind in kinds for o in _objects(events, root, *kind)]
-    )
+
+    def value(events: Events, root: Root) -> list[Any]:
+        return [each for kind in kinds for each in _objects(events, root, *kind)]
+
+    def columns(events: Events, root: Root) -> Any:
+        parts = [columnar.event_maps(events, root, *kind, _WORDS[kind[0]]) for kind in kinds]
+        return columnar.as_list([maps for part in parts for maps in part])
+
+    return TriggerVariable(kinds, value, columns)
 
 
 def _memgraph_properties(entity: str, how: str) -> TriggerVariable:
+    word = _WORDS[entity]
     return TriggerVariable(
         ((entity, UPDATE),),
-        lambda events, root: _properties(events, root, entity, how, _WORDS[entity]),
+        lambda events, root: _properties(events, root, entity, how, word),
+        lambda events, root: columnar.as_list(columnar.properties(events, root, entity, how, word)),
     )
 
 
@@ -134,7 +167,10 @@ def _memgraph_labels(how: str) -> TriggerVariable:
         groups = _labels(events, root, how).items()
         return [{"label": label, "vertices": nodes} for label, nodes in groups]
 
-    return TriggerVariable(((NODE, UPDATE),), value)
+    def columns(events: Events, root: Root) -> Any:
+        return columnar.as_label_groups(columnar.labels_by_name(events, root, how))
+
+    return TriggerVariable(((NODE, UPDATE),), value, columns)
 
 
 def _apoc_properties(entity: str, how: str) -> TriggerVariable:
@@ -149,7 +185,10 @@ def _apoc_properties(entity: str, how: str) -> TriggerVariable:
             found += [{entity: gone, "key": key, "old": old} for key, old in gone.items()]
         return _grouped((each["key"], each) for each in found)
 
-    return TriggerVariable(_apoc_kinds(entity, how), value)
+    def columns(events: Events, root: Root) -> Any:
+        return columnar.as_map(columnar.properties_by_key(events, root, entity, how))
+
+    return TriggerVariable(_apoc_kinds(entity, how), value, columns)
 
 
 def _apoc_labels(how: str) -> TriggerVariable:
@@ -165,7 +204,10 @@ def _apoc_labels(how: str) -> TriggerVariable:
                 groups.setdefault(label, []).append(gone)
         return groups
 
-    return TriggerVariable(_apoc_kinds(NODE, how), value)
+    def columns(events: Events, root: Root) -> Any:
+        return columnar.as_map(columnar.labels_by_name(events, root, how))
+
+    return TriggerVariable(_apoc_kinds(NODE, how), value, columns)
 
 
 def _apoc_kinds(entity: str, how: str) -> tuple[Kind, ...]:

@@ -56,12 +56,13 @@ from rayft.graph.errors import (
 )
 from rayft.graph.library.triggers.events import (
     METADATA,
+    EventFinder,
     Events,
     decode_events,
     encode_events,
-    events_of,
 )
 from rayft.graph.library.triggers.statements import body_of
+from rayft.graph.storage.capture.touched import Touched
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.triggers import Dequeue, Drop, Enqueue, Fail, Firing, Trigger
 from rayft.graph.storage.write_set import WriteSet
@@ -171,6 +172,7 @@ class Firer:
         none. After a ``GraphError``, the root must be dropped.
         """
         fired: list[_Fired] = []
+        touched = Touched(write_set.steps)
         defers = defers_checks(before) and not write_set.has_schema
         if defers:
             check_connected(root)
@@ -180,8 +182,8 @@ class Firer:
             if present is None or trigger.name in dropped or present.paused:
                 continue  # this transaction has dropped or paused the trigger
             with self._failing(context, trigger):
-                found = self._events(context, present, before, root, write_set, supervision)
-            if found.events:
+                found = self._events(context, present, before, root, touched, supervision)
+            if found is not None:
                 fired.append(found)
         whole, written = write_set.copy() if fired else write_set, []
         for each in fired:
@@ -226,10 +228,13 @@ class Firer:
         trigger: Trigger,
         before: Root,
         root: Root,
-        write_set: WriteSet,
+        touched: Touched,
         supervision: Supervision,
-    ) -> _Fired:
-        """Collect the events that a write set causes for a trigger, as its user may see them."""
+    ) -> _Fired | None:
+        """Collect the events that a trigger reads, as its user may see them.
+
+        Returns None if the write does not fire the trigger.
+        """
         definition, request = trigger.definition, _transaction(context).request
         # If the owner is dropped or suspended, the firing is queued with unfiltered events.
         may_wait = definition.after_commit
@@ -240,18 +245,18 @@ class Firer:
         metadata = request.metadata if body.uses_metadata and isinstance(request, Begin) else b""
         own = self._context_of(context, trigger, user, supervision, metadata)
         hidden = own.limits.restrictions
-        events = events_of(
-            write_set.steps,
+        finder = EventFinder(
+            touched,
             restricted(before, hidden, writes=False),
             restricted(root, hidden, writes=False),
-            body.watches,
             Budget(own.limits),
             creations_update=bool(definition.apoc_phase),
         )
-        fires = not events.keys().isdisjoint(body.fired_by)
-        if fires and absence is not None and not may_wait:
+        if (events := finder.events(body.needs, body.fired_by)) is None:
+            return None
+        if absence is not None and not may_wait:
             raise absence
-        return _Fired(trigger, own, events if fires else {}, metadata, absence)
+        return _Fired(trigger, own, events, metadata, absence)
 
     def _owner(
         self, context: RequestContext, trigger: Trigger, may_wait: bool
@@ -307,8 +312,7 @@ class Firer:
 
     def _firing(self, context: RequestContext, fired: _Fired) -> Firing:
         definition = fired.trigger.definition
-        needs = body_of(definition).needs
-        events = {kind: fired.events[kind] for kind in needs if kind in fired.events}
+        events = dict(fired.events)
         if fired.metadata:
             events[METADATA] = [fired.metadata]
         if not definition.as_invoker:

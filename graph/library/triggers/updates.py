@@ -1,0 +1,228 @@
+"""The update events of a large transaction, as columns.
+
+An update is a label or property whose value differs between the graphs before and after the
+transaction. The values are read and compared a page at a time, and become Python objects only if
+somebody iterates over the events.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import repeat
+from typing import Any, Final, NamedTuple
+
+import numpy as np
+
+from rayft.graph.cypher.runtime.budget import Budget
+from rayft.graph.storage.base.distinct import is_ascending
+from rayft.graph.storage.base.value_codec import encode_value
+from rayft.graph.storage.capture.touched import Cells
+from rayft.graph.storage.schema import NODE
+from rayft.graph.storage.store import Root
+from rayft.graph.values.nested.float_lists import FloatLists
+from rayft.graph.values.references import boxed, concat_values, objects, tighten
+from rayft.graph.values.temporal.vector import DAY, TICKS, TemporalType, TemporalVector
+from rayft.graph.values.vector import CHUNK_ROWS, BoolArray, IntArray, Kind, Vector
+
+__all__ = [
+    "EVENT_BYTES",
+    "UpdateColumn",
+    "Updates",
+    "alive",
+    "changed_cells",
+    "differ",
+    "in_rank_order",
+    "initial_cells",
+    "value_bytes",
+]
+
+# The estimated memory of one event or property as Python objects, including its entry in a trigger
+# variable such as ``createdVertices``.
+EVENT_BYTES: Final = 256
+# The number of values that are read between two checks of the budget.
+_PAGE_ROWS: Final = 4 * CHUNK_ROWS  # drawn: 1..16
+
+
+class UpdateColumn(NamedTuple):
+    """Updates of one label or property. For a label, ``new`` says whether it was added."""
+
+    name: str
+    ids: IntArray
+    ranks: IntArray  # the events of a transaction are in ascending order of these numbers
+    old: Vector | None  # None for a label
+    new: Vector
+
+    def where(self, mask: BoolArray) -> UpdateColumn:
+        if mask.all():
+            return self
+        rows = np.flatnonzero(mask)
+        old = None if self.old is None else self.old.take(rows)
+        return UpdateColumn(self.name, self.ids[rows], self.ranks[rows], old, self.new.take(rows))
+
+    def events(self) -> list[tuple[Any, ...]]:
+        values = [self.new] if self.old is None else [self.old, self.new]
+        return list(zip(self.ids.tolist(), repeat(self.name), *map(boxed, values)))
+
+
+class Updates:
+    """The update events of nodes or of relationships. Iterating gives the tuples of ``Events``."""
+
+    __slots__ = ("columns",)
+
+    def __init__(self, columns: Iterable[UpdateColumn]) -> None:
+        self.columns = [column for column in columns if len(column.ids)]
+
+    @staticmethod
+    def of(events: Iterable[tuple[Any, ...]]) -> Updates:
+        """Convert events to columns, unless they are columns already."""
+        if isinstance(events, Updates):
+            return events
+        groups: dict[tuple[str, int], list[tuple[Any, ...]]] = {}
+        for rank, event in enumerate(events):
+            groups.setdefault((event[1], len(event)), []).append((rank, *event))
+        columns = []
+        for (name, _), rows in groups.items():
+            ranks, ids, _, *values = zip(*rows, strict=True)
+            old = tighten(values[0]) if len(values) == 2 else None
+            numbers = np.array(ids, np.int64), np.array(ranks, np.int64)
+            columns.append(UpdateColumn(name, *numbers, old, tighten(values[-1])))
+        return Updates(columns)
+
+    def __len__(self) -> int:
+        return sum([len(column.ids) for column in self.columns])
+
+    def __iter__(self) -> Iterator[tuple[Any, ...]]:
+        events = [objects(column.events()) for column in self.columns]
+        return iter(in_rank_order(events, self.columns).to_list() if events else ())
+
+
+def in_rank_order(vectors: Sequence[Vector], columns: Sequence[UpdateColumn]) -> Vector:
+    """Join vectors that have a row for each event of ``columns``, in the order of the events."""
+    whole = concat_values(vectors)
+    ranks = np.concatenate([column.ranks for column in columns])
+    return whole if is_ascending(ranks) else whole.take(ranks.argsort(kind="stable"))
+
+
+def alive(root: Root, entity: str, ids: IntArray) -> BoolArray:
+    return root.nodes_alive(ids) if entity == NODE else root.relationships_alive(ids)
+
+
+def changed_cells(
+    cells: Cells, entity: str, before: Root, after: Root, budget: Budget
+) -> Iterator[UpdateColumn]:
+    """Yield the cells whose values differ, of entities that exist in both graphs."""
+    for rows in _pages(cells.ids, cells.name, entity, (before, after), budget):
+        ids = cells.ids[rows]
+        is_kept = alive(before, entity, ids) & alive(after, entity, ids)
+        if cells.is_label:
+            has_label = after.has_label(ids, cells.name)
+            is_kept &= has_label != before.has_label(ids, cells.name)
+            old, new = None, Vector(Kind.BOOL, has_label)
+        else:
+            old, new = (_property(root, entity, ids, cells.name) for root in (before, after))
+            is_kept &= _differing(old, new)
+        if is_kept.any():
+            column = UpdateColumn(cells.name, ids, cells.ranks[rows], old, new)
+            yield _charged(column.where(is_kept), budget)
+
+
+def initial_cells(
+    ids: IntArray, entity: str, root: Root, first_rank: int, budget: Budget
+) -> Iterator[UpdateColumn]:
+    """Yield the properties and labels of new entities as updates.
+
+    The events of one entity follow each other: first its properties, then its labels, each in the
+    order of the catalog.
+    """
+    key_count = len(root.key_names)
+    name_count = key_count + len(root.label_names)
+    for start in range(0, len(ids), _PAGE_ROWS):
+        page = ids[start : start + _PAGE_ROWS]
+        ranks = first_rank + name_count * np.arange(start, start + len(page))
+        for key, holders in root.keys_held(page, of_nodes=entity == NODE):
+            for rows in _pages(page[holders], key, entity, (root,), budget):
+                some = holders[rows]
+                old = Vector.nulls(Kind.OBJECT, len(some))
+                new = _property(root, entity, page[some], key)
+                own_ranks = ranks[some] + root.key_names.ids[key]
+                yield _charged(UpdateColumn(key, page[some], own_ranks, old, new), budget)
+        label_sets = root.label_sets(page)[1] if entity == NODE else []
+        for label in dict.fromkeys(label for labels in label_sets for label in labels):
+            budget.check()
+            own_ranks = ranks + key_count + root.label_names.ids[label]
+            column = UpdateColumn(label, page, own_ranks, None, Vector.constant(True, len(page)))
+            yield column.where(root.has_label(page, label))
+
+
+def _pages(
+    ids: IntArray, key: str, entity: str, roots: Sequence[Root], budget: Budget
+) -> Iterator[slice]:
+    """Divide ids into pages whose values of one property fit in memory."""
+    start = 0
+    while start < len(ids):
+        budget.check()
+        page = ids[start : start + _PAGE_ROWS]
+        rows = min([root.rows_as_objects(page, (key,), of_nodes=entity == NODE) for root in roots])
+        yield slice(start, start + max(rows, 1))
+        start += max(rows, 1)
+
+
+def _property(root: Root, entity: str, ids: IntArray, key: str) -> Vector:
+    return root.node_property(ids, key) if entity == NODE else root.relationship_property(ids, key)
+
+
+def _charged(column: UpdateColumn, budget: Budget) -> UpdateColumn:
+    for values in (column.old, column.new):
+        if isinstance(values, FloatLists):
+            budget.charge(32 * values.matrix.size)
+        elif values is not None and not (values.typed or isinstance(values, TemporalVector)):
+            present = values.data[~values.null_mask()].tolist()
+            budget.charge(sum(map(len if values.kind is Kind.STRING else value_bytes, present)))
+    return column
+
+
+def value_bytes(value: Any) -> int:
+    """Estimate the memory of a string, byte array, list or map. Other values count as 0."""
+    if isinstance(value, str | bytes | bytearray):
+        return len(value)
+    return 32 * len(value) if isinstance(value, list | dict) else 0
+
+
+def differ(old: Any, new: Any) -> bool:
+    """Whether two property values would be stored differently: 1 is not 1.0, but NaN is NaN."""
+    if type(old) is not type(new):
+        return True
+    return old != new if type(old) in (str, int, bool) else encode_value(old) != encode_value(new)
+
+
+def _differing(old: Vector, new: Vector) -> BoolArray:
+    """Apply ``differ`` to each row."""
+    was_null, is_null = old.null_mask(), new.null_mask()
+    differs: BoolArray = was_null != is_null
+    is_open = ~(was_null | is_null)
+    if not is_open.any():
+        return differs
+    if old.kind is new.kind is Kind.FLOAT:
+        differs |= is_open & (old.data.view(np.int64) != new.data.view(np.int64))
+    elif old.kind is new.kind is not Kind.OBJECT:
+        differs |= is_open & (old.data != new.data)
+    else:
+        differs |= is_open & _surely_differing(old, new)
+        rows = np.flatnonzero(is_open & ~differs)
+        differs[rows] = list(map(differ, boxed(old.take(rows)), boxed(new.take(rows))))
+    return differs
+
+
+def _surely_differing(old: Vector, new: Vector) -> BoolArray:
+    """Mark the rows that are seen to differ without building their values. Nulls are ignored."""
+    differs: BoolArray = np.zeros(len(new), np.bool_)
+    if Kind.OBJECT not in (old.kind, new.kind):
+        differs[:] = old.kind is not new.kind
+    elif isinstance(old, TemporalVector) and isinstance(new, TemporalVector):
+        if old.type is not new.type:
+            differs[:] = True
+        elif new.type is not TemporalType.DURATION:
+            columns = [TICKS] if new.type <= TemporalType.ZONED_TIME else [DAY, TICKS]
+            columns = [DAY] if new.type is TemporalType.DATE else columns
+            differs = (old.cells[:, columns] != new.cells[:, columns]).any(axis=1)
+    return differs
