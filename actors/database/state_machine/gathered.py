@@ -12,13 +12,16 @@ from itertools import groupby
 from rayft.actors.database.execution.database import ServerDatabase
 from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.triggers import TriggerChange
+from rayft.graph.storage.write_set import Step, WriteSet
 from rayft.graph.storage.writes.packed_changes import decode_logged, is_packed, unpack
 
-__all__ = ["PendingWriteSets", "apply_logged"]
+__all__ = ["PendingWriteSets", "apply_logged", "is_small_capture"]
 
 # The encoded size at which a batch of write sets is applied. Decoded, it is about ten times larger.
 _BYTES_MAX = 256 * 1024
+# A write set with before-images is batched up to this encoded size, as a packed one is.
+_SMALL_BYTES_MAX = 64 * 1024
 
 
 class PendingWriteSets:
@@ -46,21 +49,41 @@ def apply_logged(root: Root, write_sets: Sequence[bytes]) -> None:
     """Apply write sets of the log to a root and its change log. Raises what ``Root.apply`` does."""
     for are_packed, group in groupby(write_sets, is_packed):
         some = list(group)
-        for encoded in () if are_packed and _apply_as_one(root, some) else some:
-            write_set = decode_logged(encoded)
-            write_set.is_checked = True
-            root.apply(write_set)
+        # Packed write sets never carry data for the change log.
+        if not (are_packed and _apply_as_one(root, map(unpack, some))):
+            _apply_decoded(root, ((decode_logged(encoded), encoded) for encoded in some))
+
+
+def _apply_decoded(root: Root, logged: Iterable[tuple[WriteSet, bytes]]) -> None:
+    for are_small, group in groupby(logged, lambda pair: is_small_capture(*pair)):
+        pairs: Iterable[tuple[WriteSet, bytes]] = group
+        is_applied = False
+        if are_small:
+            pairs = list(pairs)
+            is_applied = _apply_as_one(root, [(each.steps, each.triggers) for each, _ in pairs])
+        for write_set, encoded in pairs:
+            if not is_applied:
+                write_set.is_checked = True
+                root.apply(write_set)
             root.changes = root.changes.applied(write_set, encoded)
 
 
-def _apply_as_one(root: Root, packed: list[bytes]) -> bool:
-    """Apply packed write sets as one. Return False, having changed nothing, if that fails."""
+def is_small_capture(write_set: WriteSet, encoded: bytes) -> bool:
+    """Whether a write set with before-images may be applied together with others."""
+    is_plain = write_set.entity_changes is not None and not write_set.projections
+    return bool(write_set.capture) and is_plain and len(encoded) <= _SMALL_BYTES_MAX
+
+
+def _apply_as_one(
+    root: Root, contents: Iterable[tuple[list[Step], tuple[TriggerChange, ...]]]
+) -> bool:
+    """Apply small write sets as one. Return False, having changed nothing, if that fails."""
     whole = WriteSet([], [], is_checked=True)
-    for steps, triggers in map(unpack, packed):
+    for steps, triggers in contents:
         whole.steps += steps
         whole.triggers += triggers
     try:
-        root.apply(whole)  # packed write sets never carry data for the change log
+        root.apply(whole)
     except CorruptionError:
         raise
     except GraphError:

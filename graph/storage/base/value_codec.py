@@ -47,8 +47,10 @@ from rayft.graph.limits import NESTED_LEVELS_MAX
 from rayft.graph.storage.base.zone_codec import read_zone, write_zone
 from rayft.graph.values import UUID, NumberVector
 from rayft.graph.values.nested.float_lists import MATRIX_WIDTHS, FloatLists
+from rayft.graph.values.temporal.values import NANOS_PER_DAY, UNIX_EPOCH_ORDINAL
 
 __all__ = [
+    "UtcNanos",
     "decode_value",
     "encode_value",
     "read_float_lists",
@@ -96,6 +98,16 @@ _POINT_CLASSES: dict[int, tuple[type[Point], int]] = {
 }
 # Constructing a date takes microseconds, and most written dates are today's, so they are cached.
 _date_of = lru_cache(maxsize=1024)(Date.from_ordinal)
+
+
+class UtcNanos(int):
+    """Nanoseconds since 1970, to be encoded as a date-time in UTC without a zone.
+
+    Building and encoding a ``DateTime`` takes longer than all the rest of a small write's capture.
+    """
+
+    __slots__ = ()
+    tzinfo = None
 
 
 def encode_value(value: Any) -> bytes:
@@ -207,6 +219,10 @@ def _write_structure(out: bytearray, value: Any) -> None:
             out += _U32.pack(len(text))
             out += text
             write_value(out, value[key])
+    elif type(value) is UtcNanos:
+        days, ticks = divmod(value, NANOS_PER_DAY)
+        out += _TAG_DATE_TIME.pack(_DATE_TIME, days + UNIX_EPOCH_ORDINAL, ticks)
+        write_zone(out, value)
     elif isinstance(value, DateTime):
         out += _TAG_DATE_TIME.pack(_DATE_TIME, value.to_ordinal(), value.timetz().ticks)
         write_zone(out, value)

@@ -2,42 +2,66 @@
 
 ``captured`` is called with the graph before the transaction. It gives the nodes and relationships
 that the transaction touches as a write set that would create them, in columns like any other. So a
-reader makes a small graph of them, applies the transaction to it, and compares (``changes_of``).
+reader makes a small graph of them, applies the transaction, and compares (``change_events.py``).
+
+The entities of a small transaction are read one by one. Both ways list the entities, labels and
+keys in the same order, on which the order of the labels and properties in the events depends.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from abc import ABC, abstractmethod
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import repeat
-from typing import Any
+from typing import Any, Generic, NamedTuple, TypeVar
 
 import numpy as np
 
 from rayft.graph.errors import CorruptionError
-from rayft.graph.storage.base.distinct import among, distinct, without
+from rayft.graph.storage.base.distinct import among, disjoint, distinct, without
 from rayft.graph.storage.base.value_codec import encode_value, read_value
+from rayft.graph.storage.capture.touched import CREATE, DELETE, UPDATE, Touched
 from rayft.graph.storage.cdc.change_log import FULL
-from rayft.graph.storage.schema import KEY, NODE, RELATIONSHIP
+from rayft.graph.storage.entity_changes import (
+    LabelAdded,
+    LabelRemoved,
+    NewNode,
+    NewRelationship,
+    RelationshipDeleted,
+    RelationshipValue,
+)
+from rayft.graph.storage.schema import KEY, NODE, RELATIONSHIP, Schema
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import (
     AddLabel,
     CreateNodes,
     CreateRelationships,
-    DeleteNodes,
-    DeleteRelationships,
     RemoveLabel,
-    SetNodeProperty,
-    SetRelationshipProperty,
+    Step,
     WriteSet,
 )
 from rayft.graph.storage.write_set_codec import decode, encode
+from rayft.graph.storage.writes.conflict_keys import rekeying_steps
 from rayft.graph.values.vector import IntArray, Vector
 
-__all__ = ["Before", "captured", "read_capture", "restated_capture"]
+__all__ = [
+    "Before",
+    "Extent",
+    "captured",
+    "changes_ends",
+    "read_capture",
+    "restated_capture",
+    "shows_ends",
+]
 
 # (node or relationship, label or type, properties) of a key constraint.
 KeyRule = tuple[str, str, tuple[str, ...]]
+_Ids = TypeVar("_Ids", IntArray, list[int])
+_LABEL_STEPS = frozenset((AddLabel, RemoveLabel, LabelAdded, LabelRemoved))
+_RELATIONSHIP_CHANGES = frozenset((NewRelationship, RelationshipValue, RelationshipDeleted))
+# Up to this many changes of single entities, the before-images are read without arrays.
+_FEW_CHANGES = 64  # drawn: 0..4
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,19 +77,63 @@ class Before:
     graph: WriteSet
 
 
+class Extent(NamedTuple):
+    """The existing entities of which a write set's capture has images, as ascending ids."""
+
+    nodes: IntArray  # changed or deleted
+    relationships: IntArray  # changed or deleted
+    ends: IntArray  # the other nodes of touched relationships, of which only labels and keys count
+
+    @staticmethod
+    def of(root: Root, write_set: WriteSet) -> Extent:
+        footprint = write_set.footprint()
+        nodes = footprint.nodes[root.nodes_alive(footprint.nodes)]
+        relationships = footprint.relationships[root.relationships_alive(footprint.relationships)]
+        ends = np.concatenate([footprint.attached, *root.relationship_ends(relationships)])
+        ends = without(distinct(ends), nodes)
+        return Extent(nodes, relationships, ends[root.nodes_alive(ends)])
+
+    def is_changed_by(self, other: WriteSet, schema: Schema) -> bool:
+        """Whether the capture may differ if ``other`` is applied before the captured write set."""
+        if other.has_schema or other.log_settings:
+            return True
+        footprint = other.footprint()
+        ends = footprint.nodes if changes_ends(schema, other.steps) else footprint.deleted
+        return not (
+            disjoint(self.nodes, footprint.nodes)
+            and disjoint(self.relationships, footprint.relationships)
+            and disjoint(self.ends, ends)
+        )
+
+
+def changes_ends(schema: Schema, steps: Sequence[Step]) -> bool:
+    """Whether steps may change what an event shows of a relationship's nodes: labels and keys."""
+    if not _LABEL_STEPS.isdisjoint(map(type, steps)):
+        return True
+    keys = {step.key for step in rekeying_steps(schema, steps)} if schema.has_required else set()
+    rules = schema.constraints.values() if keys else ()
+    return any(rule.kind == KEY and keys.intersection(rule.properties) for rule in rules)
+
+
+def shows_ends(changes: Sequence[Step]) -> bool:
+    """Whether some changes of single entities have events that show a relationship's nodes."""
+    return not _RELATIONSHIP_CHANGES.isdisjoint(map(type, changes))
+
+
 def captured(root: Root, write_set: WriteSet, metadata: list[Any]) -> bytes:
     """Encode the before-images for a write set that is about to be applied to ``root``.
 
     ``metadata`` is a list of property values, of which one may be a list.
     """
+    is_few = len(write_set.steps) <= _FEW_CHANGES and write_set.entity_changes is not None
+    images = (_SingleImages if is_few else _ColumnImages)(root, write_set)
     schema = root.schema
     rules = [
         (info.entity, info.label, info.properties)
-        for info in (schema.rules_for(_names_in(root, write_set)) if schema.has_required else ())
+        for info in (schema.rules_for(images.names()) if schema.has_required else ())
         if info.kind == KEY
     ]
-    graph = _Capturing(root, write_set, rules).before() if not write_set.has_schema else WriteSet()
-    return _encoded(metadata, rules, graph)
+    return _encoded(metadata, rules, WriteSet() if write_set.has_schema else images.before(rules))
 
 
 def restated_capture(data: bytes) -> bytes:
@@ -78,29 +146,6 @@ def _encoded(metadata: list[Any], rules: Sequence[KeyRule], graph: WriteSet) -> 
     flat = [[entity, label, *names] for entity, label, names in rules]
     rules_data = b"".join(map(encode_value, flat))
     return encode_value(metadata) + encode_value([len(flat)]) + rules_data + encode(graph)
-
-
-def _names_in(root: Root, write_set: WriteSet) -> Iterator[tuple[str, str]]:
-    """Yield (entity kind, name) for each label or type that a write set's events may show."""
-    nodes, relationships = [np.empty(0, np.int64)], [np.empty(0, np.int64)]
-    for op in write_set.operations:
-        if isinstance(op, CreateNodes):
-            yield from zip(repeat(NODE), op.labels)
-        elif isinstance(op, CreateRelationships):
-            yield RELATIONSHIP, op.type
-            nodes += op.sources, op.targets
-        elif isinstance(op, AddLabel):
-            yield NODE, op.label
-            nodes.append(op.ids)
-        elif isinstance(op, SetNodeProperty | RemoveLabel | DeleteNodes):
-            nodes.append(op.ids)
-        elif isinstance(op, SetRelationshipProperty | DeleteRelationships):
-            relationships.append(op.ids)
-    ids = np.concatenate(relationships)
-    ids = ids[root.relationships_alive(ids)]
-    yield from zip(repeat(RELATIONSHIP), root.names_of(RELATIONSHIP, ids))
-    ids = distinct(np.concatenate([*nodes, *root.relationship_ends(ids)]))
-    yield from zip(repeat(NODE), root.names_of(NODE, ids))
 
 
 def read_capture(data: bytes) -> Before:
@@ -117,73 +162,172 @@ def read_capture(data: bytes) -> Before:
     return Before(metadata, tuple(rules), decode(data[position:]))
 
 
-class _Capturing:
-    def __init__(self, root: Root, write_set: WriteSet, rules: Sequence[KeyRule]) -> None:
+class _Images(ABC, Generic[_Ids]):
+    """Reads the touched entities as they are before a transaction. Ids are in ascending order."""
+
+    # The members of ``Extent``.
+    _nodes: _Ids
+    _relationships: _Ids
+    _ends: _Ids
+
+    def __init__(self, root: Root, write_set: WriteSet) -> None:
         self._root = root
-        self._operations = write_set.operations
-        self._footprint = write_set.footprint()
-        self._keys = {name for entity, _, names in rules if entity == NODE for name in names}
-        self._relationship_keys = {n for e, _, names in rules if e != NODE for n in names}
-        self._found = WriteSet()
+        self._touched = Touched(write_set.steps)
 
-    def before(self) -> WriteSet:
-        """A write set that creates the touched entities as they are before the transaction."""
-        root, footprint = self._root, self._footprint
-        everything = root.changes.mode == FULL
-        relationships = footprint.relationships[root.relationships_alive(footprint.relationships)]
-        nodes = footprint.nodes[root.nodes_alive(footprint.nodes)]
-        ends = distinct(
-            np.concatenate([footprint.attached, *root.relationship_ends(relationships)])
-        )
-        ends = without(ends, nodes) if len(nodes) else ends
-        gone = distinct(self._ids(DeleteNodes))
-        whole = nodes if everything else nodes[among(nodes, gone)]
-        self._nodes(whole, None)
-        if not everything:
-            set_here = {op.key for op in self._operations if isinstance(op, SetNodeProperty)}
-            self._nodes(without(nodes, whole), set_here | self._keys)
-        self._nodes(ends[root.nodes_alive(ends)], self._keys)
-        gone = distinct(self._ids(DeleteRelationships))
-        whole = relationships if everything else relationships[among(relationships, gone)]
-        self._relationships(whole, None)
-        if not everything:
-            changed = {op.key for op in self._operations if isinstance(op, SetRelationshipProperty)}
-            self._relationships(without(relationships, whole), changed | self._relationship_keys)
-        return self._found
+    def names(self) -> Iterator[tuple[str, str]]:
+        """Yield (entity kind, name) for each label or type that the events may show."""
+        touched = self._touched
+        for step in touched.steps((NODE, CREATE)):
+            yield from zip(repeat(NODE), step.labels)
+        for step in touched.steps((RELATIONSHIP, CREATE)):
+            yield RELATIONSHIP, step.type
+        for step in touched.steps((NODE, UPDATE)):
+            if isinstance(step, AddLabel | LabelAdded):
+                yield NODE, step.label
+        yield from zip(repeat(RELATIONSHIP), self._names_of(RELATIONSHIP, self._relationships))
+        for ids in (self._nodes, self._ends):
+            yield from zip(repeat(NODE), self._names_of(NODE, ids))
 
-    def _ids(self, kind: type[DeleteNodes] | type[DeleteRelationships]) -> IntArray:
-        found = [op.ids for op in self._operations if isinstance(op, kind)]
-        return np.concatenate(found) if found else np.empty(0, dtype=np.int64)
+    def before(self, rules: Sequence[KeyRule]) -> WriteSet:
+        """A write set that creates the entities. In DIFF mode, it omits what no event shows."""
+        keys: dict[str, set[str]] = {NODE: set(), RELATIONSHIP: set()}
+        for entity, _, names in rules:
+            keys[entity].update(names)
+        steps = self._changed(NODE, self._nodes, keys[NODE])
+        steps += self._images(NODE, self._ends, keys[NODE])
+        steps += self._changed(RELATIONSHIP, self._relationships, keys[RELATIONSHIP])
+        return WriteSet(steps)
 
-    def _nodes(self, ids: IntArray, names: set[str] | None) -> None:
+    def _changed(self, entity: str, ids: _Ids, keys: set[str]) -> list[Step]:
+        if self._root.changes.mode == FULL or not len(ids):
+            return self._images(entity, ids, None)
+        deleted, updated = self._split_deleted(entity, ids)
+        shown = keys | self._touched.keys(entity)
+        return self._images(entity, deleted, None) + self._images(entity, updated, shown)
+
+    def _images(self, entity: str, ids: _Ids, keys: set[str] | None) -> list[Step]:
+        """Steps that create entities with the properties ``keys``; None stands for all."""
         if not len(ids):
-            return
+            return []
+        create = self._create_nodes if entity == NODE else self._create_relationships
+        return list(create(ids, keys))
+
+    @abstractmethod
+    def _names_of(self, entity: str, ids: _Ids) -> Iterable[str]: ...
+
+    @abstractmethod
+    def _split_deleted(self, entity: str, ids: _Ids) -> tuple[_Ids, _Ids]: ...
+
+    @abstractmethod
+    def _create_nodes(self, ids: _Ids, keys: set[str] | None) -> Iterator[Step]: ...
+
+    @abstractmethod
+    def _create_relationships(self, ids: _Ids, keys: set[str] | None) -> Iterator[Step]: ...
+
+
+class _ColumnImages(_Images[IntArray]):
+    def __init__(self, root: Root, write_set: WriteSet) -> None:
+        super().__init__(root, write_set)
+        self._nodes, self._relationships, self._ends = Extent.of(root, write_set)
+
+    def _names_of(self, entity: str, ids: IntArray) -> Iterable[str]:
+        return self._root.names_of(entity, ids)
+
+    def _split_deleted(self, entity: str, ids: IntArray) -> tuple[IntArray, IntArray]:
+        is_deleted = among(ids, distinct(self._touched.ids((entity, DELETE))))
+        return ids[is_deleted], ids[~is_deleted]
+
+    def _create_nodes(self, ids: IntArray, keys: set[str] | None) -> Iterator[Step]:
         numbers, sets = self._root.label_sets(ids)
         for number, labels in enumerate(sets):
             group = ids[numbers == number]
-            columns = self._columns(names, group, of_nodes=True)
-            self._found.steps.append(CreateNodes(group, labels, columns))
+            yield CreateNodes(group, labels, self._columns(keys, group, of_nodes=True))
 
-    def _relationships(self, ids: IntArray, names: set[str] | None) -> None:
-        if not len(ids):
-            return
+    def _create_relationships(self, ids: IntArray, keys: set[str] | None) -> Iterator[Step]:
         types = self._root.relationship_types(ids)
         for number in distinct(types).tolist():
             group = ids[types == number]
-            columns = self._columns(names, group, of_nodes=False)
+            columns = self._columns(keys, group, of_nodes=False)
             ends = self._root.relationship_ends(group)
-            kind = self._root.type_name(number)
-            self._found.steps.append(CreateRelationships(group, kind, *ends, columns))
+            yield CreateRelationships(group, self._root.type_name(number), *ends, columns)
 
     def _columns(
         self, names: set[str] | None, ids: IntArray, *, of_nodes: bool
     ) -> dict[str, Vector]:
         """Read the properties ``names`` (None: all) of ``ids``, omitting all-null columns."""
-        root, found = self._root, {}
+        root, columns = self._root, {}
         read = root.node_property if of_nodes else root.relationship_property
         held = (key for key, _ in root.keys_held(ids, of_nodes=of_nodes))
         for name in held if names is None else sorted(names):
             column = read(ids, name)
             if not column.null_mask().all():
-                found[name] = column
-        return found
+                columns[name] = column
+        return columns
+
+
+class _SingleImages(_Images[list[int]]):
+    def __init__(self, root: Root, write_set: WriteSet) -> None:
+        super().__init__(root, write_set)
+        self._nodes = sorted(filter(root.has_node, self._changed_ids(NODE)))
+        entries = {id: root.relationship_entry(id) for id in self._changed_ids(RELATIONSHIP)}
+        self._entries = {id: entry for id, entry in entries.items() if entry is not None}
+        self._relationships = sorted(self._entries)
+        ends = {end for entry in self._entries.values() for end in entry[1:]}
+        for step in self._touched.steps((RELATIONSHIP, CREATE)):
+            ends.update((step.source, step.target))
+        self._ends = sorted(filter(root.has_node, ends.difference(self._nodes)))
+
+    def _changed_ids(self, entity: str) -> set[int]:
+        return {*self._touched.id_list((entity, UPDATE)), *self._touched.id_list((entity, DELETE))}
+
+    def _names_of(self, entity: str, ids: list[int]) -> Iterable[str]:
+        if entity == NODE:
+            return [label for id in ids for label in self._root.labels_of(id)]
+        return [self._entries[id][0] for id in ids]
+
+    def _split_deleted(self, entity: str, ids: list[int]) -> tuple[list[int], list[int]]:
+        deleted = set(self._touched.id_list((entity, DELETE)))
+        return [id for id in ids if id in deleted], [id for id in ids if id not in deleted]
+
+    def _create_nodes(self, ids: list[int], keys: set[str] | None) -> Iterator[Step]:
+        groups: dict[tuple[str, ...], list[int]] = {}
+        for id in ids:
+            groups.setdefault(self._root.labels_of(id), []).append(id)
+        is_ordered = len(groups) > 1 and (keys != set() or self._may_show_several_labels(groups))
+        for labels in self._root.label_sets(np.array(ids, np.int64))[1] if is_ordered else groups:
+            group = groups[labels]
+            for id, values in zip(group, self._values(keys, group, of_nodes=True), strict=True):
+                yield NewNode(id, labels, values)
+
+    def _may_show_several_labels(self, label_sets: Iterable[tuple[str, ...]]) -> bool:
+        """Whether an event may list two of these labels, so that their order matters."""
+        created = [step.labels for step in self._touched.steps((NODE, CREATE))]
+        return bool(self._touched.labels()) or max(map(len, [*label_sets, *created])) > 1
+
+    def _create_relationships(self, ids: list[int], keys: set[str] | None) -> Iterator[Step]:
+        groups: dict[str, list[int]] = {}
+        for id in ids:
+            groups.setdefault(self._entries[id][0], []).append(id)
+        for type in sorted(groups, key=self._root.type_names.ids.__getitem__):
+            group = groups[type]
+            for id, values in zip(group, self._values(keys, group, of_nodes=False), strict=True):
+                yield NewRelationship(id, *self._entries[id], values)
+
+    def _values(
+        self, names: set[str] | None, ids: list[int], *, of_nodes: bool
+    ) -> list[dict[str, Any]]:
+        """Read the properties ``names`` (None: all). The first entity names the keys of all."""
+        root = self._root
+        if names is None:
+            rows = [*map(root.node_properties if of_nodes else root.relationship_properties, ids)]
+        else:
+            reader = root.node_reader if of_nodes else root.relationship_reader
+            readers = [(name, reader(name)) for name in sorted(names)]
+            rows = [
+                {name: value for name, read in readers if (value := read(id)) is not None}
+                for id in ids
+            ]
+        if len(rows) > 1:
+            order = root.key_names.ids.__getitem__ if names is None else None
+            rows[0] = {key: rows[0].get(key) for key in sorted(set().union(*rows), key=order)}
+        return rows

@@ -11,20 +11,12 @@ from typing import Any
 
 import numpy as np
 
-from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.base.value_codec import encode_value
 from rayft.graph.storage.capture.change_capture import Before, read_capture
+from rayft.graph.storage.capture.touched import Touched
 from rayft.graph.storage.schema import NODE, RELATIONSHIP
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import (
-    AddLabel,
-    CreateNodes,
-    CreateRelationships,
-    DeleteNodes,
-    DeleteRelationships,
-    RemoveLabel,
-    SetNodeProperty,
-    SetRelationshipProperty,
     WriteSet,
 )
 from rayft.graph.storage.write_set_codec import decode
@@ -38,8 +30,6 @@ CREATED, UPDATED, DELETED = "c", "u", "d"
 
 # The batch size, in entities, for building events.
 _PAGE = 256  # drawn: 1..16
-_OF_NODES = (CreateNodes, SetNodeProperty, AddLabel, RemoveLabel, DeleteNodes)
-_OF_RELATIONSHIPS = (CreateRelationships, SetRelationshipProperty, DeleteRelationships)
 
 Event = dict[str, Any]
 _Entity = Node | Relationship
@@ -72,7 +62,8 @@ class LoggedTransaction:
             old.apply(self._before.graph)
         new = old.fork()
         new.apply(WriteSet(self._write_set.steps))
-        nodes, relationships = self._touched(_OF_NODES), self._touched(_OF_RELATIONSHIPS)
+        touched = Touched(self._write_set.steps)
+        nodes, relationships = touched.entities(NODE), touched.entities(RELATIONSHIP)
         nodes_there, relationships_there = new.nodes_alive(nodes), new.relationships_alive
         kept = relationships_there(relationships)
         for ids in _pages(nodes[nodes_there]):
@@ -83,12 +74,6 @@ class LoggedTransaction:
             yield from self._relationship_events(old, new, ids, whole)
         for ids in _pages(nodes[~nodes_there]):
             yield from self._node_events(old, new, ids, whole)
-
-    def _touched(self, kinds: tuple[type, ...]) -> IntArray:
-        operations: Any = [op for op in self._write_set.operations if isinstance(op, kinds)]
-        if not operations:
-            return np.empty(0, dtype=np.int64)
-        return distinct(np.concatenate([op.ids for op in operations]))
 
     def _node_events(self, old: Root, new: Root, ids: IntArray, whole: bool) -> Iterator[Event]:
         was, is_there = old.nodes_alive(ids).tolist(), new.nodes_alive(ids).tolist()

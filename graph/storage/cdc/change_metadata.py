@@ -9,11 +9,15 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any, Final, Generic, TypeVar
 
 from neo4j.time import DateTime
 
+from rayft.graph.storage.base.value_codec import UtcNanos
+
 __all__ = ["ChangeMetadata"]
+
+_Time = TypeVar("_Time", DateTime, UtcNanos)
 
 # A property cannot hold a map, so a value is encoded as one of these tags and a payload.
 _MAP: Final = "map"  # followed by the number of entries, and each key with its value
@@ -22,7 +26,7 @@ _PLAIN: Final = "value"  # followed by the value
 
 
 @dataclass(frozen=True, slots=True)
-class ChangeMetadata:
+class ChangeMetadata(Generic[_Time]):
     """Who made a captured transaction, when and from where.
 
     The times are in UTC, without a zone. An address that is not known is empty.
@@ -31,8 +35,8 @@ class ChangeMetadata:
     user: str
     server: int
     mode: str
-    started: DateTime
-    committed: DateTime
+    started: _Time
+    committed: _Time
     client_metadata: Mapping[str, Any]
     client_address: str = ""
     gateway_address: str = ""
@@ -46,7 +50,7 @@ class ChangeMetadata:
         return [*common, flat, self.client_address, self.gateway_address, *last]
 
     @staticmethod
-    def of(values: list[Any]) -> ChangeMetadata:
+    def of(values: list[Any]) -> ChangeMetadata[DateTime]:
         """Decode the metadata from its list of values, in any format version."""
         user, server, mode, started, committed, flat, *later = values
         items = iter(flat)

@@ -1,9 +1,9 @@
 """Change data capture on the leader: records before-images, and replays changes on a standby.
 
-While changes are captured, each transaction runs by itself, and not together with others like it.
-So each one has a write set, a user and a time of its own. The before-images of the entities that it
-touches travel with the write set through the log (``graph/storage/cdc/``). Followers only append
-them to their change log.
+While changes are captured, each transaction has a write set, a user and a time of its own, even if
+it is applied together with others. The before-images of the entities that it touches travel with
+the write set through the log (``graph/storage/cdc/``). Followers only append them to their change
+log.
 
 A standby database applies the write sets of its source unchanged and in order, so both have the
 same change log with the same identifiers. The standby's newest identifier thus records its
@@ -12,7 +12,7 @@ progress, and is written atomically with the changes.
 
 from __future__ import annotations
 
-from datetime import timedelta
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from rayft._lazy_modules import LazyModule
@@ -26,23 +26,27 @@ from rayft.actors.database.rpc.requests import Begin, ChangeLog
 from rayft.bolt.records import decode_parameters
 from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.library.procedures.cdc_procedures import identifier
+from rayft.graph.storage.base.value_codec import UtcNanos
 from rayft.graph.storage.capture.change_capture import captured
 from rayft.graph.storage.cdc.change_log import LogSettings
 from rayft.graph.storage.cdc.change_metadata import ChangeMetadata
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import decode, encode
-from rayft.graph.values.temporal.values import date_time_of
+from rayft.graph.values.temporal.values import epoch_nanos
 
 if TYPE_CHECKING:
     from rayft.graph.storage import old_zones
 else:
     old_zones = LazyModule("rayft.graph.storage.old_zones")
 
-__all__ = ["capture", "check_not_following", "write_sets_of"]
+__all__ = ["Capture", "capture", "check_not_following", "write_sets_of"]
 
 # Pairs of a write set and its encoding, in the order in which they are applied.
 WriteSets = list[tuple[WriteSet, bytes]]
+
+# ``capture`` for one server: it takes the graph before a write set, the write set and its author.
+Capture = Callable[[Root, WriteSet, RequestContext], None]
 
 _ARGUMENT_ERROR = "Neo.ClientError.Statement.ArgumentError"
 
@@ -59,8 +63,9 @@ def capture(
     request, began_at = author.request, author.received
     if (transaction := author.transaction) is not None:
         request, began_at = transaction.request, transaction.began_at
-    now = date_time_of(runtime.now())
-    began = now - timedelta(seconds=max(0.0, runtime.clock() - began_at))
+    now = UtcNanos(epoch_nanos(runtime.now()))
+    elapsed_us = round(max(0.0, runtime.clock() - began_at) * 1_000_000)
+    began = UtcNanos(now - 1_000 * elapsed_us)
     mode = before.changes.mode
     metadata = ChangeMetadata(
         guard.name(request),

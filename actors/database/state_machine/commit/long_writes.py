@@ -10,6 +10,8 @@ uncommitted writes. Its states are:
                 statement wait behind it in a line, and count as younger (``admission/line.py``)
     running     other writes go on, unless they would disturb its read set (``ReadSet``);
                 those are *held* until it has ended
+    capturing   if changes are captured, a query thread reads its before-images from the head. From
+                now on, writes that would change those are held, too
     finished    its fork catches up with the other writes, and becomes the head
                 (``graph/storage/write_fork.py``)
 
@@ -26,7 +28,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from math import inf
 
@@ -42,6 +44,7 @@ from rayft.actors.database.execution.query_threads import give_way
 from rayft.actors.database.execution.runtime import Runtime, Task
 from rayft.actors.database.execution.scheduler import Scheduler
 from rayft.actors.database.execution.stages import Event
+from rayft.actors.database.state_machine.commit.cdc import Capture
 from rayft.actors.database.state_machine.commit.runs import (
     WriteRunner,
     applied,
@@ -52,6 +55,8 @@ from rayft.actors.database.state_machine.commit.triggers import Supervision
 from rayft.actors.database.state_machine.commit.write import Write, WritePart
 from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.gds.writing import is_blind, without_deleted_nodes
+from rayft.graph.storage.capture.change_capture import Extent
+from rayft.graph.storage.cdc.change_log import OFF
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_fork import WriteFork
 from rayft.graph.storage.write_set import WriteSet
@@ -95,6 +100,9 @@ class WriteAttempt:
     work: float = 0.0  # the estimated cost of applying the write set
     fork: WriteFork | None = None
     own: Root | None = None  # ``start`` with the writes of a COMMIT, if that was cheap to make
+    # The entities whose before-images the write needs; None if the pipeline is to capture them.
+    extent: Extent | None = None
+    is_guarded: bool = False  # whether the capture has begun, so that ``extent`` must not change
     # Caches, for each older attempt, whether this one changes data that the older one reads.
     disturbs: dict[WriteAttempt, bool] = field(default_factory=dict)
 
@@ -119,6 +127,17 @@ class WriteAttempt:
         if (remaining := without_deleted_nodes(part.write_set, head)) is not part.write_set:
             part.write_set, part.encoded, self.fork = remaining, b"", None
             self.write.parts = () if remaining.empty else (part,)
+
+    def is_capture_changed_by(self, write_set: WriteSet, head: Root) -> bool:
+        extent = self.extent if self.is_guarded else None
+        return extent is not None and extent.is_changed_by(write_set, head.schema)
+
+    def drop_capture(self) -> None:
+        """Discard before-images that are out of date, and leave the capture to the pipeline."""
+        part = self.part
+        part.write_set = replace(part.write_set, capture=b"")
+        part.encoded, part.is_captured = b"", False
+        self.extent, self.is_guarded = None, False
 
     def in_place_of(self, head: Root) -> Root | None:
         """Return ``head`` with this write applied, made from the attempt's fork.
@@ -169,12 +188,14 @@ class LongWrites:
         context_of: ContextOf,
         submit: Callable[[Task], None],
         runner: WriteRunner,
+        capture: Capture,
     ) -> None:
         self._runtime = runtime
         self._scheduler = scheduler
         self._context_of = context_of
         self._submit = submit
         self.runner = runner
+        self._capture = capture
         self.writes: list[LongWrite] = []  # the oldest first
         self.held: list[RequestContext] = []
         # By tenant and plan. A line exists as long as a write in ``writes`` has its key.
@@ -287,8 +308,12 @@ class LongWrites:
     # ----------------------------------------------------------------- other writes
 
     def are_disturbed_by(self, database: ServerDatabase, write_set: WriteSet) -> bool:
-        """Whether a write set would change the outcome of a long write, and so must wait."""
-        return any(write.is_disturbed_by(write_set) for write in self.of(database))
+        """Whether a write set would change a long write's outcome or capture, and so must wait."""
+        return any(
+            write.is_disturbed_by(write_set)
+            or (write.attempt and write.attempt.is_capture_changed_by(write_set, database.head))
+            for write in self.of(database)
+        )
 
     def hold(self, context: RequestContext) -> None:
         """Hold back a write that has had no effect yet, until a long write has ended."""
@@ -302,6 +327,8 @@ class LongWrites:
             attempt = write.attempt
             if attempt is None:
                 continue
+            if attempt.is_capture_changed_by(write_set, database.head):  # this write cannot wait
+                attempt.drop_capture()
             attempt.missed_bytes += size
             attempt.missed_work += _work(write_set)
             if attempt.missed_bytes > limits.MISSED_BYTES_MAX:
@@ -357,7 +384,10 @@ class LongWrites:
             for part in attempt.write.parts:
                 give_way()
                 root, attempt.write.applied = applied(attempt.write, attempt.start), None
-                part.encoded = encode(part.write_set, matrices=True)
+                if attempt.start.changes.mode == OFF:
+                    part.encoded = encode(part.write_set, matrices=True)
+                else:
+                    attempt.extent = Extent.of(attempt.start, part.write_set)
                 attempt.work = inf if part.write_set.has_schema else _work(part.write_set)
                 # Compact the fork here: the head is not compacted while a long write runs, and the
                 # next long write may begin right after this one.
@@ -429,10 +459,46 @@ class LongWrites:
                 assert context.transaction is not None, "every long write belongs to one"
                 attempt.write.waits_for_locks = not context.transaction.has_outside_effects
 
+    # ----------------------------------------------------------------- change capture
+
+    def _begin_capture(self, write: LongWrite, attempt: WriteAttempt) -> None:
+        """Have a query thread capture a finished write, if its database captures changes."""
+        head = write.context.database.head
+        if head.changes.mode == OFF:
+            attempt.drop_capture()
+            return
+        attempt.finished, attempt.is_guarded = False, True
+        run = partial(self._run_capture, attempt, head.fork(), replace(attempt.part.write_set))
+        self._scheduler.long(run, write.context, is_urgent=True)
+
+    def _run_capture(
+        self, attempt: WriteAttempt, before: Root, write_set: WriteSet, context: RequestContext
+    ) -> None:
+        """Add before-images to a copy of a write set, and encode it, in a query thread."""
+        encoded = b""
+        try:
+            self._capture(before, write_set, context)
+            give_way()
+            encoded = encode(write_set)
+        except GraphError as error:
+            attempt.error = error.with_traceback(None)
+        except Exception as error:
+            attempt.error = error
+        self._submit(partial(self._captured, attempt, write_set, encoded))
+
+    def _captured(self, attempt: WriteAttempt, write_set: WriteSet, encoded: bytes) -> None:
+        attempt.finished = True
+        if attempt.is_guarded and attempt.error is None:
+            part = attempt.part
+            part.write_set, part.encoded, part.is_captured = write_set, encoded, True
+
     # ----------------------------------------------------------------- ending
 
     def ready(self) -> LongWrite | None:
-        """The oldest long write that has finished, and need not wait for an older one."""
+        """The oldest long write that has finished, and need not wait for an older one.
+
+        Such a write is captured first. That is left to the last, because it holds up other writes.
+        """
         for write in self.writes:
             attempt = write.attempt
             if attempt is None or not attempt.finished:
@@ -442,7 +508,12 @@ class LongWrites:
             if attempt.error is not None or not any(self._waits(attempt, older)):
                 if is_blind(attempt.part.write_set) and write.context.database.is_available:
                     attempt.leave_out_deleted(write.context.database.head)
-                return write
+                lacks_capture = attempt.extent is not None and not attempt.is_guarded
+                is_accepted = attempt.error is None and write.context.database.is_available
+                if lacks_capture and is_accepted and attempt.write.parts:
+                    self._begin_capture(write, attempt)
+                if attempt.finished:
+                    return write
         return None
 
     @staticmethod

@@ -29,16 +29,18 @@ from rayft.actors.database.execution.isolation.conflicts import write_conflict
 from rayft.actors.database.execution.isolation.key_set import KeySet
 from rayft.actors.database.execution.isolation.missed_writes import MissedWrites
 from rayft.actors.database.execution.scheduler import Overran
+from rayft.actors.database.state_machine.commit.cdc import Capture
 from rayft.actors.database.state_machine.commit.entry import DraftEntry
 from rayft.actors.database.state_machine.commit.long_writes import LongWrites
-from rayft.actors.database.state_machine.commit.write import Write
-from rayft.actors.database.state_machine.gathered import apply_logged
+from rayft.actors.database.state_machine.commit.write import Write, WritePart
+from rayft.actors.database.state_machine.gathered import apply_logged, is_small_capture
 from rayft.actors.database.state_machine.index_formats import check_index_formats
 from rayft.actors.database.state_machine.room_watch import RoomWatch
 from rayft.graph.authorization.restricted.view import restricted
 from rayft.graph.errors import ErrorText, GraphError, LimitError
 from rayft.graph.gds.writing import is_blind
 from rayft.graph.storage.base.zone_codec import may_mislead_release, writing_for_release
+from rayft.graph.storage.capture.change_capture import changes_ends, shows_ends
 from rayft.graph.storage.cdc.change_log import OFF
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import CreateIndex, Step, WriteSet
@@ -75,7 +77,7 @@ class CommitPipeline:
         self,
         database: ServerDatabase,
         entry: DraftEntry,
-        capture: Callable[[Root, WriteSet, RequestContext], None],
+        capture: Capture,
         room: RoomWatch,
         long_writes: LongWrites,
         would_stage: Callable[[ServerDatabase, int], bool],
@@ -90,6 +92,8 @@ class CommitPipeline:
         self._unapplied: list[RequestContext] = []
         self._steps: list[Step] = []  # the steps of the unapplied writes
         self._claimed: set[bytes] = set()  # the unique keys that the unapplied writes take
+        self._unlogged: list[WritePart] = []  # those unapplied writes that have before-images
+        self._changes_ends = False  # whether ``changes_ends`` holds for any of those
         self.entry = entry
         self._capture = capture
         self._room = room
@@ -101,13 +105,18 @@ class CommitPipeline:
         """The graph with all accepted writes. It is read-only, and valid until the next write."""
         if self._unapplied:
             authors, whole = self._unapplied, WriteSet(self._steps, [], is_checked=True)
+            unlogged = self._unlogged
             self._unapplied, self._steps, self._claimed = [], [], set()
+            self._unlogged, self._changes_ends = [], False
             if self.base is self.database.head:
                 self.base = self.base.fork()
             try:
                 self.base.apply(whole)
             except Exception:
                 self._drop_unappliable(authors)
+            else:
+                for part in unlogged:
+                    self.base.changes = self.base.changes.applied(part.write_set, part.encoded)
         return self.base
 
     def _drop_unappliable(self, authors: list[RequestContext]) -> None:
@@ -173,14 +182,20 @@ class CommitPipeline:
             self._note_missed(write)
         if root is None:
             assert write.author is not None, "only transactions wait"
-            self._unapplied.append(write.author)
-            self._steps += write.parts[0].write_set.steps
-            self._claimed.update(*claims.values())
+            self._defer(write.author, write.parts[0], claims)
         else:
             assert not self._unapplied, "a fork is made of the newest graph"
             self.base = root
         if write.own_keys is not None:
             long_writes.runner.firer.note_given_up(database, write.parts[0].write_set)
+
+    def _defer(self, author: RequestContext, part: WritePart, claims: Claims) -> None:
+        self._unapplied.append(author)
+        self._steps += part.write_set.steps
+        self._claimed.update(*claims.values())
+        if part.write_set.capture:
+            self._unlogged.append(part)
+            self._changes_ends |= changes_ends(self.base.schema, part.write_set.steps)
 
     # ----------------------------------------------------------------- the steps, in their order
 
@@ -217,8 +232,10 @@ class CommitPipeline:
         fork, size = None, 0
         for part in write.parts:
             write_set = part.write_set
-            if author is not None:
-                self._capture(fork or self.newest(), write_set, author)
+            if author is not None and not part.is_captured:
+                # The transaction keeps its own write set, which it may submit again.
+                part.write_set = write_set = write_set.copy()
+                self._capture(fork or self._graph_before(write), write_set, author)
                 part.encoded = b""
             if self._log_format < formats.NEWEST and write_set.has_schema:
                 indexes = (step.spec for step in write_set.steps if isinstance(step, CreateIndex))
@@ -234,13 +251,25 @@ class CommitPipeline:
                 raise Overran
             self._room.admit(self.database, write_set, len(part.encoded))
             if given is None:
-                if may_wait and is_packed(part.encoded) and not write_set.triggers:
+                is_small = is_packed(part.encoded) or is_small_capture(write_set, part.encoded)
+                if may_wait and is_small and not write_set.triggers:
                     return None
                 fork = fork or self.newest().fork()
                 restricted(fork, write.restrictions, writes=True).apply(write_set)
             root: Root = given or fork  # type: ignore[assignment]  # one of them is set
             root.changes = root.changes.applied(write_set, part.encoded)
         return root
+
+    def _graph_before(self, write: Write) -> Root:
+        """A graph in which a write's before-images are the same as in the newest one.
+
+        A small write that passed the conflict check changes no entity of the unapplied writes. But
+        those may have changed the labels or keys of the nodes at its relationships.
+        """
+        changes = write.parts[0].write_set.entity_changes
+        if write.snapshot is None or changes is None or not write.is_transaction:
+            return self.newest()
+        return self.newest() if self._changes_ends and shows_ends(changes) else self.base
 
     def _check_constraints(self, write: Write) -> Claims:
         """Check a small write's constraints, and return the unique keys that it takes.

@@ -23,6 +23,8 @@ class WritePart(Struct):
     entities: ConflictKeys
     unique: ConflictKeys | None = None
     encoded: bytes = b""
+    # Whether the write set has before-images of the newest graph already, as a long write's may.
+    is_captured: bool = False
 
     @staticmethod
     def of(write_set: WriteSet, before: Root, encoded: bytes = b"") -> WritePart:

@@ -104,7 +104,9 @@ class Writer:
         context_of = executor.context_of
         self.firer = Firer(executor.binder, users, context_of, executor.memory, self._clock)
         runner = WriteRunner(context_of, self.firer)
-        self.long_writes = LongWrites(runtime, executor.scheduler, context_of, host.submit, runner)
+        self.long_writes = LongWrites(
+            runtime, executor.scheduler, context_of, host.submit, runner, self._capture
+        )
         # The version of the last proposal that changes the database directory.
         self._directory_version = 0
         self.room = RoomWatch(replica, replica.databases, host, executor.memory, self._clock)
@@ -309,8 +311,7 @@ class Writer:
         has_others = self._has_others()
         if not (has_others or len(self._host.voters()) > 1) or self.room.disk_refusal:
             return False
-        is_final = database.head.changes.mode == OFF  # or the capture encodes it again
-        return is_final and self._staging.is_worthwhile(size, has_others=has_others)
+        return self._staging.is_worthwhile(size, has_others=has_others)
 
     def _gains_by_staging(self, database: ServerDatabase, attempt: WriteAttempt) -> bool:
         """Whether to propose a write set in parts, because one entry would delay other writes.
@@ -318,8 +319,10 @@ class Writer:
         A write set is staged only if it will be accepted, and will not be encoded again.
         """
         size = len(attempt.part.encoded)
+        is_final = attempt.part.is_captured or database.head.changes.mode == OFF
         if (
             attempt.error is not None
+            or not is_final
             or not database.is_open
             or not self._would_stage(database, size)
         ):

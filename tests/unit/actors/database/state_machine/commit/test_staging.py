@@ -13,6 +13,8 @@ from rayft.actors.database.state_machine.committed_entries import whole_count
 from rayft.actors.database.state_machine.log_commands import StagedPart
 from rayft.actors.raft.ready import RefusalReason
 from rayft.graph.errors import CorruptionError, GraphError
+from tests.unit.actors.database.state_machine.commit.test_change_log import ask, rows
+from tests.unit.actors.database.state_machine.commit.test_change_log import changes as changes_after
 from tests.unit.actors.database.state_machine.commit.test_long_writes import LONG, SMALL, Bench
 
 PART_BYTES = 1_000
@@ -163,3 +165,86 @@ def test_parts_that_do_not_fit_together_are_damage():
     with pytest.raises(CorruptionError, match="should hold 2 bytes"):
         parts.take(2)
     assert parts.take(3) == b"abc"
+
+
+# ------------------------------------------------------------------------------ change capture
+
+CAPTURED = (
+    "MATCH (p:P {id: 1}), (c:C {id: 1}) SET p.linked = true "
+    "CREATE (p)-[:NEW {text: apoc.text.repeat('x', 4500)}]->(c)" + LONG
+)
+
+
+def set_capture(bench, mode):
+    request = ask(bench.machines, mode=mode)
+    one_round(bench)
+    return request
+
+
+def with_captured_write(bench, meanwhile=()):
+    """Start a large write, and return it when its first part is committed."""
+    set_capture(bench, "FULL")
+    large = bench.write(CAPTURED)
+    for query in meanwhile:
+        assert bench.status(bench.write(query)) is Status.DONE
+    for _ in ("run", "capture"):
+        bench.run_readers()
+        one_round(bench)
+    assert 0 < staged(bench) < 4_500 and large.id not in bench.replies
+    return large
+
+
+def events(bench):
+    ((earliest,),) = rows(bench.machines, "CALL db.cdc.earliest()")
+    leader, follower = (changes_after(bench.machines, earliest, server) for server in (1, 2))
+    assert leader == follower
+    return [(number, event) for _, number, _, _, event in leader]
+
+
+def serial_events(*queries, mode="FULL"):
+    serial = Bench()
+    set_capture(serial, mode)
+    for query in queries:
+        assert serial.status(serial.write(query.removesuffix(LONG))) is Status.DONE
+    return events(serial)
+
+
+@pytest.mark.fixed_ids
+@pytest.mark.parametrize(
+    ("query", "waits"),
+    [
+        (SMALL["weigh M"], False),
+        (SMALL["count"], False),  # no event shows this property of the relationship's node
+        (SMALL["set other"], True),
+        ("MATCH (c:C {id: 1}) SET c:Shown", True),
+    ],
+)
+def test_a_captured_write_is_staged_and_holds_only_changes_of_its_images(bench, query, waits):
+    earlier = "MATCH (p:P {id: 1}) SET p.early = 1"
+    large = with_captured_write(bench, [earlier])
+    small = bench.machines.write(query)
+    assert one_round(bench) < 2 * PART_BYTES
+    assert (small.id not in bench.replies) is waits and large.id not in bench.replies
+    before = len(bench.machines.log)
+    bench.finish()
+    assert sum(len(entry.data) for entry in bench.machines.log[before:]) < 5_000
+    assert bench.status(large) is bench.status(small) is Status.DONE and not staged(bench)
+    order = (CAPTURED, query) if waits else (query, CAPTURED)
+    assert events(bench) == serial_events(earlier, *order)
+
+
+@pytest.mark.fixed_ids
+def test_a_write_that_cannot_wait_makes_a_staged_one_capture_again(bench):
+    large = with_captured_write(bench)
+    set_capture(bench, "DIFF")
+    bench.finish()
+    assert bench.status(large) is Status.DONE
+    assert events(bench) == serial_events(CAPTURED, mode="DIFF")
+
+
+def test_a_staged_write_is_not_captured_if_the_capture_has_ended(bench):
+    large = with_captured_write(bench)
+    set_capture(bench, "OFF")
+    bench.finish()
+    assert bench.status(large) is Status.DONE and len(texts(bench)) == 1
+    assert [replica.database.view().changes.size for replica in replicas(bench)] == [0, 0]
