@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Any
 
 from rayft._lazy_modules import LazyModule
 from rayft.graph.authorization.restricted.view import restricted, stored_root
+from rayft.graph.authorization.restricted.writes import CheckedWrites
 from rayft.graph.cypher.codegen import NEVER, Policy
 from rayft.graph.cypher.operators.base import Execution, by_bytes
 from rayft.graph.cypher.operators.profile import Profile, ProfiledBudget
@@ -178,12 +179,15 @@ class Transaction:
     @property
     def root(self) -> Root:
         """The graph as the transaction sees it. Pending changes are applied now."""
+        self._apply_pending()
+        return self.base
+
+    def _apply_pending(self) -> None:
         self._overlay = None
         if self._pending is not None:
             self._own_root()
             self.base.apply(self._pending, partial=self._explicit)
             self._pending = None
-        return self.base
 
     @property
     def fork(self) -> Root | None:
@@ -378,12 +382,15 @@ class Transaction:
         if memory is not None and memory.refusing and growth_bytes(self.base, write_set):
             self._overlay = None
             return None  # the statement is rerun by the operators, which report the error
-        if self._pending is not None:
+        may_wait = self._explicit or self._shared
+        if may_wait and isinstance(self.base, CheckedWrites):
+            may_wait = self.base.surely_accepts(write_set, partial=self._explicit)
+        if may_wait and self._pending is not None:
             self._pending.extend(write_set)
-        elif (self._explicit or self._shared) and self.limits.restrictions is None:
+        elif may_wait:
             self._pending = write_set
-        else:  # apply now: only the user's view can check privileges and hidden unique keys
-            self._overlay = None
+        else:
+            self._apply_pending()
             self._own_root()
             try:
                 self.base.apply(write_set, partial=self._explicit)

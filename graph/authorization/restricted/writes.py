@@ -2,6 +2,11 @@
 
 Every change of a graph is a step of a write set, whether a clause, a procedure or generated code
 has made it. So these checks cover all of them. A kind of step that is not known here is refused.
+
+A small write may stay pending in an overlay, which shows what the user must see: the visible data
+as it was, and the transaction's own writes. But an overlay knows neither privileges nor the unique
+keys of hidden entities. So a write stays pending only if it surely passes those checks, and is
+applied at once in any doubt.
 """
 
 from __future__ import annotations
@@ -25,7 +30,9 @@ from rayft.graph.errors import (
 )
 from rayft.graph.storage import entity_changes as e
 from rayft.graph.storage import write_set as w
-from rayft.graph.storage.schema import NODE
+from rayft.graph.storage.base.nested_values import values_at
+from rayft.graph.storage.index.sort_keys import equality_key
+from rayft.graph.storage.schema import NODE, RELATIONSHIP
 from rayft.graph.storage.store import Root
 from rayft.graph.values.vector import IntArray, Vector
 
@@ -174,6 +181,88 @@ class CheckedWrites:
         for change in changes:
             if change.of_nodes and change.action is GraphAction.CREATE:
                 self._visible.note_new_nodes(change.ids, change.names)
+
+    # ----------------------------------------------------------------- pending writes
+
+    def surely_accepts(self, write_set: w.WriteSet, *, partial: bool) -> bool:
+        """Whether ``apply`` would find nothing wrong with an overlay's write set that the overlay
+        has not ruled out itself. Earlier write sets that passed this test may still be pending.
+        """
+        may, root = self._restrictions, self._root
+        # Only ``apply`` redacts the error of a required property, and guards a branch.
+        if not may.sets_hidden or (root.schema.has_required and not partial):
+            return False
+        try:
+            return all(map(self._surely_accepts, write_set.steps))
+        except GraphError:
+            return False
+
+    def _surely_accepts(self, step: w.Step) -> bool:
+        if isinstance(step, e.NewNode):
+            is_accepted = self._has_free_keys(step)
+        elif isinstance(step, e.NewRelationship):
+            indexes = self._root.schema.on_type(step.type)
+            is_accepted = not any(index.unique for index in indexes)
+            is_accepted &= self._is_unhidden(step.source, True)
+            is_accepted &= self._is_unhidden(step.target, True)
+        elif isinstance(step, (e.NodeValue, e.RelationshipValue)):
+            is_accepted = self._surely_sets(step.id, isinstance(step, e.NodeValue), step.key)
+        else:
+            return False
+        if is_accepted and self._restrictions.limits_writes:
+            change = _CHANGES[type(step)](step)
+            self._check_privileges(change, [change])
+            self._check_names(change)
+        return is_accepted
+
+    def _is_unhidden(self, owner: int, of_nodes: bool) -> bool:
+        """Whether an entity is visible, or is not in the root because its creation is pending."""
+        exists = self._root.has_node if of_nodes else self._root.has_relationship
+        return self._visible.value_test((), of_nodes)(owner) or not exists(owner)
+
+    def _has_free_keys(self, node: e.NewNode) -> bool:
+        """Whether no stored node, hidden or not, has one of a new node's unique keys."""
+        root = self._root
+        for label in node.labels:
+            for index in root.schema.by_label.get(label, ()):
+                if index.unique:
+                    info = index.info
+                    values = [*map(node.properties.get, info.top_keys)]
+                    values = values_at(info.properties, values) if info.has_paths else values
+                    if root.lookup_key(index, equality_key(values)):
+                        return False
+        return True
+
+    def _surely_sets(self, owner: int, of_nodes: bool, key: str) -> bool:
+        """Whether a property is no unique key, and the root can tell who may set it."""
+        root, entity = self._root, NODE if of_nodes else RELATIONSHIP
+        is_indexed = root.schema.is_indexed(key, entity)
+        if not (root.has_node(owner) if of_nodes else root.has_relationship(owner)):
+            # The creation is pending, so the root knows neither the labels nor the type.
+            rule = self._restrictions.rule(GraphAction.SET_PROPERTY, of_nodes=of_nodes, key=key)
+            return rule.allows_all and not is_indexed
+        indexes = root.schema.concerned(key, entity, root.names_of, owner) if is_indexed else ()
+        return not any(index.unique for index in indexes) and self._is_unhidden(owner, of_nodes)
+
+    def keeps_visibility(self, steps: Iterable[w.Step]) -> bool:
+        """Whether a new transaction after these steps would see the same as the one that made them.
+
+        That is so if the user may read all that they write, and no rule tests any of it.
+        """
+        rules = self._visible.rules
+        for step in steps:
+            change = _CHANGES[type(step)](step)
+            of_nodes, names = change.of_nodes, change.names
+            key_rules = [*filter(None, [rules.key(key, of_nodes) for key in change.keys])]
+            if change.action is GraphAction.CREATE:
+                traversal = rules.nodes if of_nodes else rules.relationships
+                if not all(rule.allows(names) for rule in (traversal, *key_rules)):
+                    return False
+            elif change.action is not GraphAction.SET_PROPERTY or key_rules:
+                return False
+            if not rules.condition_keys.isdisjoint(change.keys):
+                return False
+        return True
 
     # ----------------------------------------------------------------- privileges
 

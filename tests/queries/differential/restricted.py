@@ -15,7 +15,7 @@ import argparse
 import re
 import sys
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from random import Random
 from typing import Any, NamedTuple
@@ -45,7 +45,7 @@ from tests.queries.differential.restricted_statements import (
 )
 from tests.queries.differential.shapes import shaped
 
-__all__ = ["check_seed"]
+__all__ = ["check_seed", "run_seeds"]
 
 _FORBIDDEN = "Neo.ClientError.Security.Forbidden"
 _WORDS = ("red", "green", "blue", "grey")
@@ -263,9 +263,8 @@ class _Outcome:
 def _run(engine: Engine, root: Root, texts: list[str], limits: QueryLimits) -> _Outcome:
     """Run statements as one transaction, which is explicit if there are several."""
     ids, explicit = IdAllocator(100, 100), len(texts) > 1
-    transaction = Transaction(
-        engine, root.fork(), ids, now=_NOW, random=Random(3), limits=limits, explicit=explicit
-    )
+    options = {"limits": limits, "explicit": explicit, "shared": True}
+    transaction = Transaction(engine, root.fork(), ids, now=_NOW, random=Random(3), **options)
     outcome = _Outcome(catches_errors=any(name in texts[0] for name in _CATCHING))
     try:
         for number, text in enumerate(texts, 1):
@@ -279,13 +278,23 @@ def _run(engine: Engine, root: Root, texts: list[str], limits: QueryLimits) -> _
             elif text.startswith(("CALL db.schema.nodeType", "CALL db.schema.relType")):
                 rows.sort(key=repr)  # an administrator's keys come chunk by chunk
             outcome.answers.append([rows, result.counters, _plain(result.plan)])
-        transaction.root.check(transaction.write_set)
+        _with_pending(transaction, texts).check(transaction.write_set)
+    except Difference:
+        raise
     except GraphError as error:
         outcome.error = error
     except Exception as error:  # of a procedure with odd arguments
         outcome.error = GraphError(repr(error))
     outcome.write_set, outcome.root = transaction.write_set, stored_root(transaction.root)
     return outcome
+
+
+def _with_pending(transaction: Transaction, texts: list[str]) -> Root:
+    try:
+        return transaction.root
+    except GraphError as error:
+        # A server commits pending changes without the view, and so would miss this error.
+        raise Difference(f"a pending change of {texts} is refused: {error!r}", texts) from None
 
 
 def _plain(value: Any) -> Any:
@@ -417,6 +426,8 @@ def _random_transactions(random: Random, procedures: Sequence[str]) -> Iterator[
     for _ in range(0 if procedures else _ROUNDS):
         yield [write()]
         yield [write(), write(), read(), "MATCH (a) OPTIONAL MATCH (a)-[r]->() RETURN a, r"]
+    for _ in range(0 if procedures else _ROUNDS // 2):
+        yield [formed(random, text) for text in (*["<small write>"] * 3, "<small read>")]
 
 
 def check_seed(
@@ -465,8 +476,9 @@ def check_seed(
     return kinds
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(prog="python -m tests.queries.differential.restricted")
+def run_seeds(module: str, check: Callable[[int], Counter[str]]) -> int:
+    """Check the seeds that the command line names, and return the exit status."""
+    parser = argparse.ArgumentParser(prog=f"python -m tests.queries.differential.{module}")
     parser.add_argument("--seeds", type=int, default=500, help="how many (default 500)")
     parser.add_argument("--first", type=int, default=0, help="the first one (default 0)")
     given = parser.parse_args()
@@ -474,13 +486,17 @@ def main() -> int:
     failed = 0
     for seed in range(given.first, given.first + given.seeds):
         try:
-            kinds += check_seed(seed, list(PROCEDURES) if seed % 10 == 0 else ())
+            kinds += check(seed)
         except Difference as difference:
             failed += 1
             print(difference, flush=True)
-    print(f"Transactions: {dict(kinds)}\n{given.seeds - failed} passed, {failed} failed")
+    print(f"Cases: {dict(kinds)}\n{given.seeds - failed} passed, {failed} failed")
     return 1 if failed else 0
 
 
+def _check_with_procedures(seed: int) -> Counter[str]:
+    return check_seed(seed, list(PROCEDURES) if seed % 10 == 0 else ())
+
+
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(run_seeds("restricted", _check_with_procedures))

@@ -102,6 +102,20 @@ _TEXTS: dict[str, tuple[str, ...]] = {
         "MATCH (a<L>) REMOVE a:<l> RETURN a",
         "MATCH (a<L>) CALL (a) { CREATE (:<l> {k: a.k}) } IN TRANSACTIONS OF 2 ROWS",
     ),
+    # Generated code keeps these pending, if the view allows that.
+    "small write": (
+        "CREATE (a:<l><L> {i: <n>, k: <n>}) RETURN a",
+        "MERGE (a:C {i: <n>}) SET a.<k> = <n> RETURN a",
+        "MATCH (a<L>) SET a.k = <n> RETURN a",
+        "MATCH (a<L>) SET a.s = null RETURN a",
+        "MATCH (a<L>) WHERE a.k = <n> CREATE (a)-[r:<t> {w: <n>}]->(a) RETURN r",
+        "MATCH ()<step>() SET r.w = <n> RETURN r",
+        "MATCH (a<L>) WHERE a.k = <n> SET a:<l> RETURN a",
+    ),
+    "small read": (
+        "MATCH (a:<l> {k: <n>}) RETURN a, COUNT { (a)<step>() }",
+        "MATCH (a<L>)<step>(b) RETURN a.<k>, r, b",
+    ),
     "project": (
         "CALL gds.graph.project('g', '*', '*') YIELD nodeCount, relationshipCount",
         "CALL gds.graph.project('g', ['A', '<l>'], '*', {nodeProperties: 'i'}) YIELD nodeCount",
