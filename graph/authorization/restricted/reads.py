@@ -1,13 +1,14 @@
 """The vectorized reads of a restricted view, like those in ``storage/reading/bulk.py``.
 
 Each method reads from the root and filters out hidden data. A hidden entity behaves like a deleted
-one, and a hidden property like one that is not there. Counts are exact, and so take a scan.
+one, and a hidden property like one that is not there. Counts are exact: they are the stored ones
+less the hidden entities if those are known (``hidden.py``), and take a scan otherwise.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from dataclasses import replace
 from functools import partial
 from itertools import pairwise
@@ -15,9 +16,11 @@ from typing import Any
 
 import numpy as np
 
+from rayft.graph.authorization.restricted.hidden import HiddenRelationships
 from rayft.graph.authorization.restricted.writes import CheckedWrites
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.store import Root
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.element_ids import relationship_element_id
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
@@ -60,16 +63,14 @@ class RestrictedReads(CheckedWrites):
 
     @property
     def node_count(self) -> int:
-        return self._node_count(None) if self._visible.hides_nodes() else self._root.node_count
+        return self._node_count(None)
 
     @property
     def relationship_count(self) -> int:
         return self._type_counts(None)[0]
 
     def label_count(self, label: str) -> int:
-        if self._visible.hides_nodes():
-            return self._node_count(label)
-        return self._root.label_count(label)
+        return self._node_count(label)
 
     def type_count(self, type: str) -> int:
         return self._type_counts(type)[0]
@@ -112,10 +113,21 @@ class RestrictedReads(CheckedWrites):
                 found.update(key for key, _ in self.keys_held(ids, of_nodes=of_nodes))
         return [key for key in known if key in found]
 
+    def _stored_count(self, label: str | None) -> int:
+        return self._root.node_count if label is None else self._root.label_count(label)
+
+    def _hidden_count(self, label: str | None) -> int | None:
+        """The number of hidden nodes with ``label`` (None: any); None if only a scan can tell."""
+        if not self._visible.hides_nodes():
+            return 0
+        return self._visible.hidden_count(label, sum(map(self._stored_count, self._sources(label))))
+
     def _node_count(self, label: str | None) -> int:
         if label is not None and "labels" in self._counts:
             return self._label_counts()[label]
         if ("nodes", label) not in self._counts:
+            if (hidden := self._hidden_count(label)) is not None:
+                return self._stored_count(label) - hidden
             self._counts["nodes", label] = sum(map(len, pages(partial(self.scan_nodes, label))))
         count: int = self._counts["nodes", label]
         return count
@@ -139,20 +151,30 @@ class RestrictedReads(CheckedWrites):
         A self-loop has one endpoint, and any other relationship has two.
         """
         root, visible = self._root, self._visible
-        if visible.hides_nodes() or visible.splits_types():
-            if "types" not in self._counts:
-                self._counts["types"] = self._count_types()
-            if type is None:
-                count, ends = self._counts["types"].sum(axis=0).tolist()
-            else:
-                number = root.type_id(type)
-                count, ends = (0, 0) if number is None else self._counts["types"][number].tolist()
-            return count, ends
         shown = visible.types(None if type is None else (type,))
+        is_split = visible.splits_types() and visible.hides_among(shown)
+        if is_split or "types" in self._counts:
+            return self._scanned_type_counts(type)
+        hidden = None
+        if visible.hides_nodes():
+            hidden = visible.hidden_relationships(2 * root.relationship_count)
+            if hidden is None:
+                return self._scanned_type_counts(type)
         names = visible.rules.relationships.denied if shown is None else shown
-        count, ends = sum(map(root.type_count, names)), sum(map(root.end_count, names))
+        count, ends = _counts_without(root, hidden, names)
         if shown is None:
-            return root.relationship_count - count, root.end_count(None) - ends
+            all_count, all_ends = _counts_without(root, hidden, None)
+            return all_count - count, all_ends - ends
+        return count, ends
+
+    def _scanned_type_counts(self, type: str | None) -> tuple[int, int]:
+        if "types" not in self._counts:
+            self._counts["types"] = self._count_types()
+        if type is None:
+            count, ends = self._counts["types"].sum(axis=0).tolist()
+        else:
+            number = self._root.type_id(type)
+            count, ends = (0, 0) if number is None else self._counts["types"][number].tolist()
         return count, ends
 
     def _count_types(self) -> IntArray:
@@ -171,7 +193,8 @@ class RestrictedReads(CheckedWrites):
     def scan_nodes(self, label: str | None, start: int, limit: int) -> Page:
         """Like ``Root.scan_nodes``, but any page may be short or empty, not only the last."""
         root, size = self._root, max(limit, _PAGE_ROWS_MIN)
-        found = [root.scan_nodes(source, start, size) for source in self._sources(label)]
+        sources = self._sources(label)
+        found = [root.scan_nodes(source, start, size) for source in sources]
         if not found:
             return _EMPTY, None
         end = min((end for _, end in found if end is not None), default=None)
@@ -179,7 +202,7 @@ class RestrictedReads(CheckedWrites):
         if end is not None and len(found) > 1:
             ids = ids[ids < end]
         mask = self._visible.nodes(ids)
-        if label is not None:
+        if label is not None and sources != [label]:
             mask &= root.has_label(ids, label)
         return _trimmed(ids[mask], end, limit)
 
@@ -193,10 +216,9 @@ class RestrictedReads(CheckedWrites):
             return [label]
         if label in rule.denied:
             return []
-        if rule.candidates is not None:
+        if rule.candidates is not None and label not in rule.candidates:
             granted = sorted(filter(root.label_count, rule.candidates))
-            count = root.node_count if label is None else root.label_count(label)
-            if sum(map(root.label_count, granted)) < count:
+            if sum(map(root.label_count, granted)) < self._stored_count(label):
                 return [*granted]
         return [label]
 
@@ -354,7 +376,7 @@ class RestrictedReads(CheckedWrites):
     def degree(self, ids: IntArray, direction: str, types: Types = None) -> IntArray:
         visible = self._visible
         types = visible.types(types)
-        if not visible.hides_nodes() and not visible.hides_among(types):
+        if visible.shows_all(types, len(ids)):
             return self._root.degree(ids, direction, types)
         degrees = np.zeros(len(ids), dtype=np.int64)
         for rows, _, _ in self._edges(ids, direction, types):
@@ -367,7 +389,7 @@ class RestrictedReads(CheckedWrites):
         types = visible.types(types)
         if not len(ids) or types == ():
             return
-        hides_nodes = visible.hides_nodes()
+        hides_nodes = visible.hides_nodes() and not visible.shows_all(types, len(ids))
         if hides_nodes:
             ids = self._or_absent(ids, visible.nodes(ids), True)
         cuts = [0, len(ids)]
@@ -380,10 +402,30 @@ class RestrictedReads(CheckedWrites):
                 rows = rows + start
             if visible.hides_among(types):
                 mask = visible.relationships(relationships)
-            elif not hides_nodes or (mask := visible.nodes(neighbours)).all():
+            elif (
+                not hides_nodes
+                or visible.shows_all(types, len(neighbours))
+                or (mask := visible.nodes(neighbours)).all()
+            ):
                 yield rows, relationships, neighbours
                 continue
             yield rows[mask], relationships[mask], neighbours[mask]
+
+
+def _counts_without(
+    root: Root, hidden: HiddenRelationships | None, types: Collection[str] | None
+) -> tuple[int, int]:
+    """Count the stored relationships of ``types`` that are not in ``hidden``, and their ends."""
+    if types is None:
+        count, ends = root.relationship_count, root.end_count(None)
+    else:
+        count, ends = sum(map(root.type_count, types)), sum(map(root.end_count, types))
+    if hidden is not None:
+        for number in hidden.counts.keys() if types is None else map(root.type_id, types):
+            if number is not None:
+                count -= hidden.counts[number]
+                ends -= 2 * hidden.counts[number] - hidden.loops[number]
+    return count, ends
 
 
 def _trimmed(ids: IntArray, end: int | None, limit: int) -> Page:

@@ -28,16 +28,19 @@ from rayft.graph.authorization.restricted.rules import ReadRules
 from rayft.graph.authorization.restricted.visibility import Test
 from rayft.graph.authorization.restricted.writes import CheckedWrites
 from rayft.graph.errors import ErrorText, GraphError
-from rayft.graph.storage.adjacency import Incident
+from rayft.graph.storage.adjacency import AdjacencyMatrix, FlatAdjacency, Incident
 from rayft.graph.storage.overlay import NeedsRootError
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.reading.recorded import RecordedReads
 from rayft.graph.storage.reading.single import Connector, Expander
 from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.values.vector import IntArray, Vector
 
 __all__ = [
     "SHARED",
     "RestrictedRoot",
+    "keeps_visibility",
     "restricted",
     "rules_by_data",
     "rules_by_names",
@@ -99,25 +102,39 @@ class RestrictedRoot(RestrictedIndexReads):
             code="Neo.ClientError.Security.Forbidden",
         )
 
-    # These fast paths cover all entities, so they are disabled. Callers use the general path.
+    # These shortcuts cover all entities of a label or type, so they are offered only if none of
+    # those is hidden. Otherwise callers use the general path.
 
-    def counted_property(self, label: str | None, key: str) -> None:
-        return None
+    def counted_property(self, label: str | None, key: str) -> tuple[Vector, IntArray] | None:
+        if self._visible.rules.key(key, True) is not None or self._hidden_count(label) != 0:
+            return None
+        return self._root.counted_property(label, key)
 
-    def flat_adjacency(self, direction: str, types: Types = None) -> None:
-        return None
+    def flat_adjacency(self, direction: str, types: Types = None) -> list[FlatAdjacency] | None:
+        types = self._visible.types(types)
+        if types == () or not self._visible.shows_all(types):
+            return None
+        return self._root.flat_adjacency(direction, types)
 
-    def adjacency_matrix(self, ids: Any, direction: str, types: Types = None) -> None:
-        return None
+    def adjacency_matrix(
+        self, ids: IntArray | None, direction: str, types: Types = None
+    ) -> AdjacencyMatrix | None:
+        root, types = self._root, self._visible.types(types)
+        work = root.relationship_count if ids is None else len(ids)
+        if types == () or not self._visible.shows_all(types, work):
+            return None
+        return root.adjacency_matrix(ids, direction, types)
 
-    def topology_version(self, types: Types) -> None:
-        return None
-
-    def ends_have_label(self, matrix: Any, side: int, label: str, asked: int) -> bool:
-        return False
+    def ends_have_label(self, matrix: AdjacencyMatrix, side: int, label: str, asked: int) -> bool:
+        """Like ``Root.ends_have_label``. The ends of a matrix from this view are all visible."""
+        return self._root.ends_have_label(matrix, side, label, asked)
 
     def may_have_loops(self, types: Types) -> bool:
-        return True
+        types = self._visible.types(types)
+        return not self._visible.shows_all(types) or self._root.may_have_loops(types)
+
+    def topology_version(self, types: Types) -> None:
+        """A view has no version, because a cache with that key would also serve other users."""
 
     # accessors
 
@@ -136,6 +153,8 @@ class RestrictedRoot(RestrictedIndexReads):
         visible = self._visible
         types = visible.types(types)
         stored = self._root.expander(direction, types)
+        if visible.shows_all(types):
+            return stored
         return partial(self._incident, stored, types, visible.node_test())
 
     def _incident(self, stored: Expander, types: Types, visible: Test, node: int) -> Incident:
@@ -145,6 +164,8 @@ class RestrictedRoot(RestrictedIndexReads):
         if self._visible.hides_among(types):
             mask = self._visible.relationships(np.array(relationships, dtype=np.int64))
         elif len(neighbours) > _FEW_NEIGHBOURS:
+            if self._visible.shows_all(types, len(neighbours)):
+                return relationships, neighbours
             mask = self._visible.nodes(np.array(neighbours, dtype=np.int64))
         elif all(shown := [*map(visible, neighbours)]):
             return relationships, neighbours
@@ -154,7 +175,10 @@ class RestrictedRoot(RestrictedIndexReads):
         return kept[0].tolist(), kept[1].tolist()
 
     def connector(self, direction: str, types: Types) -> Connector:
-        stored = self._root.connector(direction, self._visible.types(types))
+        types = self._visible.types(types)
+        stored = self._root.connector(direction, types)
+        if self._visible.shows_all(types):
+            return stored
         visible = self._visible.relationship_test()
 
         def between(source: int, target: int) -> tuple[list[int], int]:
@@ -183,9 +207,11 @@ class RestrictedRoot(RestrictedIndexReads):
     def node_degree(self, node: int, direction: str, types: Types) -> int:
         visible = self._visible
         types = visible.types(types)
-        if visible.hides_nodes() or visible.hides_among(types):
-            return len(self.expander(direction, types)(node)[0])
-        return self._root.node_degree(node, direction, types)
+        degree = self._root.node_degree(node, direction, types)
+        if not degree or visible.shows_all(types, degree):
+            return degree
+        stored = self._root.expander(direction, types)
+        return len(self._incident(stored, types, visible.node_test(), node)[0])
 
     def each_node(self, label: str | None) -> Iterator[int]:
         """Like ``Root.each_node``, for generated code.
@@ -237,6 +263,11 @@ def stored_root(root: GraphReads) -> Root:
     if isinstance(root, RecordedReads):
         return cast(Root, root.through(stored_root))
     return root._root if isinstance(root, CheckedWrites) else cast(Root, root)
+
+
+def keeps_visibility(root: object, write_set: WriteSet, start: int) -> bool:
+    """Whether the user's next transaction may use ``root`` after the steps from ``start`` on."""
+    return not isinstance(root, CheckedWrites) or root.keeps_visibility(write_set.steps[start:])
 
 
 def rules_by_data(root: object) -> ReadRules | None:

@@ -5,8 +5,9 @@ created it. The same holds for the values that privileges test. So the transacti
 neither uncover nor hide anything that was there. And it sees what it has written itself, whatever
 its privileges say, until it ends.
 
-Nothing is precomputed: each check reads the labels of its own ids. A nonexistent id may be reported
-as visible, since the root has no data for it anyway.
+A check evaluates the rule for its own ids, until the hidden sets of this state of the graph are
+known (``hidden.py``). The argument ``work`` is the number of ids that the caller must check without
+them. A nonexistent id may be reported as visible, since the root has no data for it anyway.
 """
 
 from __future__ import annotations
@@ -18,6 +19,11 @@ import numpy as np
 
 from rayft.graph.authorization.privileges import AccessRule
 from rayft.graph.authorization.restricted.by_value import ValueJudge
+from rayft.graph.authorization.restricted.hidden import (
+    HiddenNodes,
+    HiddenRelationships,
+    hidden_nodes_of,
+)
 from rayft.graph.authorization.restricted.rules import ReadRules
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.cells.bitmaps import Bitmap
@@ -42,7 +48,7 @@ _LISTED_TYPES_MAX = 64  # drawn: 0..2
 class Visibility:
     """Visibility checks for one transaction. ``of_nodes`` selects nodes or relationships."""
 
-    __slots__ = ("_judges", "_original", "_own", "_tests", "root", "rules")
+    __slots__ = ("_hidden", "_judges", "_original", "_own", "_tests", "root", "rules")
 
     def __init__(self, root: Root, rules: ReadRules) -> None:
         self.root = root
@@ -54,6 +60,8 @@ class Visibility:
         self._own: dict[tuple[bool, str | None], Bitmap] = {}
         self._tests: dict[int, Test] = {}  # cached by ``id(rule)`` until the root changes
         self._judges: dict[int, ValueJudge] = {}  # cached in the same way
+        # The hidden nodes, after the unchangeable pieces of the root for which they were looked up.
+        self._hidden: tuple[tuple[object, ...], HiddenNodes | None] = (), None
 
     def fork(self, root: Root) -> Visibility:
         """Copy this state for a fork of the root."""
@@ -114,6 +122,56 @@ class Visibility:
 
     # ----------------------------------------------------------------- whether anything is hidden
 
+    def hidden_nodes(self, work: int = 0) -> HiddenNodes | None:
+        """The nodes that the rule hides, own ones included; None if they are not known yet."""
+        root, rule = self._original or self.root, self.rules.nodes
+        state = root.alive, root.labels_members, root.node_columns
+        known, hidden = self._hidden
+        if state != known:
+            hidden = hidden_nodes_of(root, rule)
+            if root.epoch not in (state[0].epoch, state[1].epoch, state[2].epoch):
+                self._hidden = state, hidden
+        if hidden is not None and not hidden.is_complete:
+            hidden.search(root, work, lambda ids: self.allowed(rule, ids, True))
+        return hidden if hidden is not None and hidden.is_complete else None
+
+    def hidden_relationships(self, work: int = 0) -> HiddenRelationships | None:
+        """The relationships that have a hidden end; None if they are not known yet."""
+        nodes = self.hidden_nodes(work) if self.follows_labels else None
+        hidden = None if nodes is None else nodes.relationships(self.root)
+        if hidden is not None and not hidden.is_complete:
+            hidden.search(self.root, work)
+        return hidden if hidden is not None and hidden.is_complete else None
+
+    def hidden_count(self, label: str | None, work: int) -> int | None:
+        """The number of hidden nodes with ``label`` (None: any); None if it is not known yet."""
+        if not self.hides_nodes():
+            return 0
+        if not self.follows_labels:
+            return None
+        if label is not None and self._is_granted(label):
+            return 0
+        if (hidden := self.hidden_nodes(work)) is None:
+            return None
+        return len(hidden.ids) if label is None else hidden.label_count(self.root, label, work)
+
+    def _is_granted(self, label: str) -> bool:
+        """Whether a label is granted without a condition, and no denial applies to any node."""
+        rule = self.rules.nodes
+        return not rule.denials and (rule.granted is None or label in rule.granted)
+
+    def shows_all(self, types: tuple[str, ...] | None, work: int = 0) -> bool:
+        """Whether each relationship of ``types`` is known to be visible, and so are its ends."""
+        if self.hides_among(types):
+            return False
+        if not self.hides_nodes():
+            return True
+        if (hidden := self.hidden_relationships(work)) is None:
+            return False
+        if types is None or not hidden.counts:
+            return not hidden.counts
+        return hidden.counts.keys().isdisjoint(map(self.root.type_id, types))
+
     def hides_nodes(self) -> bool:
         """Whether a node of this root may be hidden."""
         rule = self.rules.nodes
@@ -153,12 +211,11 @@ class Visibility:
         return tuple([name for name in names if rule.may_allow(name)])
 
     def hides_among(self, types: tuple[str, ...] | None) -> bool:
-        """Whether expanding ``types`` may find relationships that the user is denied.
-
-        ``types`` must already have been narrowed by ``self.types``.
-        """
-        unlisted = types is None and not self.rules.relationships.allows_all
-        return unlisted or self.splits_types()
+        """Whether expanding ``types`` may find relationships that the user is denied."""
+        rule = self.rules.relationships
+        if rule.allows_all:
+            return False
+        return types is None or not all([rule.allows((name,)) for name in types])  # noqa: C419
 
     # ----------------------------------------------------------------- many ids
 
@@ -202,14 +259,23 @@ class Visibility:
 
     def nodes(self, ids: IntArray) -> BoolArray:
         """Return a mask of the visible nodes."""
-        return self._or_own(self.rules.nodes, ids, True, None)
+        if not self.hides_nodes():
+            return np.ones(len(ids), dtype=np.bool_)
+        if (hidden := self.hidden_nodes(len(ids))) is None:
+            return self._or_own(self.rules.nodes, ids, True, None)
+        mask, own = ~hidden.members.mask(ids), self._own.get((True, None))
+        return mask if own is None else mask | own.mask(ids)
 
     def relationships(self, ids: IntArray) -> BoolArray:
         """Return a mask of the visible relationships."""
         mask = self._or_own(self.rules.relationships, ids, False, None)
-        if self.hides_nodes():
+        if not self.hides_nodes():
+            return mask
+        if (hidden := self.hidden_relationships(2 * len(ids))) is None:
             sources, targets = self.root.relationship_ends(ids)
             mask &= self.nodes(sources) & self.nodes(targets)
+        elif hidden.counts:
+            mask &= ~hidden.members.mask(ids)
         return mask
 
     def entities(self, ids: IntArray, of_nodes: bool) -> BoolArray:
@@ -235,7 +301,11 @@ class Visibility:
 
     def node_test(self) -> Test:
         """Return a predicate for the visibility of a node, valid until the root changes."""
-        return self._or_own_test(self._label_test(self.rules.nodes), True, None)
+        if self.rules.nodes.allows_all:
+            return _always
+        hidden = self.hidden_nodes()
+        test = self._label_test(self.rules.nodes) if hidden is None else hidden.excludes
+        return self._or_own_test(test, True, None)
 
     def relationship_test(self) -> Test:
         """Like ``node_test``, for relationships."""
@@ -292,6 +362,10 @@ def _label_test(rule: AccessRule, root: Root) -> Test:
         return granted is None or any([has_label(node) for has_label in granted])  # noqa: C419
 
     return test
+
+
+def _always(_: int, /) -> bool:
+    return True
 
 
 def _both(first: Test, second: Test, entity: int) -> bool:
