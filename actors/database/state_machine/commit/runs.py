@@ -19,6 +19,7 @@ from rayft.actors.database.execution.isolation.key_set import KeySet
 from rayft.actors.database.execution.stages import Event
 from rayft.actors.database.state_machine.commit.triggers import Firer, Supervision, defers_checks
 from rayft.actors.database.state_machine.commit.write import Write, WritePart
+from rayft.graph.authorization.restricted.view import keeps_visibility, stored_root
 from rayft.graph.engine import Result, Transaction
 from rayft.graph.errors import GraphError
 from rayft.graph.gds.writing import is_blind
@@ -65,6 +66,8 @@ class WriteRunner:
         """Run statements in turn on one write buffer, until one cannot run as generated code.
 
         They share only their write set: each has its own context. No trigger may be active.
+        Their users must have equal restrictions, since they read through one view. A write that
+        changes what such a user may see is the last of its chain.
         """
         work: Transaction | None = None
         results = []
@@ -72,7 +75,7 @@ class WriteRunner:
             transaction, prepared = context.transaction, context.prepared
             assert transaction is not None and prepared is not None, "it is prepared"
             own = self._context_of(transaction)
-            if own.limits.restrictions is not None:  # this user has a restricted graph view
+            if work is not None and own.limits.restrictions != work.limits.restrictions:
                 break
             if work is None:
                 # Check required properties after each statement. Otherwise a later statement could
@@ -82,12 +85,15 @@ class WriteRunner:
                 work = own.new_transaction(root, context.database.ids, shared=not checks_each)
             transaction.on(Event.RUN)
             work.limits = own.limits
+            steps_before = len(work.write_set.steps)
             if (result := work.run_small(prepared, context.parameters)) is None:
                 break
             results.append(result)
+            if not keeps_visibility(work.base, work.write_set, steps_before):
+                break
         if work is None or not results:
             return None
-        return _write_of(contexts[0], start, work.write_set, work.root, results)
+        return _write_of(contexts[0], start, work.write_set, stored_root(work.root), results)
 
     def fire(self, write: Write, start: Root, supervision: Supervision) -> None:
         """Fire the triggers of ``start``, and add their changes to a transaction's write."""

@@ -8,10 +8,13 @@ import pytest
 from little_cluster import GATEWAY, LittleCluster
 from reader_cluster import rows_of
 
+from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.state_machine.commit import intake
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
+from rayft.graph.authorization.privileges import privileges, restrictions_of
+from rayft.graph.authorization.property_conditions import PropertyCondition, operand_of
 from rayft.graph.cypher.codegen import ALWAYS
 from rayft.graph.engine import Engine
 from rayft.graph.storage.digest import digest
@@ -116,3 +119,46 @@ def test_a_chain_equals_its_statements_one_by_one(monkeypatch, schema):
     assert sum(length > 1 for length in lengths) > len(batches) / 3
     monkeypatch.setattr(intake, "CHAINED_MAX", 1)
     assert chained == outcomes(schema, batches)
+
+
+def test_a_chain_of_restricted_users_shows_none_of_them_another_ones_hidden_writes(monkeypatch):
+    (no_user,) = privileges("TRAVERSE", labels=["User"], types=(), denied=True)
+    is_old = PropertyCondition("age", ">", operand_of(3), negated=False)
+    everything = privileges("ALL")
+    users = (
+        restrictions_of(everything, conditional={(no_user, is_old)}),
+        restrictions_of(everything | privileges("READ", keys=["k"], denied=True)),
+        restrictions_of(everything | privileges("TRAVERSE", labels=["Tag"], denied=True, types=())),
+        restrictions_of(everything | privileges("SET PROPERTY", labels=["x"], denied=True)),
+        None,
+    )
+    chains, chain, context_of = [], intake.Intake._chain, Executor.context_of
+
+    def user_of(request):
+        """The user changes after nine requests, and so also within a batch."""
+        return users[request.id // 9 % len(users)] if 100 <= request.id < 100 + count else None
+
+    def restricted_context(executor, transaction):
+        return context_of(executor, transaction).limited(restrictions=user_of(transaction.request))
+
+    def noted_chain(self, contexts):
+        chains.append((length := chain(self, contexts), user_of(contexts[0].request)))
+        return length
+
+    texts = [
+        "MATCH (n:User {id: $k}) SET n.age = $id RETURN n.name",
+        "MATCH (n:User {id: $k}) SET n.k = coalesce(n.k, 0) + 1 RETURN n.k",
+        "MATCH (n:User {id: $k}) SET n.property = n.age RETURN n.property",
+        "MERGE (n:Tag {name: $name})",
+        "MERGE (n:User {id: $id}) SET n.name = $name",
+        "MATCH (n:User {id: $k}) SET n.name = $name, n:x",
+    ]
+    batches = [[text] * 6 for text in texts for _ in range(7)]
+    count = sum(map(len, batches))
+    monkeypatch.setattr(Engine, "code_generation", ALWAYS)
+    monkeypatch.setattr(Executor, "context_of", restricted_context)
+    monkeypatch.setattr(intake.Intake, "_chain", noted_chain)
+    chained = outcomes(_SCHEMA, batches)
+    assert {user for length, user in chains if length > 1} == set(users)
+    monkeypatch.setattr(intake, "CHAINED_MAX", 1)
+    assert chained == outcomes(_SCHEMA, batches)
