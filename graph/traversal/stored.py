@@ -113,7 +113,9 @@ class StoredNetwork(Network):
         expanders = [root.expander(*way) for way in ways]
         self._expander = expanders[0] if len(ways) == 1 else partial(_along_all, expanders)
         self._reads_ahead = rules is None or rules.is_plain
-        self._is_flat = all(root.flat_adjacency(*way) for way in ways)
+        # A view has flat lists only where nothing is hidden. The method decides which of several
+        # equal paths is found, so it must not depend on that.
+        self._is_flat = root.restrictions is None and all(root.flat_adjacency(*way) for way in ways)
         if rules is not None:
             self.narrow_nodes_max = 4 if rules.is_plain else 0
             self.narrow_depth_min = 3  # prefetching pays off only if the frontier stays small
