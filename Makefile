@@ -90,6 +90,7 @@ regression:  ## compare answers, CPU time and waits with the last release
 # Random transactions with random privileges, beside an administrator's without the hidden data.
 restricted:
 	$(PYTHON) -m tests.queries.differential.restricted --seeds 500
+	$(PYTHON) -m tests.queries.differential.restricted_history --seeds 500
 
 # The whole TCK, by the operators and by generated functions.
 tck:
