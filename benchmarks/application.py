@@ -7,6 +7,9 @@ and PULL together, then COMMIT. Half of the reads are in read mode. The mix draw
 statements, and a fifth of it are writes. Rayft's clients all connect to its first gateway, as they
 do with a bolt:// address. Peers are given and take turns as in ``bolt_peers.py``. A second table
 has the processor time of a transaction, of the databases that are started here.
+
+``--secured`` adds three servers with TLS, a restricted role and the change capture
+(``secured_shop.py``). ``--peer-warm-up`` gives a peer's just-in-time compiler the minutes it needs.
 """
 
 from __future__ import annotations
@@ -18,13 +21,17 @@ from collections.abc import Callable, Mapping, Sequence
 from itertools import islice
 from random import Random
 
+import secured_shop
 import shop
 from bolt_client import Connection, Statement
-from bolt_peers import Figures, compare, parser_for_peers, take_turns
+from bolt_peers import Figures, compare, parse, parser_for_peers, take_turns
+from load import measure
 
 BATCH = 5_000
 READS, WRITES, MIX = "all reads", "all writes", "mix: a fifth are writes"
 WRITE_FRACTION = 0.2
+SECURED = "Rayft, secured"
+WARM_UP_STEPS = 10
 
 
 async def fill(address: str, size: int) -> None:
@@ -60,13 +67,52 @@ def requests_of(name: str, size: int, database: str = "") -> Callable[[], bytes]
     return lambda: rng.choice(statements).request(list(draw(rng, size).values()))
 
 
+async def delete_shop(address: str) -> None:
+    """Delete the nodes, constraints and indexes that have one of the shop's labels."""
+    labels = list(shop.LABELS)
+    delete = f"MATCH (n:{'|'.join(labels)}) CALL (n) {{ DETACH DELETE n }} IN TRANSACTIONS"
+    of_shop = "YIELD name, labelsOrTypes WHERE labelsOrTypes[0] IN $labels RETURN name"
+    connection = await Connection.connect(address)
+    try:
+        await connection.run(Statement(delete))
+        for kind in ("CONSTRAINT", "INDEX"):
+            listing = Statement(f"SHOW {kind} {of_shop}", ("labels",))
+            for (name,) in await connection.run(listing, (labels,)):
+                await connection.run(Statement(f"DROP {kind} `{name}`"))
+    finally:
+        connection.close()
+
+
+async def warm_up_peer(peer: str, address: str, options: argparse.Namespace) -> None:
+    """Run all statements on a shop that is then deleted, so that the measured one has not grown.
+
+    Prints the rate of each step. The peer is warm if the rate has stopped rising.
+    """
+    rng = Random()
+    makers = [requests_of(name, options.size) for name in (*shop.READS, *shop.WRITES)]
+    count = max(options.connections)
+    seconds = options.peer_warm_up / WARM_UP_STEPS
+    await fill(address, options.size)
+    steps = [
+        await measure([address], count, lambda: rng.choice(makers)(), seconds, managed=True)
+        for _ in range(WARM_UP_STEPS)
+    ]
+    await delete_shop(address)
+    rates = "; ".join(f"{step.rate:,.0f}" for step in steps)
+    print(f"- {peer} while it warmed up, transactions a second: {rates}", flush=True)
+
+
 async def figures(
     databases: Mapping[str, Sequence[str]], options: argparse.Namespace
 ) -> dict[str, Figures]:
     """All statements and the mix on each database."""
     firsts = {database: addresses[:1] for database, addresses in databases.items()}
+    for peer in options.peer if options.peer_warm_up else ():
+        await warm_up_peer(peer, firsts[peer][0], options)
     for (address,) in firsts.values():
         await fill(address, options.size)
+    if options.secured:
+        firsts[SECURED] = [await secured_shop.restrict(firsts[SECURED][0])]
     work = {name: requests_of(name, options.size) for name in (*shop.READS, *shop.WRITES, MIX)}
     return await take_turns(firsts, work, options, managed=True)
 
@@ -117,7 +163,21 @@ def main() -> int:
     """Run the benchmark; exit status 1 if a database cannot be measured."""
     parser = parser_for_peers("A web shop on Rayft and on other databases.", "1,32")
     parser.add_argument("--size", type=int, default=50_000, help="the number of customers")
-    return compare(parser, figures, table)
+    parser.add_argument(
+        "--secured",
+        action="store_true",
+        help="also measure Rayft with TLS, a restricted role and the change capture",
+    )
+    parser.add_argument(
+        "--peer-warm-up",
+        type=float,
+        default=0.0,
+        metavar="SECONDS",
+        help="of each peer beforehand; then deletes all nodes with the shop's labels there",
+    )
+    options = parse(parser)
+    variants = {SECURED: secured_shop.cluster()} if options.secured else {}
+    return compare(options, figures, table, variants)
 
 
 if __name__ == "__main__":

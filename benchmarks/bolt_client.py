@@ -19,11 +19,13 @@ Standard library only; uvloop is used where it is installed (``run_event_loop``)
 from __future__ import annotations
 
 import asyncio
+import ssl
 import struct
 import sys
 from collections import Counter
 from collections.abc import Callable, Coroutine, Iterable, Sequence
 from dataclasses import dataclass, field
+from functools import cache
 from time import perf_counter, process_time
 from typing import Any, TypeVar, cast
 
@@ -39,6 +41,7 @@ MESSAGE_BYTES_MAX = 16 << 20
 CHUNK_BYTES_MAX = 0xFFFF
 CONNECT_SECONDS = 10.0
 ANSWER_SECONDS = 60.0
+TLS_SCHEME = "bolt+ssc://"  # as in drivers: encrypted, and a self-signed certificate is accepted
 
 
 class BoltError(Exception):
@@ -275,10 +278,11 @@ class Connection(asyncio.Protocol):
     async def connect(cls, address: str, timeout: float = CONNECT_SECONDS) -> Connection:
         """Connect to ``host:port``, shake hands, HELLO and LOGON; all within ``timeout`` seconds.
 
-        ``name:password@`` in front logs on as that user.
+        ``name:password@`` in front logs on as that user. ``bolt+ssc://`` before both encrypts.
 
         Raises ``OSError`` (nobody there), ``TimeoutError``, ``BoltError`` (not Bolt 5.4).
         """
+        tls = _tls_context() if address.startswith(TLS_SCHEME) else None
         login, _, address = address.rpartition("://")[2].rpartition("@")
         name, _, password = login.partition(":")
         user = {"scheme": "basic", "principal": name, "credentials": password}
@@ -288,7 +292,7 @@ class Connection(asyncio.Protocol):
         connection = cls()
         try:
             async with asyncio.timeout(timeout):
-                await loop.create_connection(lambda: connection, host, port)
+                await loop.create_connection(lambda: connection, host, port, ssl=tls)
                 await connection._handshake
                 hello = await connection._exchange(_HELLO + logon, answers=2, keep_rows=False)
             if (error := hello.error()) is not None:
@@ -439,12 +443,20 @@ class Connection(asyncio.Protocol):
             self._transport.abort() if self._handler is not None else self._transport.close()
 
 
+@cache
+def _tls_context() -> ssl.SSLContext:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
+    return context
+
+
 def split_address(address: str) -> tuple[str, int]:
-    """``host:port`` or ``[v6]:port``, a scheme in front allowed. ValueError if it is neither."""
+    """``host:port`` or ``[v6]:port``, after any scheme and login. ValueError if it is neither."""
     host, colon, port = address.rpartition("://")[2].rstrip("/").rpartition(":")
     if not colon or not host or not port.isdigit():
         raise ValueError(f"{address!r} is no address; write it as 127.0.0.1:7687")
-    return host.strip("[]"), int(port)
+    return host.rpartition("@")[2].strip("[]"), int(port)
 
 
 # ---------------------------------------------------------------------------- measuring

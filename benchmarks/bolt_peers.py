@@ -28,7 +28,7 @@ import sys
 import time
 from collections import Counter
 from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from itertools import product
 from typing import Any, NamedTuple
 
@@ -276,21 +276,26 @@ def parse(parser: argparse.ArgumentParser) -> argparse.Namespace:
 
 
 def compare(
-    parser: argparse.ArgumentParser,
+    options: argparse.Namespace,
     measure_all: Callable[..., Coroutine[Any, Any, dict[str, Figures]]],
     show: Callable[[dict[str, Figures], Sequence[int]], str],
+    variants: Mapping[str, AbstractContextManager[LocalCluster]],
 ) -> int:
-    """Start Rayft and the peers, measure them, and print a table. Returns the exit status."""
-    options = parse(parser)
+    """Start Rayft and the peers, measure them, and print a table. Returns the exit status.
+
+    ``variants`` are further clusters of Rayft, with other settings.
+    """
     print("\n".join(f"- {fact}" for fact in machine_facts()), flush=True)
     try:
         with ExitStack() as started:
             databases = {"Rayft, three servers": started.enter_context(LocalCluster()).addresses}
+            for name, cluster in variants.items():
+                databases[name] = started.enter_context(cluster).addresses
             for name, peer in options.peer.items():
                 databases[name] = [started.enter_context(running(peer))]
             results = run_event_loop(measure_all(databases, options))
     except (BoltError, ClusterError, OSError, ValueError) as error:
-        print(f"{parser.prog}: {error}", file=sys.stderr)
+        print(f"{sys.argv[0]}: {error}", file=sys.stderr)
         return 1
     print(f"\n{show(results, options.connections)}")
     return 0
@@ -299,7 +304,7 @@ def compare(
 def main() -> int:
     """Run the benchmark; exit status 1 if a database cannot be measured."""
     parser = parser_for_peers("The same work on Rayft and on other databases.", "1,64")
-    return compare(parser, figures, table)
+    return compare(parse(parser), figures, table, variants={})
 
 
 if __name__ == "__main__":

@@ -34,6 +34,7 @@ SERVERS = 3
 START_SECONDS = 120.0
 STOP_SECONDS = 30.0
 PROBE_SECONDS = 2.0
+LOGIN_SECONDS = 30.0  # a gateway hashes a password at its first use, which is slow on purpose
 
 _RAFT_INFO = Statement("SHOW RAFT INFO")
 _LOOPBACK = ("127.", "::1", "localhost")
@@ -62,7 +63,8 @@ async def raft_info(address: str) -> RaftInfo | None:
     """What the server behind ``address`` says of itself; ``None`` if it does not answer."""
     connection = None
     try:
-        connection = await Connection.connect(address, PROBE_SECONDS)
+        seconds = LOGIN_SECONDS if "@" in address else PROBE_SECONDS
+        connection = await Connection.connect(address, seconds)
         rows = await connection.run(_RAFT_INFO, timeout=PROBE_SECONDS)
         return RaftInfo(bool(rows[0][0]), int(rows[0][1]))
     except (OSError, BoltError, IndexError, TypeError):
@@ -205,6 +207,7 @@ class LocalCluster:
     ``keep`` leaves the directory for inspection. ``constants`` are put in place of those of
     ``raft.json``. ``program`` is the ``memgraph_ha`` of another installation, and ``flags`` are
     given to it. ``root`` is the directory, which may hold the data of an earlier cluster.
+    ``prefix`` is the scheme and login that the flags make necessary in front of each address.
     """
 
     def __init__(
@@ -215,11 +218,13 @@ class LocalCluster:
         program: str = "",
         flags: Sequence[str] = (),
         root: Path | None = None,
+        prefix: str = "",
     ) -> None:
         self.root = root or Path(tempfile.mkdtemp(prefix="rayft-"))
         self.directory = self.root / "data"
         self.log = self.root / "memgraph_ha.log"
-        self.addresses = gateways(f"127.0.0.1:{free_ports(servers)}", servers)
+        first = f"127.0.0.1:{free_ports(servers)}"
+        self.addresses = [prefix + address for address in gateways(first, servers)]
         self._keep = keep
         self._program = program
         self._flags = flags

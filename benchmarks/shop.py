@@ -16,15 +16,13 @@ from typing import Any
 # A statement, and a function that draws its parameters for a shop of some size.
 Work = tuple[str, Callable[[Random, int], dict[str, Any]]]
 
+LABELS = ("Customer", "Product", "Category", "Order", "Review")
 CATEGORIES = 100
 WORDS = ("blue", "steel", "garden", "pocket", "linen", "travel", "cedar", "quiet", "mini", "solar")
 _new_ids = itertools.count(time.time_ns() // 1000)  # none was used by an earlier run
 
 SCHEMA = [
-    *(
-        f"CREATE CONSTRAINT FOR (n:{label}) REQUIRE n.id IS UNIQUE"
-        for label in ("Customer", "Product", "Category", "Order", "Review")
-    ),
+    *(f"CREATE CONSTRAINT FOR (n:{label}) REQUIRE n.id IS UNIQUE" for label in LABELS),
     "CREATE CONSTRAINT FOR (n:Customer) REQUIRE n.email IS UNIQUE",
     "CREATE INDEX FOR (n:Product) ON (n.price)",
     "CREATE INDEX FOR (n:Product) ON (n.name)",

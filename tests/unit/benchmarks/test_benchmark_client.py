@@ -487,3 +487,15 @@ def test_a_reserved_port_is_not_given_out_again_before_anybody_listens() -> None
     with pytest.raises(local_cluster.ClusterError, match="found no 3 consecutive free ports"):
         local_cluster.free_ports(3, range(first, first + 22))
     socket.create_server(("127.0.0.1", first)).close()
+
+
+@pytest.mark.parametrize(
+    ("address", "host"),
+    [
+        ("127.0.0.1:7687", "127.0.0.1"),
+        ("bolt+ssc://shop:secret@127.0.0.1:7687", "127.0.0.1"),
+        ("shop:secret@[::1]:7687", "::1"),
+    ],
+)
+def test_a_scheme_and_a_login_are_no_part_of_the_host(address: str, host: str) -> None:
+    assert bolt_client.split_address(address) == (host, 7687)

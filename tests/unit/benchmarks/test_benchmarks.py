@@ -72,7 +72,7 @@ WITH_SERVERS = {
 # The first needs its full size to find rows for each user, and the second starts processes.
 TOO_LARGE = {"restricted", "stored"}
 PARTS = {"bolt_client", "engine_peers", "engine_workload", "local_cluster", "shop"}
-PARTS |= {"bank_workload", "social_network"}
+PARTS |= {"bank_workload", "secured_shop", "social_network"}
 
 
 FIGURE = re.compile(r"(?<![\w.,])\d[\d,]*(?:\.\d+)?(?= (?:us|µs|ms|s|MB|M rows/s)\b| \|)")
