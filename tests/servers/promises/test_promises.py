@@ -147,7 +147,7 @@ def _without_majority(server):
 
     def refuse(_, contexts):
         for context in contexts:
-            server.executors[0].fail(context, GraphError("There is no majority."))
+            server.executors[0].responder.fail(context, GraphError("There is no majority."))
 
     posting = Board.posting
     with pytest.MonkeyPatch.context() as patch:
