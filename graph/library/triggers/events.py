@@ -14,15 +14,13 @@ that turns into an ordinary node counts as created.
 
 from __future__ import annotations
 
-import struct
 from collections.abc import Callable, Iterator, Sequence
-from itertools import chain, islice
+from itertools import chain
 from typing import Any, Final
 
 import numpy as np
 
 from rayft.graph.cypher.runtime.budget import Budget
-from rayft.graph.errors import CorruptionError
 from rayft.graph.library.triggers.updates import (
     EVENT_BYTES,
     UpdateColumn,
@@ -33,7 +31,6 @@ from rayft.graph.library.triggers.updates import (
     initial_cells,
     value_bytes,
 )
-from rayft.graph.storage.base.value_codec import read_value, write_value
 from rayft.graph.storage.capture.touched import CREATE, DELETE, UPDATE, Kind, Touched
 from rayft.graph.storage.entity_changes import ENTITY_CHANGES
 from rayft.graph.storage.schema import NODE, RELATIONSHIP
@@ -45,26 +42,20 @@ __all__ = [
     "CREATE",
     "DELETE",
     "KINDS",
-    "METADATA",
     "UPDATE",
     "EventFinder",
     "Events",
     "Kind",
-    "decode_events",
-    "encode_events",
     "is_many",
 ]
 
 KINDS: Final = tuple(
     (entity, event) for event in (CREATE, UPDATE, DELETE) for entity in (NODE, RELATIONSHIP)
 )
-METADATA: Final = ("transaction", "metadata")
-_ENCODED: Final = (*KINDS, METADATA)
 # The events of each kind, none of the lists empty:
 #   create   ids
 #   update   (id, key, old value, new value), and (id, label, whether it was added)
 #   delete   ``Node`` and ``Relationship`` values
-#   metadata the bytes of the transaction's metadata, in a backlog
 # Many updates are not a list, but ``Updates``.
 Events = dict[Kind, Any]
 
@@ -282,63 +273,3 @@ def _as_updates(created: Node | Relationship) -> list[tuple[Any, ...]]:
     labels = created.labels if isinstance(created, Node) else ()
     values = [(created.id, key, None, value) for key, value in created.items()]
     return [*values, *[(created.id, label, True) for label in labels]]
-
-
-# ------------------------------------------------------- serialization for a trigger's backlog
-
-
-def encode_events(events: Events) -> bytes:
-    """Encode events as a sequence of property values."""
-    out = bytearray()
-    for kind, found in events.items():
-        write_value(out, [_ENCODED.index(kind), len(found)])
-        if kind[1] not in (UPDATE, DELETE):
-            for start in range(0, len(found), _PAGE):
-                write_value(out, found[start : start + _PAGE])
-            continue
-        for event in found:
-            fields = event if kind[1] == UPDATE else _fields(event)
-            for value in (len(fields), *fields):
-                write_value(out, value)
-    return bytes(out)
-
-
-def _fields(entity: Node | Relationship) -> list[Any]:
-    properties = [each for pair in entity.items() for each in pair]
-    if isinstance(entity, Node):
-        return [entity.id, list(entity.labels), *properties]
-    return [entity.id, entity.type, entity.start, entity.end, *properties]
-
-
-def decode_events(data: bytes) -> Events:
-    """Decode the output of ``encode_events``. Raises ``CorruptionError`` if it is damaged."""
-    events: Events = {}
-    values = _values(data)
-    try:
-        for number, count in values:
-            kind = _ENCODED[number]
-            found = events[kind] = []
-            while len(found) < count:
-                if kind[1] not in (UPDATE, DELETE):
-                    found += next(values)
-                    continue
-                fields = tuple(islice(values, next(values)))
-                found.append(fields if kind[1] == UPDATE else _entity(kind[0], fields))
-    except (struct.error, ValueError, IndexError, TypeError, StopIteration) as error:
-        raise CorruptionError(f"the events of a trigger are damaged: {error!r}") from error
-    return events
-
-
-def _values(data: bytes) -> Iterator[Any]:
-    position = 0
-    while position < len(data):
-        value, position = read_value(data, position)
-        yield value
-
-
-def _entity(entity: str, fields: tuple[Any, ...]) -> Node | Relationship:
-    first = 2 if entity == NODE else 4
-    properties = dict(zip(fields[first::2], fields[first + 1 :: 2], strict=True))
-    if entity == NODE:
-        return Node(fields[0], tuple(fields[1]), properties)
-    return Relationship(fields[0], fields[1], fields[2], fields[3], properties)

@@ -75,10 +75,13 @@ class Updates:
     @staticmethod
     def of(events: Iterable[tuple[Any, ...]]) -> Updates:
         """Convert events to columns, unless they are columns already."""
-        if isinstance(events, Updates):
-            return events
+        return events if isinstance(events, Updates) else Updates.of_ranked(enumerate(events))
+
+    @staticmethod
+    def of_ranked(events: Iterable[tuple[int, tuple[Any, ...]]]) -> Updates:
+        """Convert pairs of a rank and an event, in ascending order, to columns."""
         groups: dict[tuple[str, int], list[tuple[Any, ...]]] = {}
-        for rank, event in enumerate(events):
+        for rank, event in events:
             groups.setdefault((event[1], len(event)), []).append((rank, *event))
         columns = []
         for (name, _), rows in groups.items():

@@ -54,13 +54,8 @@ from rayft.graph.errors import (
     LimitError,
     RequiredPropertyError,
 )
-from rayft.graph.library.triggers.events import (
-    METADATA,
-    EventFinder,
-    Events,
-    decode_events,
-    encode_events,
-)
+from rayft.graph.library.triggers.event_codec import METADATA, decode_events, encode_events
+from rayft.graph.library.triggers.events import EventFinder, Events
 from rayft.graph.library.triggers.statements import body_of
 from rayft.graph.storage.capture.touched import Touched
 from rayft.graph.storage.store import Root

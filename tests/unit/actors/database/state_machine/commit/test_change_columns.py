@@ -12,7 +12,7 @@ from rayft.actors.database.rpc.requests import Commit
 from rayft.actors.database.state_machine.commit import triggers
 from rayft.graph.authorization.privileges import Restrictions, privileges
 from rayft.graph.authorization.restricted.view import restricted
-from rayft.graph.library.triggers import events, updates
+from rayft.graph.library.triggers import event_codec, events, updates
 from rayft.graph.library.triggers.statements import Body
 from rayft.graph.library.triggers.variables import APOC, MEMGRAPH
 from rayft.graph.storage.capture import change_capture
@@ -80,6 +80,7 @@ def apoc_trigger(statement: str, phase: str = "before", name: str = "a") -> str:
 def use_columns(patch: pytest.MonkeyPatch, rows_min: int) -> None:
     patch.setattr(events, "_MANY_ROWS", rows_min)
     patch.setattr(events, "_ROWS_PER_NAME", 0)
+    patch.setattr(event_codec, "_RUN_MIN", rows_min + 1)
     patch.setattr(updates, "_PAGE_ROWS", 16)
 
 
@@ -99,7 +100,8 @@ def test_variables_are_the_same_as_columns(phase: str, hidden: Restrictions | No
         return restricted(root, hidden, writes=writes)
 
     def parameters_of_runs(rows_min: int) -> tuple[list[Any], set[str]]:
-        runs, columnar, build = [], set(), Body.parameters
+        runs, columnar = [], set()
+        build, decode = Body.parameters, event_codec.decode_events
 
         def recording(body: Body, fired: Any, root: Root, metadata: Any) -> dict[str, Any]:
             parameters = build(body, fired, view(root), metadata)
@@ -111,6 +113,7 @@ def test_variables_are_the_same_as_columns(phase: str, hidden: Restrictions | No
             use_columns(patch, rows_min)
             patch.setattr(Body, "parameters", recording)
             patch.setattr(triggers, "restricted", view)
+            patch.setattr(triggers, "decode_events", lambda data: runs.append(data) or decode(data))
             machines = leader_with(
                 f"CREATE TRIGGER m {phase} COMMIT EXECUTE RETURN size([{', '.join(MEMGRAPH)}])",
                 f"CREATE TRIGGER n ON UPDATE {phase} COMMIT EXECUTE RETURN 1",
@@ -186,6 +189,16 @@ def test_updates_that_a_trigger_does_not_read_are_compared_up_to_the_first(monke
     calls = count_calls(monkeypatch, (updates, "_differing"), (Body, "parameters"))
     run(machines, "MATCH (p:P) SET p.x = p.x + 1")
     assert calls == ["_differing", "parameters"]
+
+
+def test_a_backlog_encodes_and_decodes_few_numbers_singly(monkeypatch) -> None:
+    trigger = BULK_TRIGGERS[0].replace("BEFORE", "AFTER")
+    machines = leader_with("UNWIND range(1, 3000) AS i CREATE (:P:Other {x: i})", trigger)
+    names = ("read_value", "write_value", "encode_value")
+    calls = count_calls(monkeypatch, *[(event_codec, name) for name in names])
+    commit(machines, ("MATCH (p:P) SET p.x = p.x + 1, p.y = 0.5, p.day = date()",))
+    assert rows(machines, "MATCH (p:P {touched: true}) RETURN count(*)") == [(3000,)]
+    assert len(calls) < 1_500
 
 
 def count_calls(patch: pytest.MonkeyPatch, *functions: tuple[Any, str]) -> list[str]:

@@ -1,0 +1,206 @@
+"""Encodes the events of a transaction for a trigger's backlog, as a sequence of property values.
+
+Each kind begins with the list ``[kind, count]``. Created ids follow in lists. An update or a
+deleted entity is the number of its fields, and then these fields.
+
+Consecutive updates of one label or property mostly have equally long bytes with the same layout.
+Such a *run* is decoded as a matrix with a row for each event.
+"""
+
+from __future__ import annotations
+
+import struct
+from itertools import pairwise
+from typing import Any, Final
+
+import numpy as np
+import numpy.typing as npt
+from neo4j.time import Date
+
+from rayft.graph.errors import CorruptionError
+from rayft.graph.library.triggers.events import DELETE, KINDS, UPDATE, Events
+from rayft.graph.library.triggers.updates import UpdateColumn, Updates, in_rank_order
+from rayft.graph.storage.base.value_codec import encode_value, read_value, write_value
+from rayft.graph.storage.cells.temporal_cells import decoded_cells, encoded_cells
+from rayft.graph.storage.schema import NODE
+from rayft.graph.values import Node, Relationship
+from rayft.graph.values.references import boxed, objects
+from rayft.graph.values.temporal.vector import TemporalType, TemporalVector
+from rayft.graph.values.vector import Kind, Vector
+
+__all__ = ["METADATA", "decode_events", "encode_events"]
+
+# Under this key, ``Events`` in a backlog list the bytes of the transaction's metadata.
+METADATA: Final = ("transaction", "metadata")
+_ENCODED: Final = (*KINDS, METADATA)
+_IDS_PER_LIST: Final = 1_024
+# The fewest events that are decoded as a run.
+_RUN_MIN: Final = 64  # drawn: 2..4
+# The types of which all values with one tag are equally long.
+_FIXED: Final = frozenset((type(None), bool, int, float, Date))
+# For each kind of number: its tag, and the layout of the bytes that follow.
+_NUMBERS: Final = {Kind.INT: (encode_value(0)[0], "<i8"), Kind.FLOAT: (encode_value(0.0)[0], "<f8")}
+
+
+def encode_events(events: Events) -> bytes:
+    out = bytearray()
+    for kind, listed in events.items():
+        write_value(out, [_ENCODED.index(kind), len(listed)])
+        if isinstance(listed, Updates):
+            rows = in_rank_order([*map(_encoded_updates, listed.columns)], listed.columns)
+            out += b"".join(rows.to_list())
+        elif kind[1] in (UPDATE, DELETE):
+            for event in listed:
+                fields = event if kind[1] == UPDATE else _fields(event)
+                for value in (len(fields), *fields):
+                    write_value(out, value)
+        else:
+            for start in range(0, len(listed), _IDS_PER_LIST):
+                write_value(out, listed[start : start + _IDS_PER_LIST])
+    return bytes(out)
+
+
+def _fields(entity: Node | Relationship) -> list[Any]:
+    properties = [each for pair in entity.items() for each in pair]
+    if isinstance(entity, Node):
+        return [entity.id, list(entity.labels), *properties]
+    return [entity.id, entity.type, entity.start, entity.end, *properties]
+
+
+def _encoded_updates(column: UpdateColumn) -> Vector:
+    """The bytes of each event of a column."""
+    values = [column.new] if column.old is None else [column.old, column.new]
+    count = len(column.ids)
+    fields = (
+        [encode_value(2 + len(values))] * count,
+        _encoded_values(Vector(Kind.INT, column.ids)),
+        [encode_value(column.name)] * count,
+        *map(_encoded_values, values),
+    )
+    return objects([*map(b"".join, zip(*fields, strict=True))])
+
+
+def _encoded_values(values: Vector) -> list[bytes]:
+    """Apply ``encode_value`` to each row."""
+    nulls, data = values.null_mask(), None
+    if nulls.all():
+        return [encode_value(None)] * len(values)
+    if values.kind in _NUMBERS and not nulls.any():
+        tag, layout = _NUMBERS[values.kind]
+        records = np.empty(len(values), [("tag", "u1"), ("number", layout)])
+        records["tag"], records["number"] = tag, values.data
+        data = records.tobytes()
+    elif isinstance(values, TemporalVector) and values.type is TemporalType.DATE:
+        data = None if nulls.any() else encoded_cells(values)
+    if data is None:
+        return [*map(encode_value, boxed(values))]
+    rows: list[bytes] = np.frombuffer(data, f"V{len(data) // len(values)}").tolist()
+    return rows
+
+
+def decode_events(data: bytes) -> Events:
+    """Decode the output of ``encode_events``. Raises ``CorruptionError`` if it is damaged."""
+    events: Events = {}
+    position = 0
+    try:
+        while position < len(data):
+            (number, count), position = read_value(data, position)
+            kind = _ENCODED[number]
+            if kind[1] == UPDATE:
+                events[kind], position = _read_updates(data, position, count)
+                continue
+            listed = events[kind] = []
+            while len(listed) < count:
+                if kind[1] == DELETE:
+                    fields, bounds = _read_fields(data, position)
+                    listed.append(_entity(kind[0], fields))
+                    position = bounds[-1]
+                else:
+                    some, position = read_value(data, position)
+                    listed += some
+    except (struct.error, ValueError, IndexError, TypeError) as error:
+        raise CorruptionError(f"the events of a trigger are damaged: {error!r}") from error
+    return events
+
+
+def _read_fields(data: bytes, position: int) -> tuple[tuple[Any, ...], list[int]]:
+    """Read one event. Returns its fields, and the start of each field and the end of the last."""
+    count, position = read_value(data, position)
+    fields, bounds = [], [position]
+    for _ in range(count):
+        value, position = read_value(data, position)
+        fields.append(value)
+        bounds.append(position)
+    return tuple(fields), bounds
+
+
+def _entity(entity: str, fields: tuple[Any, ...]) -> Node | Relationship:
+    first = 2 if entity == NODE else 4
+    properties = dict(zip(fields[first::2], fields[first + 1 :: 2], strict=True))
+    if entity == NODE:
+        return Node(fields[0], tuple(fields[1]), properties)
+    return Relationship(fields[0], fields[1], fields[2], fields[3], properties)
+
+
+def _read_updates(data: bytes, start: int, count: int) -> tuple[Any, int]:
+    """Read ``count`` updates, and return them with their end position."""
+    singles: dict[int, tuple[Any, ...]] = {}  # by rank
+    runs: list[UpdateColumn] = []
+    rank = next_try = 0
+    window = _RUN_MIN
+    while rank < count:
+        fields, bounds = _read_fields(data, start)
+        if next_try <= rank <= count - _RUN_MIN:
+            offsets = [bound - start for bound in bounds]
+            matrix = _run_at(data, start, fields, offsets, min(window, count - rank))
+            if len(matrix) >= _RUN_MIN:
+                runs.append(_column_of(matrix, fields, offsets, rank))
+                rank += len(matrix)
+                start += matrix.size
+                window = 4 * len(matrix)
+                continue
+            next_try, window = rank + _RUN_MIN, _RUN_MIN
+        singles[rank] = fields
+        rank += 1
+        start = bounds[-1]
+    if not runs:
+        return [*singles.values()], start
+    return Updates([*runs, *Updates.of_ranked(singles.items()).columns]), start
+
+
+def _run_at(
+    data: bytes, start: int, fields: tuple[Any, ...], offsets: list[int], rows_max: int
+) -> npt.NDArray[np.uint8]:
+    """The bytes of the events from ``start`` on that differ from the first only in numbers."""
+    width = offsets[-1]
+    rows = min(rows_max, (len(data) - start) // width)
+    matrix = np.frombuffer(data, np.uint8, rows * width, start).reshape(rows, width)
+    if not _FIXED.issuperset(map(type, (fields[0], *fields[2:]))):
+        return matrix[:0]
+    # The number of fields, the name and all tags must be equal.
+    layout = [*range(offsets[0]), *range(offsets[1], offsets[2]), *offsets[:-1]]
+    differs = (matrix[:, layout] != matrix[0, layout]).any(axis=1)
+    return matrix[: differs.argmax()] if differs.any() else matrix
+
+
+def _column_of(
+    matrix: npt.NDArray[np.uint8], fields: tuple[Any, ...], offsets: list[int], rank: int
+) -> UpdateColumn:
+    cells = [matrix[:, start:stop] for start, stop in pairwise(offsets)]
+    ids = _values_in(cells[0], fields[0]).data
+    values = [*map(_values_in, cells[2:], fields[2:])]
+    old = values[0] if len(values) == 2 else None
+    return UpdateColumn(fields[1], ids, np.arange(rank, rank + len(ids)), old, values[-1])
+
+
+def _values_in(cells: npt.NDArray[np.uint8], first: Any) -> Vector:
+    """Decode a value from each row. All rows have the tag of the value ``first``."""
+    if type(first) is Date:
+        data, width = cells.tobytes(), cells.shape[1]
+        if (decoded := decoded_cells(data, 0, len(cells))) is not None:
+            return decoded[0]
+        return objects([read_value(data, start)[0] for start in range(0, len(data), width)])
+    if type(first) not in (int, float):
+        return Vector.constant(first, len(cells))
+    kind = Kind.INT if type(first) is int else Kind.FLOAT
+    return Vector.of(kind, np.frombuffer(cells[:, 1:].tobytes(), _NUMBERS[kind][1]))
