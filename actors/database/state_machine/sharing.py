@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from typing import Protocol
 
+from cachetools import FIFOCache
 from msgspec import json
 
 from rayft.actors.base.addresses import ServerLocation
@@ -54,8 +55,8 @@ class GroupSharing:
         self._state = state
         self._databases = databases
         self._host = host
-        # The shared states sent to other groups, by version, the oldest first.
-        self._copied: dict[int, SharedState] = {}
+        # The shared states sent to other groups, by version.
+        self._copied: FIFOCache[int, SharedState] = FIFOCache(_STATES_KEPT)
         self.refusal = ""  # if set, the reason why no group can be added
 
     @any_thread
@@ -74,10 +75,9 @@ class GroupSharing:
 
     def copy_for(self, request: requests.ReadCopy) -> SharedStateDelta:
         """The changes to the shared state that another group lacks. Raises ``GraphError``."""
-        state, known = self._state.shared, self._copied.get(request.since)
+        state = self._state.shared
+        known = self._copied.get(request.since)
         self._copied[state.directory.catalog.version] = state
-        if len(self._copied) > _STATES_KEPT:
-            del self._copied[next(iter(self._copied))]
         return difference(known, state, request.target)
 
     def decide(self, context: RequestContext) -> Command | None:

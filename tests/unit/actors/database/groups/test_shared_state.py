@@ -24,9 +24,11 @@ from rayft.actors.database.databases.directory import (
 from rayft.actors.database.groups import changes as g
 from rayft.actors.database.groups.copies import difference, fitted
 from rayft.actors.database.groups.status import awaiting_since
+from rayft.actors.database.rpc.requests import ReadCopy
 from rayft.actors.database.server.reclaimer import servers_on_host
 from rayft.actors.database.state_machine import log_commands as log
 from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.database.state_machine.sharing import GroupSharing
 from rayft.actors.launch.group_plans import group_plans
 from rayft.actors.launch.server_plan import ServerPlan
 from rayft.actors.raft.membership import MemberEntry, MemberRole, Membership
@@ -295,3 +297,14 @@ def test_new_groups_take_the_least_loaded_hosts_of_different_zones(zones, founde
     by_host = {host: zone.strip() for host, zone in zip(HOSTS, zones, strict=True)}
     first = Group(*(g.CreateGroup(uuid, HOSTS, zones=by_host) for uuid in "ab"))
     assert [group.founders for group in first.directory.catalog.further] == founders
+
+
+def test_a_group_that_is_far_behind_gets_the_whole_state():
+    first = Group(CREATE)
+    sharing = GroupSharing(first, first.databases, None)
+    versions = []
+    for number in range(9):
+        first.run(log.FunctionChanged(f"f{number}", b"code", log.NOBODY))
+        versions.append(sharing.copy_for(ReadCopy(target=1, since=0)).catalog.version)
+    copies = [sharing.copy_for(ReadCopy(target=1, since=version)) for version in versions]
+    assert [len(copy.functions) for copy in copies] == [9, 7, 6, 5, 4, 3, 2, 1, 0]
