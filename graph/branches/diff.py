@@ -8,10 +8,10 @@ have numbered new ones in its own order.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass
 from typing import NamedTuple
 
 import numpy as np
+from msgspec import Struct
 
 from rayft.graph.authorization.privileges import Restrictions
 from rayft.graph.authorization.restricted.view import restricted
@@ -40,8 +40,7 @@ Rule = IndexInfo | ConstraintInfo
 Entity = Node | Relationship
 
 
-@dataclass(frozen=True, slots=True)
-class EntityDiff:
+class EntityDiff(Struct, frozen=True):
     """How the nodes, or the relationships, of two roots differ. All ids ascend.
 
     ``properties`` maps each key to the entities whose value differs. ``labels`` maps each label to
@@ -67,8 +66,7 @@ class DiffRow(NamedTuple):
     after: Entity | Rule | None
 
 
-@dataclass(frozen=True, slots=True)
-class Diff:
+class Diff(Struct, frozen=True):
     """The changes from ``old`` to ``new``. Neither root may be modified afterwards."""
 
     old: Root

@@ -21,11 +21,12 @@ survivors. ``merged_constraints.py`` has the conflicts that only show in the mer
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from itertools import islice
 from typing import NamedTuple
 
 import numpy as np
+from msgspec import Struct, field
 
 from rayft.graph.authorization.privileges import Restrictions
 from rayft.graph.branches import copies
@@ -62,8 +63,7 @@ class Winner(NamedTuple):
     ids: IdAllocator
 
 
-@dataclass(slots=True)
-class BranchMerge:
+class BranchMerge(Struct):
     """A planned merge. Conflicting changes leave the parent's data unchanged."""
 
     sides: Sides

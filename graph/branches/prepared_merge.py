@@ -8,9 +8,8 @@ for any long write (``storage/write_fork.py``).
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 import numpy as np
+from msgspec import Struct
 
 from rayft.graph.branches.merge import merge
 from rayft.graph.errors import LimitError
@@ -24,8 +23,7 @@ from rayft.graph.values.vector import IntArray
 __all__ = ["PreparedMerge"]
 
 
-@dataclass(slots=True)
-class PreparedMerge:
+class PreparedMerge(Struct):
     """A merge that was planned against the parent's state ``start``.
 
     ``merged``, if given, is a fork of ``start`` with ``write_sets`` applied.

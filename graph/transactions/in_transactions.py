@@ -25,6 +25,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from msgspec import Struct
 from msgspec.structs import asdict
 
 from rayft.graph.authorization.restricted.view import restricted
@@ -106,8 +107,7 @@ def pieces_of(shape: Shape) -> tuple[PieceShape, ...]:
     return tuple(PieceShape(shape, query, *each) for each in enumerate(cut(query)))
 
 
-@dataclass(frozen=True, slots=True)
-class BatchStep:
+class BatchStep(Struct, frozen=True):
     """The next transaction of a batched statement. A ``final`` one gives its result.
 
     If the final step is read-only, the caller need not commit it.

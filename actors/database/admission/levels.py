@@ -15,8 +15,9 @@ Beyond that slice, ``places.py`` lets a short statement pass the long ones of it
 from __future__ import annotations
 
 from collections import deque
-from dataclasses import dataclass, field
 from math import inf
+
+from msgspec import Struct, field
 
 from rayft.actors.database.admission.job import Tenant
 
@@ -39,16 +40,14 @@ def level_of(seconds: float) -> int:
     return level
 
 
-@dataclass(slots=True)
-class Run:
+class Run(Struct):
     """One run of a statement. Until the run ends, its level is at least the predicted one."""
 
     level: int = 0
     is_recorded: bool = False
 
 
-@dataclass(slots=True)
-class History:
+class History(Struct):
     """The last runs of one text."""
 
     runs: deque[Run] = field(default_factory=lambda: deque(maxlen=RUNS_KEPT))

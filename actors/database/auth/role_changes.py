@@ -7,13 +7,13 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Collection, Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from hashlib import blake2b
 from itertools import product
 from math import prod
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
-from msgspec import structs
+from msgspec import Struct, structs
 
 from rayft._lazy_modules import LazyModule
 from rayft.actors.database.auth.memgraph_privileges import NO_DEFAULT_DATABASE, is_access
@@ -62,29 +62,25 @@ ROLES_MAX: Final = 20_000  # allows two roles per tenant, with one database per 
 AT_ONCE_MAX: Final = 10_000
 
 
-@dataclass(frozen=True, slots=True)
-class CreateRole:
+class CreateRole(Struct, frozen=True):
     name: str
     original: str | None = None  # AS COPY OF
     replaces: bool = False
     if_absent: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class RenameRole:
+class RenameRole(Struct, frozen=True):
     name: str
     new_name: str
     if_there: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class DropRole:
+class DropRole(Struct, frozen=True):
     name: str
     if_there: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class ChangePrivileges:
+class ChangePrivileges(Struct, frozen=True):
     """A GRANT, DENY or REVOKE: ``commands.ChangePrivileges`` with its parameters resolved."""
 
     verb: str

@@ -11,8 +11,10 @@ locked out. docs/guides/users.md says how to recover from a lost password.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import asdict, dataclass, replace
+from dataclasses import replace
 from typing import Any, TypeAlias, get_args
+
+from msgspec import Struct, structs
 
 from rayft.actors.database.auth import identities, role_changes
 from rayft.actors.database.auth.passwords import is_hash
@@ -44,8 +46,7 @@ ROLES_BYTES_MAX = 12 * 2**20
 HOME_CHARS_MAX = 255
 
 
-@dataclass(frozen=True, slots=True)
-class CreateUser:
+class CreateUser(Struct, frozen=True):
     name: str
     password: str  # hashed
     change_required: bool = True
@@ -55,8 +56,7 @@ class CreateUser:
     home: str | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class AlterUser:
+class AlterUser(Struct, frozen=True):
     """A request to alter a user. A field that is ``None`` stays as it is."""
 
     name: str
@@ -67,49 +67,42 @@ class AlterUser:
     home: str | None = None  # empty for REMOVE HOME DATABASE
 
 
-@dataclass(frozen=True, slots=True)
-class RenameUser:
+class RenameUser(Struct, frozen=True):
     name: str
     new_name: str
     if_there: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class DropUser:
+class DropUser(Struct, frozen=True):
     name: str
     if_there: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class GrantRoles:
+class GrantRoles(Struct, frozen=True):
     roles: tuple[str, ...]
     names: tuple[str, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class RevokeRoles:
+class RevokeRoles(Struct, frozen=True):
     roles: tuple[str, ...]
     names: tuple[str, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class SetRoles:
+class SetRoles(Struct, frozen=True):
     """A request to give a user these roles, and to take all others away."""
 
     name: str
     roles: tuple[str, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class FirstAdministrator:
+class FirstAdministrator(Struct, frozen=True):
     """A request to create the configured administrator, if the cluster has no active one."""
 
     name: str
     password: str  # hashed
 
 
-@dataclass(frozen=True, slots=True)
-class OwnPassword:
+class OwnPassword(Struct, frozen=True):
     """A request to change the password of the user who sends it."""
 
     password: str  # hashed
@@ -132,7 +125,7 @@ _CHANGES: dict[str, type[Any]] = {kind.__name__: kind for kind in get_args(Chang
 
 def change_record(change: Change) -> dict[str, Any]:
     """Convert a change of users to the map that is sent to the leader."""
-    return {"change": type(change).__name__, **asdict(change)}
+    return {"change": type(change).__name__, **structs.asdict(change)}
 
 
 def change_from(record: Mapping[str, Any]) -> Change:

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from dataclasses import dataclass
 from enum import Enum
 from typing import ClassVar, Final, TypeAlias
 
@@ -213,8 +212,7 @@ Change: TypeAlias = (
 _DECODER: Final = json.Decoder(Change)
 
 
-@dataclass(frozen=True, slots=True)
-class Circumstances:
+class Circumstances(Struct, frozen=True):
     """The leader's inputs for executing a statement about databases, such as the time."""
 
     uuid: str  # for a new database

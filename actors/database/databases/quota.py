@@ -18,9 +18,10 @@ so a measurement is reused.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from math import inf
 from typing import Final
+
+from msgspec import Struct
 
 from rayft.actors.database.databases.directory import DatabaseRecord
 from rayft.bolt import status as codes
@@ -42,8 +43,7 @@ _BYTES_PER_REFUSAL: Final = 4 * 2**20
 _SMALL_ROWS_MAX: Final = 256
 
 
-@dataclass(slots=True)
-class _QuotaMeasurement:
+class _QuotaMeasurement(Struct):
     limit: int
     size: int
     shared: int  # the upper bound ``shared_bytes`` at the time of the measurement

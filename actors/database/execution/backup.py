@@ -26,10 +26,10 @@ from __future__ import annotations
 import threading
 import weakref
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 
-from msgspec import ValidationError, convert, structs
+from msgspec import Struct, ValidationError, convert, structs
 
 from rayft.actors.base import limits
 from rayft.actors.base.cypher_dialects import MEMGRAPH
@@ -90,8 +90,7 @@ def _with_dialect(records: Iterable[DatabaseRecord]) -> tuple[DatabaseRecord, ..
     return tuple(structs.replace(one, dialect=one.dialect or MEMGRAPH) for one in records)
 
 
-@dataclass(frozen=True, slots=True)
-class _BackupSelection:
+class _BackupSelection(Struct, frozen=True):
     """The databases selected for one backup, with the branches and users at that moment."""
 
     cluster_id: str

@@ -27,11 +27,12 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable
-from dataclasses import dataclass
 from functools import partial
 from math import inf
 from typing import Any, TypeVar
 from weakref import WeakSet
+
+from msgspec import Struct
 
 from rayft.actors.base.logs import log
 from rayft.actors.database.execution.context import OpenTransaction, RequestContext
@@ -112,8 +113,7 @@ def default_limit(process: ProcessMemory, servers: int) -> int:
     return max(usable // max(servers, 1) + process.shared_bytes, 2 * process.empty_bytes)
 
 
-@dataclass(frozen=True, slots=True)
-class MemoryMeasurement:
+class MemoryMeasurement(Struct, frozen=True):
     """The bytes of a server's data, measured after it had applied the log up to ``index``."""
 
     data_bytes: int

@@ -15,10 +15,9 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass
 from typing import Any, Final
 
-from msgspec import structs
+from msgspec import Struct, structs
 
 from rayft.actors.database.databases.directory import SYSTEM, DatabaseRecord
 from rayft.actors.database.execution.binding import Bound
@@ -86,8 +85,7 @@ class TextTotals(Totals, gc=False):
             _examine(self, shape, root)
 
 
-@dataclass(slots=True)
-class _LoggedCall:
+class _LoggedCall(Struct):
     """One call of a statement, with the time and the rows of its requests so far."""
 
     context: RequestContext

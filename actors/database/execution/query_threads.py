@@ -21,9 +21,10 @@ import threading
 import time
 from collections import deque
 from collections.abc import Callable
-from dataclasses import dataclass, field
 from math import inf
 from typing import NamedTuple
+
+from msgspec import Struct, field
 
 from rayft.actors.base.clock import server_clock
 from rayft.actors.base.logs import new_thread
@@ -69,8 +70,7 @@ GIVE_WAY_SECONDS_MAX = 0.25
 GIVE_WAY_POLL_SECONDS = 0.002
 
 
-@dataclass(slots=True, eq=False)
-class _QueryThread:
+class _QueryThread(Struct, eq=False):
     """A query thread, and the state of its task. Fields named ``cpu`` are its processor time."""
 
     pool: QueryThreads

@@ -16,10 +16,11 @@ for a field of a root, or of the replicated state, that no part has among its ``
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import partial
 from typing import Final, NamedTuple
+
+from msgspec import Struct
 
 from rayft.actors.base import limits
 from rayft.actors.database.databases.directory import DatabaseRecord
@@ -59,8 +60,7 @@ class Holder(NamedTuple):
     remains: Callable[[DatabaseState], bool] = lambda later: True
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class StatePart:
+class StatePart(Struct, frozen=True, kw_only=True):
     """One component of a database's state, such as its graph or its triggers.
 
     ``stuck`` describes stalled work. Its texts omit data values, which operators may not see.

@@ -23,9 +23,10 @@ import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass
 from types import FrameType
 from typing import TypeVar
+
+from msgspec import Struct
 
 from rayft.actors.platform.async_exceptions import raise_in_thread
 
@@ -46,8 +47,7 @@ class _TakenBack(BaseException):
     """Raised in a thread to cancel a ``_Stopped`` that may still be pending there."""
 
 
-@dataclass(slots=True, eq=False)
-class _Watched:
+class _Watched(Struct, eq=False):
     check: Callable[[], None]
     frame: FrameType  # the stack frame of ``run``
     reason: Exception | None = None

@@ -8,10 +8,11 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
 from enum import StrEnum
 from math import inf
 from typing import NamedTuple
+
+from msgspec import Struct
 
 from rayft.actors.database.health.thresholds import THRESHOLDS, Thresholds
 from rayft.actors.database.health.verdict import Ailment, Evidence, is_clearly_healthier, noise_ms
@@ -49,8 +50,7 @@ class Move(NamedTuple):
     reason: Reason
 
 
-@dataclass(frozen=True, slots=True)
-class Candidate:
+class Candidate(Struct, frozen=True):
     """A voter that has a graph. The leader is one, too."""
 
     server: int
@@ -62,8 +62,7 @@ class Candidate:
     has_failed: bool = False  # the last transfer went to this server, and did not succeed
 
 
-@dataclass(frozen=True, slots=True)
-class Situation:
+class Situation(Struct, frozen=True):
     """What a leader knows when it asks whether another server should lead."""
 
     leader: Candidate

@@ -8,7 +8,6 @@ servers share, such as an overloaded laptop, singles out none of them.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
 from enum import StrEnum
 from statistics import fmean
 
@@ -71,8 +70,7 @@ class Ailment(Struct, array_like=True, frozen=True):
         return ServerNote(NoteKind.HUNG if self.is_hung else NoteKind.SLOW, self.text)
 
 
-@dataclass(frozen=True, slots=True)
-class Evidence:
+class Evidence(Struct, frozen=True):
     """All that is known about the members of a group."""
 
     # The figures of the members that have reported lately.
@@ -195,8 +193,7 @@ def _is_much_faster(own: Timing, other: Timing) -> bool:
     return is_faster or SLOWER * own.stalled_ms < other.stalled_ms
 
 
-@dataclass(frozen=True, slots=True)
-class _Case:
+class _Case(Struct, frozen=True):
     """The examination of one server."""
 
     server: int

@@ -13,13 +13,12 @@ import threading
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass, field
 from functools import partial
 from itertools import count
 from math import inf
 from queue import Empty, SimpleQueue
 
-from msgspec import structs
+from msgspec import Struct, field, structs
 
 from rayft.actors.database.parts.threads import PartThreads, ThreadGain
 from rayft.actors.database.rpc.part_notes import (
@@ -104,15 +103,13 @@ class Poll:
         return len(processes) >= servers and len(settled) >= sum(processes.values())
 
 
-@dataclass(slots=True)
-class _Sent:
+class _Sent(Struct):
     part: WorkerPart
     losses: int = 0
     age_seconds: float = 0.0  # the age of the read when the part was sent
 
 
-@dataclass(slots=True)
-class _Worker:
+class _Worker(Struct):
     slots: int = 0
     is_near: bool = False
     # The age of the read when the oldest unanswered ``Hold`` was sent.

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
 from functools import partial
 from itertools import chain, pairwise
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
+
+from msgspec import Struct
 
 from rayft._lazy_modules import LazyModule
 from rayft.actors.base.bookmarks import bookmark_of
@@ -36,8 +37,7 @@ _IDLE_MS_MAX: Final = 24 * 3_600_000
 _NAMED_STATES_MAX: Final = 8
 
 
-@dataclass(frozen=True, slots=True, eq=False)
-class PastState:
+class PastState(Struct, frozen=True, eq=False):
     """The graph that a database had from ``start`` until ``end``. ``root`` is immutable."""
 
     past: Past
@@ -54,8 +54,7 @@ class PastState:
         return position.includes(*self.start[:2]) and not position.includes(*self.end[:2])
 
 
-@dataclass(frozen=True, slots=True)
-class Recipe:
+class Recipe(Struct, frozen=True):
     """The snapshot and journal from which any thread can rebuild the graph at ``position``."""
 
     past: Past

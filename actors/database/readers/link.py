@@ -6,6 +6,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Protocol
 
+from msgspec import Struct
+
 from rayft.actors.database.readers.board import Board
 from rayft.actors.database.readers.messages import Parts, Report, ToReader, encode
 from rayft.actors.database.rpc.part_notes import PartNote
@@ -39,8 +41,7 @@ class ReaderLauncher(Protocol):
         """Start a reader. ``receive`` is called with each message, and ``ended`` when it exits."""
 
 
-@dataclass(slots=True, eq=False)
-class ReaderCall:
+class ReaderCall(Struct, eq=False):
     """A pending request to a reader. ``then`` gets the reply, or None after a timeout."""
 
     then: Callable[[Reply | None], None]

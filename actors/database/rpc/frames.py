@@ -22,8 +22,9 @@ import hmac
 import secrets
 import struct
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
 from enum import IntEnum
+
+from msgspec import Struct
 
 __all__ = [
     "ANSWER_BYTES",
@@ -80,8 +81,7 @@ class FrameKind(IntEnum):
     READER = 7  # between a server and its reader, in either direction (``readers/messages.py``)
 
 
-@dataclass(frozen=True, slots=True)
-class Greeting:
+class Greeting(Struct, frozen=True):
     """The first handshake message on a channel, which the connecting side sends."""
 
     caller: CallerKind
@@ -148,8 +148,7 @@ def _hint(secret: bytes, nonce: bytes) -> int:
     return int.from_bytes(hmac.digest(secret, b"hint" + nonce, "sha256")[:8], "little")
 
 
-@dataclass(slots=True)
-class ChannelFrame:
+class ChannelFrame(Struct):
     """A message with its sequence number, and the number that it acknowledges."""
 
     kind: int

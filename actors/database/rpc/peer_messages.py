@@ -29,7 +29,7 @@ import struct
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from msgspec import DecodeError, msgpack
+from msgspec import DecodeError, Struct, msgpack
 
 from rayft.actors.database.health.figures import HealthNote, Probe, ProbeReply
 from rayft.actors.database.rpc.part_notes import PartNote
@@ -77,16 +77,14 @@ _CONNECTED_FORM = struct.Struct("<IQ")  # one record per server
 _VIEW_FORM = struct.Struct("<qQ")
 
 
-@dataclass(frozen=True, slots=True)
-class DigestFound:
+class DigestFound(Struct, frozen=True):
     """A note with the digest of the sender's graph as of the log index ``index``."""
 
     index: int
     digest: bytes
 
 
-@dataclass(frozen=True, slots=True)
-class ImageWanted:
+class ImageWanted(Struct, frozen=True):
     """A request for a chunk of the snapshot (index, term) from ``offset`` on.
 
     If that snapshot is unavailable, or ``index`` is 0, the request is for the newest snapshot from
@@ -99,8 +97,7 @@ class ImageWanted:
     offset: int
 
 
-@dataclass(frozen=True, slots=True)
-class ImageChunk:
+class ImageChunk(Struct, frozen=True):
     """A piece of the file of a snapshot; ``total`` is the size of the file."""
 
     index: int
@@ -110,15 +107,13 @@ class ImageChunk:
     data: bytes
 
 
-@dataclass(frozen=True, slots=True)
-class DiskRoom:
+class DiskRoom(Struct, frozen=True):
     """A note to the leader with the free space on the sender's disk."""
 
     free_bytes: int
 
 
-@dataclass(frozen=True, slots=True)
-class MemoryRoom:
+class MemoryRoom(Struct, frozen=True):
     """Reports to the leader how much memory the sender's data uses at log index ``index``."""
 
     data_bytes: int
@@ -126,8 +121,7 @@ class MemoryRoom:
     index: int
 
 
-@dataclass(frozen=True, slots=True)
-class EmptyEntryWanted:
+class EmptyEntryWanted(Struct, frozen=True):
     """Asks the leader to extend the log to ``index``, with an empty entry if necessary."""
 
     index: int
@@ -155,8 +149,7 @@ class FreshnessTold:
     index: int
 
 
-@dataclass(frozen=True, slots=True)
-class Connected:
+class Connected(Struct, frozen=True):
     """A note to the leader with the (id, incarnation) of the servers that the sender reaches.
 
     ``unapplied`` is the number of committed entries that the sender has not applied yet.
@@ -166,15 +159,13 @@ class Connected:
     unapplied: int = 0
 
 
-@dataclass(frozen=True, slots=True)
-class KindWanted:
+class KindWanted(Struct, frozen=True):
     """A note that tells a server, before it is added, whether it is to be a witness."""
 
     witness: bool
 
 
-@dataclass(frozen=True, slots=True)
-class ViewsWanted:
+class ViewsWanted(Struct, frozen=True):
     """Asks the leader to keep the snapshots used by transactions in the sender's readers."""
 
     views: tuple[tuple[int, int], ...]  # (database number, log index) pairs
@@ -190,8 +181,7 @@ class Sighting(NamedTuple):
     stored_index: int
 
 
-@dataclass(frozen=True, slots=True)
-class Sightings:
+class Sightings(Struct, frozen=True):
     """A note with what the sender has seen of servers, which may include the receiver."""
 
     servers: tuple[Sighting, ...]
@@ -216,8 +206,7 @@ Note = (
 )
 
 
-@dataclass(frozen=True, slots=True)
-class SendNote:
+class SendNote(Struct, frozen=True):
     """An event that makes the server loop send a note to a peer."""
 
     peer: int

@@ -13,7 +13,8 @@ its leader proposed it. ``log_commands.decode`` decodes a command's payload.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from rayft.actors.base import limits
 from rayft.actors.database.state_machine import log_commands
@@ -34,8 +35,7 @@ __all__ = [
 ENTRIES_MAX = 100_000
 
 
-@dataclass(frozen=True, slots=True)
-class EntriesFound:
+class EntriesFound(Struct, frozen=True):
     """The answer to ``EntriesAsked``. ``entries`` is None if that part of the log was compacted."""
 
     entries: tuple[Entry, ...] | None
@@ -45,8 +45,7 @@ class EntriesFound:
     first_fragment: Entry | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class EntriesAsked:
+class EntriesAsked(Struct, frozen=True):
     """An event that asks the server loop for the committed entries after index ``after``.
 
     The answer has as many entries as fit into ``bytes_max``, but at least one. ``answer`` is called
@@ -118,8 +117,7 @@ def whole_count(entries: Iterable[Entry]) -> int:
     return count
 
 
-@dataclass(frozen=True, slots=True)
-class CommittedCommand:
+class CommittedCommand(Struct, frozen=True):
     """A committed command, reassembled from its entries.
 
     ``log_commands.decode`` reads ``payload``. ``time_ms`` counts from 1970, and is 0 if unknown.

@@ -6,7 +6,7 @@ Each request has a token, which its answer repeats. The state machine's tokens a
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from msgspec import Struct
 
 from rayft.actors.raft.messages import EntryKind
 
@@ -18,8 +18,7 @@ FIRST_TOKEN = 1 << 62
 NOBODYS_TOKEN = FIRST_TOKEN
 
 
-@dataclass(slots=True)
-class WriteProposal:
+class WriteProposal(Struct):
     """An event that proposes to Raft a batch of writes that the leader executed in ``term``.
 
     Batches of one ``generation`` build on one another: when one is refused, so are all later ones,
@@ -33,8 +32,7 @@ class WriteProposal:
     more_follows: bool = False  # see ``Propose``
 
 
-@dataclass(slots=True)
-class ReadRequest:
+class ReadRequest(Struct):
     """The event that asks Raft for a read index. The answer carries the same ``token``."""
 
     token: int

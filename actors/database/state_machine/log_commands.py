@@ -32,12 +32,11 @@ from __future__ import annotations
 import re
 import struct
 from collections.abc import Callable, Sequence
-from dataclasses import MISSING, dataclass, fields, replace
 from functools import partial
 from itertools import starmap
 from typing import Any, NamedTuple
 
-from msgspec import MsgspecError, Struct, json, msgpack
+from msgspec import MsgspecError, Struct, json, msgpack, structs
 
 from rayft.actors.base import formats
 from rayft.actors.database.auth.users import UserChange
@@ -143,8 +142,7 @@ class TransactionId(NamedTuple):
 NOBODY = TransactionId(0, 0, 0)  # the id of commands that the leader proposes by itself
 
 
-@dataclass(frozen=True, slots=True)
-class Named:
+class Named(Struct, frozen=True):
     """A record in the log of whether the transaction with an idempotency key committed.
 
     ``name`` is the key, of 1 to 255 bytes.
@@ -154,8 +152,7 @@ class Named:
     done: bool
 
 
-@dataclass(frozen=True, slots=True)
-class Transactions:
+class Transactions(Struct, frozen=True):
     ids: tuple[TransactionId, ...]
     write_sets: tuple[bytes, ...]
     names: tuple[Named, ...] = ()
@@ -163,8 +160,7 @@ class Transactions:
     staged_bytes: int = 0  # the size of the first write set, if that was staged and is empty here
 
 
-@dataclass(frozen=True, slots=True)
-class StagedPart:
+class StagedPart(Struct, frozen=True):
     """The log command with a part of a large write set, whose transaction comes later.
 
     Without bytes, it only discards the parts before it (``commit/staging.py``).
@@ -174,31 +170,27 @@ class StagedPart:
     data: memoryview
 
 
-@dataclass(frozen=True, slots=True)
-class ClusterNamed:
+class ClusterNamed(Struct, frozen=True):
     """The log command that gives a new cluster its id and its first format (``formats.py``)."""
 
     cluster_id: str
     format: int = formats.OLDEST
 
 
-@dataclass(frozen=True, slots=True)
-class DigestAsked:
+class DigestAsked(Struct, frozen=True):
     """The log command that has all servers take the digest of some databases as of its entry."""
 
     databases: tuple[int, ...] = (0,)  # the databases' numbers
 
 
-@dataclass(frozen=True, slots=True)
-class DigestAgreed:
+class DigestAgreed(Struct, frozen=True):
     """The log command with the digest that a majority of the servers found at ``index``."""
 
     index: int
     digest: bytes
 
 
-@dataclass(frozen=True, slots=True)
-class RestorePart:
+class RestorePart(Struct, frozen=True):
     """The log command with a part of a backup file. ``restore`` is 32 hexadecimal digits."""
 
     restore: str
@@ -213,24 +205,21 @@ class RestoredBranches(Struct, frozen=True):
     tops: tuple[bytes, ...]  # two top blocks per new branch: that of its base, then its own
 
 
-@dataclass(frozen=True, slots=True)
-class StandbyReported:
+class StandbyReported(Struct, frozen=True):
     """The log command that records how far this cluster is behind the one that it follows."""
 
     report: StandbyReport
     transaction: TransactionId
 
 
-@dataclass(frozen=True, slots=True)
-class JobsChanged:
+class JobsChanged(Struct, frozen=True):
     """The log command that records a job's report, or forgets jobs."""
 
     change: JobsChange
     transaction: TransactionId
 
 
-@dataclass(frozen=True, slots=True)
-class RestoreEnded:
+class RestoreEnded(Struct, frozen=True):
     """The log command that replaces the graph by the uploaded backup of ``size`` bytes."""
 
     restore: str
@@ -242,15 +231,13 @@ class RestoreEnded:
     branches: RestoredBranches | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class RestoreDropped:
+class RestoreDropped(Struct, frozen=True):
     """The log command that discards the uploaded parts of a backup."""
 
     restore: str
 
 
-@dataclass(frozen=True, slots=True)
-class FunctionChanged:
+class FunctionChanged(Struct, frozen=True):
     """The log command that registers a user's function; an empty one removes it."""
 
     name: str
@@ -258,47 +245,41 @@ class FunctionChanged:
     transaction: TransactionId
 
 
-@dataclass(frozen=True, slots=True)
-class UsersChanged:
+class UsersChanged(Struct, frozen=True):
     """The log command that creates, alters or drops users."""
 
     change: UserChange
     transaction: TransactionId
 
 
-@dataclass(frozen=True, slots=True)
-class LanguageChanged:
+class LanguageChanged(Struct, frozen=True):
     """The log command that sets the default version of Cypher, 5 or 25."""
 
     version: int
     transaction: TransactionId
 
 
-@dataclass(frozen=True, slots=True)
-class DatabasesChanged:
+class DatabasesChanged(Struct, frozen=True):
     """The log command that creates, alters or drops databases."""
 
     change: DirectoryChange
     transaction: TransactionId
 
 
-@dataclass(frozen=True, slots=True)
-class StateCopied:
+class StateCopied(Struct, frozen=True):
     """The log command that updates the shared state in a Raft group other than the first."""
 
     copy: SharedStateDelta
     transaction: TransactionId
 
 
-@dataclass(frozen=True, slots=True)
-class BlocksArrived:
+class BlocksArrived(Struct, frozen=True):
     """The log command with blocks of a database that moves here (``storage/packed_blocks.py``)."""
 
     records: bytes
 
 
-@dataclass(frozen=True, slots=True)
-class MoveAdvanced:
+class MoveAdvanced(Struct, frozen=True):
     """The log command that takes this group to the next stage of a move."""
 
     transit: Transit
@@ -306,8 +287,7 @@ class MoveAdvanced:
     manifest: MoveManifest | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class BranchMerged:
+class BranchMerged(Struct, frozen=True):
     """The log command that applies write sets to a branch's parent, and then resets the branch."""
 
     renewal: DatabasesChanged
@@ -333,39 +313,34 @@ class PastChange(Struct, frozen=True, omit_defaults=True):
     clock_step_ms: int = 0  # the step that the leader's wall clock has made before this entry
 
 
-@dataclass(frozen=True, slots=True)
-class PastChanged:
+class PastChanged(Struct, frozen=True):
     """The log command that trims or erases retained history, or rolls a database back in time."""
 
     change: PastChange
     transaction: TransactionId
 
 
-@dataclass(frozen=True, slots=True)
-class FormatRaised:
+class FormatRaised(Struct, frozen=True):
     """The log command that raises the log's format, once all members can read the new one."""
 
     format: int
 
 
-@dataclass(frozen=True, slots=True)
-class LogArchived:
+class LogArchived(Struct, frozen=True):
     """The log command that records that an external archive has all entries up to ``index``."""
 
     index: int
     time_ms: int  # when the entry at ``index`` was proposed, in milliseconds since 1970
 
 
-@dataclass(frozen=True, slots=True)
-class ZonesRestated:
+class ZonesRestated(Struct, frozen=True):
     """The log command that gives date-times the leader's offsets (``zone_migration.py``)."""
 
     graph: int  # the number of a database, or of a branch's base
     write_set: bytes
 
 
-@dataclass(frozen=True, slots=True)
-class ZonesMigrated:
+class ZonesMigrated(Struct, frozen=True):
     """The log command which says that all date-times of some graphs have their offsets."""
 
     rules: dict[str, bytes]  # for their pasts and their captured changes
@@ -495,14 +470,15 @@ _LAYOUTS: dict[int, tuple[Any, dict[str, _PayloadField]]] = {
 def encode(command: Command) -> bytes:
     """Encode a command other than transactions."""
     if isinstance(command, RestoreEnded) and command.branches is not None:
-        ended = encode(replace(command, branches=None))
+        ended = encode(structs.replace(command, branches=None))
         head = _HEAD.pack(VERSION, _KIND_RESTORED_BRANCHES) + _COUNT.pack(len(ended))
         change, tops = command.branches.change.stored_fields(), command.branches.tops
         return head + ended + json.encode({"change": change, "tops": tops})
+    # The defaults belong to the last fields.
+    names = command.__struct_fields__
+    defaults = dict(zip(reversed(names), reversed(command.__struct_defaults__), strict=False))
     needed = {
-        field.name
-        for field in fields(command)
-        if field.default is MISSING or getattr(command, field.name) != field.default
+        name for name in names if name not in defaults or getattr(command, name) != defaults[name]
     }
     kind, layout = next(
         (kind, layout)
@@ -679,7 +655,7 @@ def _decode_restored_branches(payload: bytes) -> RestoreEnded:
             "a log entry is damaged: it is not a valid final entry for the restore of a backup "
             "with branches"
         )
-    return replace(ended, branches=branches)
+    return structs.replace(ended, branches=branches)
 
 
 def _decode_transactions(payload: bytes) -> Transactions:

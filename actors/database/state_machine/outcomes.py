@@ -21,10 +21,10 @@ import struct
 from base64 import b64decode, b64encode
 from collections import deque
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
 from itertools import chain, islice, takewhile
 
 import zstandard
+from msgspec import Struct, field
 
 from rayft.actors.database.databases.scoped_keys import HASHED, owner_prefix, without_owner
 from rayft.actors.database.state_machine.log_commands import Named, TransactionId
@@ -74,8 +74,7 @@ _NAME = struct.Struct("<Q?B")
 _COMPRESSED = "zstd:"
 
 
-@dataclass(slots=True)
-class _GatewayOutcomes:
+class _GatewayOutcomes(Struct):
     floor: int = 0  # request ids below this value may be forgotten
     heard_at: int = 0  # the log index of the gateway's latest transaction
     # id -> log index, in log order. The bits above ``_INDEX_BITS`` count the id's repetitions,

@@ -19,7 +19,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import partial
 from itertools import repeat
 from typing import TYPE_CHECKING, Any
@@ -319,7 +319,7 @@ class Replica:
         command = log_commands.decode(payload, self.newest_format)
         if isinstance(command, Transactions) and command.staged_bytes:
             write_sets = (self.staged.take(command.staged_bytes), *command.write_sets[1:])
-            return replace(command, write_sets=write_sets)
+            return structs.replace(command, write_sets=write_sets)
         return command
 
     def _apply_payload(self, payload: bytes, index: int) -> None:

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import TYPE_CHECKING
+
+from msgspec import structs
 
 from rayft._lazy_modules import LazyModule
 from rayft.actors.base.addresses import join_host_port, parse_address
@@ -57,6 +58,7 @@ def checked(action: ServerAction) -> ServerAction:
     if not isinstance(action, AddServer | ReplaceServer):
         return action
     try:
-        return replace(action, address=join_host_port(*parse_address(action.address, "rpc_port")))
+        address = join_host_port(*parse_address(action.address, "rpc_port"))
+        return structs.replace(action, address=address)
     except ValueError as error:
         raise CypherSyntaxError(str(error)) from None

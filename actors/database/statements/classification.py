@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
 from enum import Enum, auto
 from functools import lru_cache
 from itertools import pairwise
@@ -88,23 +87,20 @@ class TransactionUse(Enum):
     SEVERAL = auto()  # the statement commits its work in batches
 
 
-@dataclass(frozen=True, slots=True)
-class Invalid(Action):
+class Invalid(Action, frozen=True):
     """The action of a text that begins like a command and has a syntax error."""
 
     error: CypherError
 
 
-@dataclass(frozen=True, slots=True)
-class ProcedureCalls(Action):
+class ProcedureCalls(Action, frozen=True):
     """A query that calls only procedures of ``PROCEDURE_RULES``, and does not use the graph."""
 
     query: Query
     calls: tuple[CallProcedure, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class QueryWithTables(Action):
+class QueryWithTables(Action, frozen=True):
     """A query of the graph with SHOW TRANSACTIONS or SHOW DATABASES among its clauses.
 
     A server runs it, and the gateway adds the rows of ``tables`` to its parameters.

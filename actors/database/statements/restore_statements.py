@@ -47,11 +47,10 @@ These are sent as autocommit statements. ``rayft backup`` and ``restore``, and `
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from typing import Any, TypeAlias, TypeVar
 from uuid import UUID
 
-from msgspec import MsgspecError, json
+from msgspec import MsgspecError, Struct, json
 
 from rayft.actors.base import limits
 from rayft.actors.database.auth.restored_access import AccessRequest
@@ -74,8 +73,7 @@ __all__ = [
 ]
 
 
-@dataclass(frozen=True, slots=True)
-class BeginRestore:
+class BeginRestore(Struct, frozen=True):
     size: int  # the size of the whole file
     replace: bool  # whether an existing graph may be overwritten
     blocks: str | None = None  # set if the graph comes as blocks: its UUID, or "" if it has none
@@ -83,31 +81,26 @@ class BeginRestore:
     follows: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class PartOfRestore:
+class PartOfRestore(Struct, frozen=True):
     restore: str
     offset: int
     data: bytes
 
 
-@dataclass(frozen=True, slots=True)
-class EndRestore:
+class EndRestore(Struct, frozen=True):
     restore: str
     tops: tuple[bytes, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
-class StandbyStatus:
+class StandbyStatus(Struct, frozen=True):
     report: StandbyReport | None
 
 
-@dataclass(frozen=True, slots=True)
-class DenialsWanted:
+class DenialsWanted(Struct, frozen=True):
     """A standby's request for the DENY privileges of its source cluster."""
 
 
-@dataclass(frozen=True, slots=True)
-class CancelRestore:
+class CancelRestore(Struct, frozen=True):
     restore: str
 
 

@@ -10,8 +10,9 @@ The parser finds the clauses. ``classification.use_clauses`` returns cached resu
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
+
+from msgspec import Struct
 
 from rayft._lazy_modules import LazyModule
 from rayft.graph.cypher.parser.lexer import tokenize
@@ -30,8 +31,7 @@ _MAY_GO_ON: Final = re.compile(r"(?<![:.])next\b", re.IGNORECASE)  # the keyword
 _NOT_A_LINE_END: Final = re.compile(r"[^\r\n]")
 
 
-@dataclass(frozen=True, slots=True)
-class UseClauses:
+class UseClauses(Struct, frozen=True):
     """The parsed USE clauses of one statement."""
 
     text: str  # the statement with its USE clauses replaced by spaces

@@ -37,7 +37,7 @@ from itertools import chain, groupby
 from typing import Any, Final
 from uuid import UUID
 
-from msgspec import structs
+from msgspec import Struct, structs
 
 from rayft.actors.database.databases.directory import FIRST, DatabaseDirectory, DatabaseRecord
 from rayft.actors.database.storage.backup_manifest import GroupState, Manifest, graph_records
@@ -154,8 +154,7 @@ class BlocksHead(DatabasesHead):
     format: int = BLOCKS
 
 
-@dataclass(frozen=True, slots=True)
-class BlockList:
+class BlockList(Struct, frozen=True):
     """One graph in a backup of format 3, given as the list of its blocks."""
 
     digest: str

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, field
 from weakref import WeakValueDictionary
+
+from msgspec import Struct, field
 
 from rayft.actors.base import limits
 from rayft.actors.base.logs import log
@@ -27,8 +28,7 @@ from rayft.graph.errors import CorruptionError
 __all__ = ["BlockDirectory", "CheckpointDraft"]
 
 
-@dataclass(frozen=True, slots=True, eq=False)
-class CheckpointDraft:
+class CheckpointDraft(Struct, frozen=True, eq=False):
     """A checkpoint that is being written or received, with its predecessor and its new files."""
 
     base: Checkpoint

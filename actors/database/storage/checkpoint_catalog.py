@@ -11,11 +11,10 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
 from itertools import chain
 from typing import Any, NamedTuple
 
-from msgspec import json
+from msgspec import Struct, field, json
 
 from rayft.actors.database.databases.directory import encode_page
 from rayft.graph.storage.base.blocks import BlockSource, DirectoryReader, DirectoryWriter, Sink, put
@@ -36,8 +35,7 @@ class _DatabasePage(NamedTuple):
     contents: Mapping[Any, Any]
 
 
-@dataclass(frozen=True, slots=True)
-class CheckpointCatalog:
+class CheckpointCatalog(Struct, frozen=True):
     """The top block of a checkpoint, with its pages."""
 
     top: bytes = b""

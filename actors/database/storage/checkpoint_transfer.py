@@ -20,9 +20,9 @@ from __future__ import annotations
 import struct
 from collections import Counter, deque
 from collections.abc import Container
-from dataclasses import dataclass
 
 import numpy as np
+from msgspec import Struct
 
 from rayft.actors.database.storage.block_directory import BlockDirectory
 from rayft.actors.database.storage.block_files import BlockWriter, Place, padded
@@ -75,8 +75,7 @@ class Outgoing:
         return b"".join(parts)
 
 
-@dataclass(frozen=True, slots=True)
-class _Lacking:
+class _Lacking(Struct, frozen=True):
     """A block that the receiver lacks: the sender's row, and its span in the transfer."""
 
     row: Row

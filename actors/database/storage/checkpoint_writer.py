@@ -9,9 +9,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
 from math import inf
 from typing import Any
+
+from msgspec import Struct
 
 from rayft.actors.base import limits
 from rayft.actors.base.errors import NoDiskRoom
@@ -40,8 +41,7 @@ from rayft.graph.storage.stored.searches import mark_damaged_segments
 __all__ = ["CheckpointWriter", "WrittenCheckpoint"]
 
 
-@dataclass(frozen=True, slots=True)
-class WrittenCheckpoint:
+class WrittenCheckpoint(Struct, frozen=True):
     """A new checkpoint, with the numbers of bytes that it has added and moved."""
 
     checkpoint: Checkpoint

@@ -7,7 +7,8 @@ checkpoint stores them as one directory that lists all of them as leaves.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from rayft.actors.database.storage.packed_blocks import PackedBlock
 from rayft.graph.storage.base.blocks import (
@@ -112,8 +113,7 @@ class UploadedBlocks:
                 self.held_bytes += block.extent.block.size
 
 
-@dataclass(frozen=True, slots=True, eq=False)
-class UploadedGraph:
+class UploadedGraph(Struct, frozen=True, eq=False):
     """One of several graphs among uploaded blocks (``roots.StoredRoot``)."""
 
     top: bytes

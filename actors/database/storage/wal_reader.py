@@ -21,6 +21,7 @@ import struct
 from contextlib import suppress
 from dataclasses import dataclass, field
 
+from msgspec import Struct
 from zlib_ng.zlib_ng import crc32
 
 from rayft.actors.base.errors import DAMAGED, DirectoryRefused
@@ -68,8 +69,7 @@ class Recovered:
     has_lost_vote: bool = False  # ``hard_state`` may be older than what the server has promised
 
 
-@dataclass(slots=True)
-class WalSegment:
+class WalSegment(Struct):
     """A file of the log: the number of its first frame, and the index of its last entry."""
 
     first: int

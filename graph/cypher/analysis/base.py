@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass
 from typing import Any, Final, NoReturn
+
+from msgspec import Struct
 
 from rayft.graph import gql
 from rayft.graph.cypher.analysis.remarks import REMARKS_MAX, Remark
@@ -30,8 +31,7 @@ Scope = dict[str, str]
 _PROCEDURE_NOT_FOUND: Final = "Neo.ClientError.Procedure.ProcedureNotFound"
 
 
-@dataclass(frozen=True, slots=True)
-class ProcedureSignature:
+class ProcedureSignature(Struct, frozen=True):
     """What is known of a procedure: names and kinds of its inputs and outputs, in order.
 
     The last ``optional`` inputs may be left out. ``memgraph`` marks Memgraph's procedures, which

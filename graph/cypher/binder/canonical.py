@@ -23,8 +23,10 @@ subexpression, since the operand might guard against the error.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from itertools import groupby
+
+from msgspec import Struct, field
 
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import is_random
@@ -66,8 +68,7 @@ class AsWritten:
         return where
 
 
-@dataclass(slots=True)
-class Canonicalizer:
+class Canonicalizer(Struct):
     """Builds canonical expressions. ``numbers`` orders the variables by their declarations."""
 
     types: Types

@@ -13,11 +13,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from functools import cached_property
 from typing import Protocol
 
-from msgspec import Struct, msgpack, structs
+from msgspec import Struct, field, msgpack, structs
 
 from rayft.graph.authorization.privileges import Restrictions
 from rayft.graph.cypher.operators.base import Execution, Operator, slices
@@ -89,8 +89,7 @@ class _Flag:
         return self.is_set
 
 
-@dataclass(slots=True)
-class DividedRun:
+class DividedRun(Struct):
     """The state shared by the gathers of one run. It is stored in ``Context.cache``."""
 
     queue: PartQueue

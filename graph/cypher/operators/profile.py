@@ -10,7 +10,8 @@ An operator's memory is the peak of its charges to the budget. Rows in transit d
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from rayft.graph.cypher.plan import Plan
 from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
@@ -20,8 +21,7 @@ from rayft.graph.values.vector import Chunk
 __all__ = ["Measured", "Profile", "ProfiledBudget"]
 
 
-@dataclass(slots=True)
-class Measured:
+class Measured(Struct):
     """The PROFILE figures of one operator. ``seconds`` stays 0 if the engine has no clock."""
 
     rows: int = 0

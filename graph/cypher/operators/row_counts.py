@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.syntax import Expression
@@ -16,8 +17,7 @@ COUNTED_ROWS_MIN = 128  # drawn: 1..16
 _CLOSE_RATIO = 8  # drawn: 1..4
 
 
-@dataclass(slots=True)
-class PredicateCount:
+class PredicateCount(Struct):
     """Counts how many rows a predicate tested, how many passed, and how many were expected to."""
 
     test: Expression
@@ -26,8 +26,7 @@ class PredicateCount:
     expected: float = 0.0
 
 
-@dataclass(eq=False, slots=True)
-class PredicateEstimate:
+class PredicateEstimate(Struct, eq=False):
     """The predicate of a filter or lookup, with the rows that the planner expects per input row."""
 
     test: Expression

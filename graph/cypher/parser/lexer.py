@@ -22,9 +22,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass
 from typing import Final
 from unicodedata import category
+
+from msgspec import Struct
 
 from rayft.graph import gql
 from rayft.graph.errors import CypherSyntaxError
@@ -217,8 +218,7 @@ def with_escapes_read(text: str) -> str:
     return _ESCAPED_OUTSIDE.sub(lambda m: chr(int(m["code"], 16)) if m["code"] else m[0], text)
 
 
-@dataclass(slots=True)
-class _OpenString:
+class _OpenString(Struct):
     """An interpolated string being read. ``depth`` counts the braces in its expression."""
 
     quote: str

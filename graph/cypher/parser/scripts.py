@@ -13,8 +13,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
 from typing import Final
+
+from msgspec import Struct
 
 from rayft.graph.cypher.parser.lexer import TOKEN_PATTERN
 
@@ -27,8 +28,7 @@ _AUTO: Final = re.compile(r":auto\b", re.IGNORECASE)
 _LONG_CHARS: Final = 1 << 16
 
 
-@dataclass(frozen=True, slots=True)
-class ScriptStatement:
+class ScriptStatement(Struct, frozen=True):
     """A script's statement, without its semicolon, or a shell command such as ``:begin``."""
 
     text: str

@@ -13,6 +13,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple, TypeVar, cast
 
+from msgspec import Struct
+
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.columns import extended
@@ -78,8 +80,7 @@ _MANY_ROWS = 100  # drawn: 0..16
 _TYPES: dict[Kind | None, str] = {Kind.NODE: NODE, Kind.RELATIONSHIP: RELATIONSHIP}
 
 
-@dataclass(frozen=True, slots=True)
-class IndexUse:
+class IndexUse(Struct, frozen=True):
     """An index that the planner may use.
 
     ``kind`` is ``range``, ``text`` or ``point``. ``size`` counts entries, and ``distinct`` keys.

@@ -7,7 +7,8 @@ when they have changed much.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.plan import HIDDEN, KeyRange
@@ -27,8 +28,7 @@ __all__ = [
 SAMPLED_VALUE = f"{HIDDEN}sampled"
 
 
-@dataclass(frozen=True, slots=True)
-class IndexProbe:
+class IndexProbe(Struct, frozen=True):
     """Asks for the number of entries in a range of an index."""
 
     entity: str
@@ -37,8 +37,7 @@ class IndexProbe:
     bounds: KeyRange
 
 
-@dataclass(frozen=True, slots=True)
-class SampleProbe:
+class SampleProbe(Struct, frozen=True):
     """Asks for the number of entities whose property ``key`` passes ``test``.
 
     The test reads the property's value as the variable ``SAMPLED_VALUE``.
@@ -50,8 +49,7 @@ class SampleProbe:
     test: s.Expression
 
 
-@dataclass(frozen=True, slots=True)
-class ListProbe:
+class ListProbe(Struct, frozen=True):
     """Asks for the length of the list ``members``."""
 
     members: s.Expression

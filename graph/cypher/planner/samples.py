@@ -7,10 +7,10 @@ label with few nodes is read completely.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
 from weakref import WeakKeyDictionary
 
 import numpy as np
+from msgspec import Struct, field
 
 from rayft.graph.authorization.restricted.estimates import counts_of
 from rayft.graph.cypher.planner.context import Way
@@ -53,8 +53,7 @@ _SIDES = {"out": ("out",), "in": ("in",), "both": ("out", "in")}
 _OPPOSITE = {"out": "in", "in": "out", "both": "both"}
 
 
-@dataclass(slots=True)
-class _Known:
+class _Known(Struct):
     """Cached sample results, with the graph, label and type counts at which they were taken."""
 
     counts: tuple[int, ...]

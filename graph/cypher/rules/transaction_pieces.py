@@ -13,7 +13,9 @@ that a later piece reads are kept between pieces.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
+
+from msgspec import Struct
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.columns import argument_names
@@ -29,16 +31,14 @@ from rayft.graph.values.vector import Kind
 __all__ = ["PlannedPiece", "StatementPiece", "cut", "plan_pieces"]
 
 
-@dataclass(frozen=True, slots=True)
-class StatementPiece:
+class StatementPiece(Struct, frozen=True):
     """One CALL IN TRANSACTIONS (if ``batches`` is set), or the clauses before or after one."""
 
     clauses: tuple[Clause, ...]
     batches: InTransactions | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class PlannedPiece:
+class PlannedPiece(Struct, frozen=True):
     """The plan of one ``StatementPiece``, with its input ``columns`` and output ``fields``.
 
     ``nulls`` are the subquery's result columns, which are null for the rows of a failed batch.

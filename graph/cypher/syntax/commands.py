@@ -10,6 +10,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any, TypeAlias
 
+from msgspec import Struct
+
 from rayft.graph.cypher.syntax.expressions import Parameter, Variable
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.cypher.syntax.statements import Mode, ShowCommand
@@ -18,10 +20,8 @@ from rayft.graph.cypher.syntax.statements import Mode, ShowCommand
 Text: TypeAlias = str | Parameter
 
 
-class Action:
+class Action(Struct, frozen=True):
     """The base class of the actions that commands request."""
-
-    __slots__ = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,14 +45,12 @@ class Command:
 # ----------------------------------------------------------------------------- servers
 
 
-@dataclass(frozen=True, slots=True)
-class ShowServers(Action):
+class ShowServers(Action, frozen=True):
     def __str__(self) -> str:
         return "SHOW SERVERS"
 
 
-@dataclass(frozen=True, slots=True)
-class AddServer(Action):
+class AddServer(Action, frozen=True):
     server_id: int
     address: str
     learner: bool = False
@@ -63,8 +61,7 @@ class AddServer(Action):
         return f"ADD SERVER {self.server_id} AT {self.address!r}{kind}"
 
 
-@dataclass(frozen=True, slots=True)
-class ReplaceServer(Action):
+class ReplaceServer(Action, frozen=True):
     old_id: int
     server_id: int
     address: str
@@ -75,40 +72,35 @@ class ReplaceServer(Action):
         return f"REPLACE SERVER {self.old_id} BY {self.server_id} AT {self.address!r}{kind}"
 
 
-@dataclass(frozen=True, slots=True)
-class RemoveServer(Action):
+class RemoveServer(Action, frozen=True):
     server_id: int
 
     def __str__(self) -> str:
         return f"REMOVE SERVER {self.server_id}"
 
 
-@dataclass(frozen=True, slots=True)
-class PromoteServer(Action):
+class PromoteServer(Action, frozen=True):
     server_id: int
 
     def __str__(self) -> str:
         return f"PROMOTE SERVER {self.server_id}"
 
 
-@dataclass(frozen=True, slots=True)
-class DemoteServer(Action):
+class DemoteServer(Action, frozen=True):
     server_id: int
 
     def __str__(self) -> str:
         return f"DEMOTE SERVER {self.server_id}"
 
 
-@dataclass(frozen=True, slots=True)
-class RestartServer(Action):
+class RestartServer(Action, frozen=True):
     server_id: int
 
     def __str__(self) -> str:
         return f"RESTART SERVER {self.server_id}"
 
 
-@dataclass(frozen=True, slots=True)
-class TransferTo(Action):
+class TransferTo(Action, frozen=True):
     """Transfer leadership to a server; with the id 0, to the one that is most up to date."""
 
     server_id: int
@@ -129,73 +121,60 @@ ServerAction: TypeAlias = (
 )
 
 
-@dataclass(frozen=True, slots=True)
-class ShowGroups(Action):
+class ShowGroups(Action, frozen=True):
     pass
 
 
-@dataclass(frozen=True, slots=True)
-class CreateGroup(Action):
+class CreateGroup(Action, frozen=True):
     servers: tuple[int, ...] = ()  # if empty, the least loaded hosts are chosen
 
 
-@dataclass(frozen=True, slots=True)
-class DropGroup(Action):
+class DropGroup(Action, frozen=True):
     number: int
     if_exists: bool = False
     force: bool = False  # accept the loss of a lost group's graphs, and of unarchived log entries
 
 
-@dataclass(frozen=True, slots=True)
-class EnableGroup(Action):
+class EnableGroup(Action, frozen=True):
     number: int
 
 
-@dataclass(frozen=True, slots=True)
-class MoveDatabase(Action):
+class MoveDatabase(Action, frozen=True):
     name: Text
     group: int
     if_exists: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class ReallocateDatabases(Action):
+class ReallocateDatabases(Action, frozen=True):
     emptied: int | None = None  # the group that DEALLOCATE empties; None for REALLOCATE
     is_dry_run: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class ShowMoves(Action):
+class ShowMoves(Action, frozen=True):
     pass
 
 
-@dataclass(frozen=True, slots=True)
-class ShowRaftInfo(Action):
+class ShowRaftInfo(Action, frozen=True):
     pass
 
 
-@dataclass(frozen=True, slots=True)
-class FreeMemory(Action):
+class FreeMemory(Action, frozen=True):
     pass
 
 
-@dataclass(frozen=True, slots=True)
-class ShowStorageInfo(Action):
+class ShowStorageInfo(Action, frozen=True):
     pass
 
 
-@dataclass(frozen=True, slots=True)
-class ShowVersion(Action):
+class ShowVersion(Action, frozen=True):
     pass
 
 
-@dataclass(frozen=True, slots=True)
-class ShowQueryStatistics(Action):
+class ShowQueryStatistics(Action, frozen=True):
     pass
 
 
-@dataclass(frozen=True, slots=True)
-class ResetQueryStatistics(Action):
+class ResetQueryStatistics(Action, frozen=True):
     pass
 
 
@@ -213,75 +192,67 @@ class UserSettings:
     home: Text | None = None  # empty for REMOVE HOME DATABASE
 
 
-@dataclass(frozen=True, slots=True)
-class CreateUser(Action):
+class CreateUser(Action, frozen=True):
     name: Text
     settings: UserSettings
     replaces: bool = False
     if_not_exists: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class AlterUser(Action):
+class AlterUser(Action, frozen=True):
     name: Text
     settings: UserSettings
     if_exists: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class ChangeOwnPassword(Action):
-    old: Text = field(repr=False)
-    new: Text = field(repr=False)
+class ChangeOwnPassword(Action, frozen=True):
+    old: Text
+    new: Text
+
+    def __repr__(self) -> str:
+        return "ChangeOwnPassword()"  # without the passwords
 
 
-@dataclass(frozen=True, slots=True)
-class RenameUser(Action):
+class RenameUser(Action, frozen=True):
     name: Text
     new_name: Text
     if_exists: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class DropUser(Action):
+class DropUser(Action, frozen=True):
     name: Text
     if_exists: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class GrantRoles(Action):
+class GrantRoles(Action, frozen=True):
     roles: tuple[Text, ...]
     users: tuple[Text, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class RevokeRoles(Action):
+class RevokeRoles(Action, frozen=True):
     roles: tuple[Text, ...]
     users: tuple[Text, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class CreateRole(Action):
+class CreateRole(Action, frozen=True):
     name: Text
     original: Text | None = None  # the role after AS COPY OF
     replaces: bool = False
     if_not_exists: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class RenameRole(Action):
+class RenameRole(Action, frozen=True):
     name: Text
     new_name: Text
     if_exists: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class DropRole(Action):
+class DropRole(Action, frozen=True):
     name: Text
     if_exists: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class WrittenCondition:
+class WrittenCondition(Struct, frozen=True):
     """A ``PropertyCondition`` whose operand is still the text of a constant expression."""
 
     key: str
@@ -290,8 +261,7 @@ class WrittenCondition:
     negated: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class ChangePrivileges(Action):
+class ChangePrivileges(Action, frozen=True):
     """GRANT, DENY or REVOKE of privileges.
 
     An empty ``databases``, ``names`` or ``keys`` stands for ``*``.
@@ -316,24 +286,21 @@ class ChangePrivileges(Action):
     condition: WrittenCondition | None = None  # the property test of GRANT ... FOR (pattern)
 
 
-@dataclass(frozen=True, slots=True)
-class SetRoles(Action):
+class SetRoles(Action, frozen=True):
     """Memgraph's SET ROLE and CLEAR ROLE, which replace all roles of a user."""
 
     user: Text
     roles: tuple[Text, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class ShowMembers(Action):
+class ShowMembers(Action, frozen=True):
     """Memgraph's SHOW ROLE FOR a user, or SHOW USERS FOR a role."""
 
     name: Text
     of_role: bool
 
 
-@dataclass(frozen=True, slots=True)
-class ShowPrivilegesFor(Action):
+class ShowPrivilegesFor(Action, frozen=True):
     """Memgraph's SHOW PRIVILEGES FOR, and SHOW DATABASE PRIVILEGES FOR."""
 
     name: Text
@@ -341,27 +308,23 @@ class ShowPrivilegesFor(Action):
     only_databases: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class ShowUsers(Action):
+class ShowUsers(Action, frozen=True):
     with_auth: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class ShowUserCommands(Action):
+class ShowUserCommands(Action, frozen=True):
     """SHOW USERS AS COMMANDS, whose rows hold the hashes of passwords."""
 
     with_auth: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class ShowRoles(Action):
+class ShowRoles(Action, frozen=True):
     populated: bool = False  # only roles that some user has
     with_users: bool = False
     as_commands: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class ShowPrivileges(Action):
+class ShowPrivileges(Action, frozen=True):
     """SHOW PRIVILEGES for the given users or roles, or for all roles if neither is given."""
 
     users: tuple[Text, ...] = ()
@@ -369,39 +332,33 @@ class ShowPrivileges(Action):
     commands: str = ""  # GRANT for AS COMMANDS, REVOKE for AS REVOKE COMMANDS
 
 
-@dataclass(frozen=True, slots=True)
-class ShowCurrentUser(Action):
+class ShowCurrentUser(Action, frozen=True):
     pass
 
 
-@dataclass(frozen=True, slots=True)
-class ShowOwnRoles(Action):
+class ShowOwnRoles(Action, frozen=True):
     pass
 
 
-@dataclass(frozen=True, slots=True)
-class ShowOwnPrivileges(Action):
+class ShowOwnPrivileges(Action, frozen=True):
     commands: str = ""  # as in ``ShowPrivileges``
 
 
 # ----------------------------------------------------------------------------- transactions
 
 
-@dataclass(frozen=True, slots=True)
-class TransactionControl(Action):
+class TransactionControl(Action, frozen=True):
     """BEGIN, COMMIT or ROLLBACK as a statement, as Memgraph's clients send them."""
 
     keyword: str
 
 
-@dataclass(frozen=True, slots=True)
-class ShowOutcome(Action):
+class ShowOutcome(Action, frozen=True):
     transaction_id: Text
     since: Text | None = None  # a bookmark
 
 
-@dataclass(frozen=True, slots=True)
-class TransactionStep:
+class TransactionStep(Struct, frozen=True):
     """One SHOW TRANSACTIONS or TERMINATE TRANSACTIONS of a statement that may have several.
 
     A ``Variable`` in ``ids`` refers to a column of an earlier step, or else is an unquoted
@@ -413,13 +370,11 @@ class TransactionStep:
     selection: ShowCommand | None
 
 
-@dataclass(frozen=True, slots=True)
-class ShowTransactions(Action):
+class ShowTransactions(Action, frozen=True):
     steps: tuple[TransactionStep, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class TerminateTransactions(Action):
+class TerminateTransactions(Action, frozen=True):
     """A chain of transaction commands, of which at least one is TERMINATE."""
 
     steps: tuple[TransactionStep, ...]
@@ -428,18 +383,15 @@ class TerminateTransactions(Action):
 # ----------------------------------------------------------------------------- databases
 
 
-@dataclass(frozen=True, slots=True)
-class UseDatabase(Action):
+class UseDatabase(Action, frozen=True):
     name: Text
 
 
-@dataclass(frozen=True, slots=True)
-class ShowCurrentDatabase(Action):
+class ShowCurrentDatabase(Action, frozen=True):
     pass
 
 
-@dataclass(frozen=True, slots=True)
-class ShowDatabases(Action):
+class ShowDatabases(Action, frozen=True):
     names: tuple[Text, ...] = ()  # empty: all. An empty name stands for the home database.
 
 
@@ -447,8 +399,7 @@ class ShowDatabases(Action):
 DatabaseOption: TypeAlias = tuple[str, Text | int | None]
 
 
-@dataclass(frozen=True, slots=True)
-class CreateDatabase(Action):
+class CreateDatabase(Action, frozen=True):
     name: Text
     replaces: bool = False
     if_not_exists: bool = False
@@ -456,8 +407,7 @@ class CreateDatabase(Action):
     options: tuple[DatabaseOption, ...] | Parameter = ()
 
 
-@dataclass(frozen=True, slots=True)
-class AlterDatabase(Action):
+class AlterDatabase(Action, frozen=True):
     """The clauses of ALTER DATABASE. None stands for a clause that is left out."""
 
     name: Text
@@ -467,65 +417,55 @@ class AlterDatabase(Action):
     options: tuple[DatabaseOption, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
-class StartDatabase(Action):
+class StartDatabase(Action, frozen=True):
     name: Text
 
 
-@dataclass(frozen=True, slots=True)
-class StopDatabase(Action):
+class StopDatabase(Action, frozen=True):
     name: Text
 
 
-@dataclass(frozen=True, slots=True)
-class DropDatabase(Action):
+class DropDatabase(Action, frozen=True):
     name: Text
     if_exists: bool = False
     with_aliases: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class RenameDatabase(Action):
+class RenameDatabase(Action, frozen=True):
     name: Text
     new_name: Text
 
 
-@dataclass(frozen=True, slots=True)
-class CreateAlias(Action):
+class CreateAlias(Action, frozen=True):
     name: Text
     target: Text
     replaces: bool = False
     if_not_exists: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class AlterAlias(Action):
+class AlterAlias(Action, frozen=True):
     name: Text
     target: Text
     if_exists: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class DropAlias(Action):
+class DropAlias(Action, frozen=True):
     name: Text
     if_exists: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class ShowAliases(Action):
+class ShowAliases(Action, frozen=True):
     name: Text | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class BranchAction(Action):
+class BranchAction(Action, frozen=True):
     """The base class of commands about one branch. ``parent`` is None if the text names none."""
 
     name: Text
     parent: Text | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class CreateBranch(BranchAction):
+class CreateBranch(BranchAction, frozen=True):
     replaces: bool = False
     if_not_exists: bool = False
     lifetime: Text | int | None = None  # the number after EXPIRES IN
@@ -533,74 +473,60 @@ class CreateBranch(BranchAction):
     as_of: Text | None = None  # a timestamp or a bookmark
 
 
-@dataclass(frozen=True, slots=True)
-class ResetBranch(BranchAction):
+class ResetBranch(BranchAction, frozen=True):
     pass
 
 
-@dataclass(frozen=True, slots=True)
-class DropBranch(BranchAction):
+class DropBranch(BranchAction, frozen=True):
     if_exists: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class MergeBranch(BranchAction):
+class MergeBranch(BranchAction, frozen=True):
     keep: str = ""  # "parent" or "branch", if that side is to win conflicts
 
 
-@dataclass(frozen=True, slots=True)
-class ShowBranchConflicts(BranchAction):
+class ShowBranchConflicts(BranchAction, frozen=True):
     pass
 
 
-@dataclass(frozen=True, slots=True)
-class ShowBranches(Action):
+class ShowBranches(Action, frozen=True):
     parent: Text | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class ShowPast(Action):
+class ShowPast(Action, frozen=True):
     name: Text | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class EraseDeletedData(Action):
+class EraseDeletedData(Action, frozen=True):
     name: Text | None
 
 
-@dataclass(frozen=True, slots=True)
-class ErasePast(Action):
+class ErasePast(Action, frozen=True):
     name: Text
 
 
-@dataclass(frozen=True, slots=True)
-class ResetDatabase(Action):
+class ResetDatabase(Action, frozen=True):
     name: Text
     to: Text  # a timestamp or a bookmark
 
 
-@dataclass(frozen=True, slots=True)
-class BackupDatabase(Action):
+class BackupDatabase(Action, frozen=True):
     pass
 
 
-@dataclass(frozen=True, slots=True)
-class BackupLog(Action):
+class BackupLog(Action, frozen=True):
     pass
 
 
-@dataclass(frozen=True, slots=True)
-class RestoreDatabase(Action):
+class RestoreDatabase(Action, frozen=True):
     step: str  # BEGIN, END, CANCEL or ACCESS
 
 
-@dataclass(frozen=True, slots=True)
-class RestorePart(Action):
+class RestorePart(Action, frozen=True):
     pass
 
 
-@dataclass(frozen=True, slots=True)
-class NoEffect(Action):
+class NoEffect(Action, frozen=True):
     """A Memgraph command that is accepted but does nothing, with the fixed result to return."""
 
     columns: tuple[str, ...] = ()

@@ -18,8 +18,10 @@ another, even if ``parallel`` is requested, and each is committed as a log entry
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeGuard
+
+from msgspec import Struct
 
 from rayft._lazy_modules import LazyModule
 from rayft.graph.cypher.parser.parser import parse
@@ -78,8 +80,7 @@ _SIZE = 10_000
 _ROUNDS_MAX = LIST_ELEMENTS_MAX
 
 
-@dataclass(frozen=True, slots=True)
-class Unfolded:
+class Unfolded(Struct, frozen=True):
     """The batched query that an ``apoc.periodic`` call expands to.
 
     If ``until_zero`` names a column, batches repeat until one returns 0 in that column.

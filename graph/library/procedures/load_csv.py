@@ -12,10 +12,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 import numpy as np
+from msgspec import Struct
 
 from rayft.graph.authorization.rights import Right
 from rayft.graph.cypher.runtime.procedure import Call, Procedure
@@ -42,8 +42,7 @@ NO_FILES_MESSAGE = (
 )
 
 
-@dataclass(frozen=True, slots=True)
-class CsvForm:
+class CsvForm(Struct, frozen=True):
     """The dialect of a CSV file."""
 
     delimiter: str = ","

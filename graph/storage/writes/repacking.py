@@ -13,10 +13,10 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
 from typing import NamedTuple
 
 import numpy as np
+from msgspec import Struct, field
 
 from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.storage.cells.chunked import CHUNK_BITS, CHUNK_IDS, Chunked
@@ -112,8 +112,7 @@ def _live_offsets(entities: Chunked, number: int) -> IntArray:
     return np.empty(0, np.int64) if chunk is None else (chunk.first_array != 0).nonzero()[0]
 
 
-@dataclass(slots=True)
-class _ChunkRun:
+class _ChunkRun(Struct):
     """Neighbouring chunks that could become one pack."""
 
     numbers: list[int] = field(default_factory=list)

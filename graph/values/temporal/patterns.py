@@ -16,10 +16,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any, Final
 
+from msgspec import Struct
 from neo4j.time import Date, DateTime, Time
 
 from rayft.graph.errors import GraphError
@@ -161,8 +161,7 @@ _PARTS_OF_DAY: Final = (
 _FIRST_DAY: Final = 678_576  # the ordinal of the first modified Julian day
 
 
-@dataclass(frozen=True, slots=True)
-class _PatternElement:
+class _PatternElement(Struct, frozen=True):
     """A part of a date pattern: a literal, a letter repeated ``count`` times, or ``[...]``."""
 
     text: str

@@ -12,11 +12,11 @@ The analysis is conservative: it may report an unaffected statement, but never m
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
 from itertools import count
 from typing import Any, NamedTuple
 
 import numpy as np
+from msgspec import Struct, field
 
 from rayft.actors.database.execution.isolation.key_set import as_array
 from rayft.graph.branches.diff import diff, rules_of
@@ -83,8 +83,7 @@ def _anchors_of(
     return hops, anchors
 
 
-@dataclass(slots=True)
-class _AnchorGroup:
+class _AnchorGroup(Struct):
     """The anchors of all statements whose patterns have the same hop count and types.
 
     An anchor is a constant by which a pattern finds a node, as in ``(n {id: 7})``.

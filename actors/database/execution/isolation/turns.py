@@ -12,9 +12,10 @@ statement's turns. They also end by themselves, and begin again at the next repe
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, field
 from functools import partial
 from math import inf
+
+from msgspec import Struct, field
 
 from rayft.actors.base import limits
 from rayft.actors.database.admission.job import Job
@@ -52,16 +53,14 @@ POLL_SECONDS = 0.02
 SWEPT_PER_POLL = 64
 
 
-@dataclass(slots=True)
-class _Repetition:
+class _Repetition(Struct):
     """A statement that has run in vain."""
 
     size: int  # of its request
     runs_left: int = RUNS_MAX
 
 
-@dataclass(slots=True)
-class _Queue:
+class _Queue(Struct):
     """The transactions that wait to run one statement, and those that have a turn."""
 
     waiters: FairQueue[tuple[OpenTransaction, Task]] = field(default_factory=FairQueue)

@@ -9,9 +9,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
 from math import isclose
 from typing import TypeAlias
+
+from msgspec import Struct
 
 from rayft.actors.base.addresses import join_host_port, parse_address
 
@@ -28,8 +29,7 @@ SAME_WAY_PART = 0.25
 POLICY_ZONES_MAX = 16
 
 
-@dataclass(frozen=True, slots=True)
-class Whereabouts:
+class Whereabouts(Struct, frozen=True):
     """What is known about the place of a client that asks for a routing table."""
 
     address: str = ""  # the host:port in its URL

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, field
 from functools import partial
 from itertools import starmap
+
+from msgspec import Struct, field
 
 from rayft.actors.database.execution.context import OWN_GATEWAY, RequestContext
 from rayft.actors.database.execution.database import ServerDatabase
@@ -33,8 +34,7 @@ def transaction_id(context: RequestContext) -> TransactionId:
     return TransactionId(context.gateway, context.request.id, context.request.acknowledged)
 
 
-@dataclass(slots=True)
-class DraftEntry:
+class DraftEntry(Struct):
     """A log entry under construction: the write sets and replies of one batch of requests."""
 
     answers: list[Answer] = field(default_factory=list)

@@ -22,7 +22,6 @@ explicit transaction that was open before conflicts afterwards.
 
 from __future__ import annotations
 
-import dataclasses
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
@@ -328,7 +327,7 @@ class Restorer:
         # The old graph cannot be opened, so the leader applies the entry at commit, like a
         # follower.
         if is_lost:
-            ended = dataclasses.replace(ended, capture=database.record.capture)
+            ended = structs.replace(ended, capture=database.record.capture)
             self._writer.propose_directory(log_commands.encode(ended), [done(context)])
             return
         self._writer.exchange(database, found)

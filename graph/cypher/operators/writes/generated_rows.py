@@ -7,8 +7,9 @@ in pieces (``codegen/pieces.py``). If it abandons a small piece, the operators r
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass, field
 from typing import Any
+
+from msgspec import Struct, field
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.functions.definition import Functions
@@ -26,8 +27,7 @@ _ROWS_MIN = 8  # drawn: 1..4
 _ROWS_MAX = 1_024  # drawn: 8..16
 
 
-@dataclass(frozen=True, slots=True)
-class GeneratedRows:
+class GeneratedRows(Struct, frozen=True):
     """Runs the step ``plan`` row by row, and caches the code that is generated for that."""
 
     plan: p.Step

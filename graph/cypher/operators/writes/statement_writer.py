@@ -9,12 +9,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from itertools import chain
 from operator import itemgetter
 from typing import Any, cast
 
 import numpy as np
+from msgspec import Struct
 from msgspec.structs import astuple
 
 from rayft.graph import gql
@@ -272,8 +273,7 @@ def fresh_ids(first: int, rows: int, step: int, offset: int) -> IntArray:
     return np.arange(first + offset, first + offset + rows * step, step, dtype=np.int64)
 
 
-@dataclass(frozen=True, slots=True)
-class PropertySource:
+class PropertySource(Struct, frozen=True):
     """A new entity's properties: the ``items`` of a map literal, or an expression ``whole``.
 
     The keys of ``items`` are known at compile time, and those of ``whole`` only at run time.

@@ -27,8 +27,9 @@ A change of a database may end with ``WAIT [n [SECONDS]]`` or ``NOWAIT``.
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import Final
+
+from msgspec import structs
 
 from rayft.graph.cypher.parser.commands.reader import CommandReader, Form
 from rayft.graph.cypher.syntax import Parameter
@@ -70,7 +71,7 @@ def _create(reader: CommandReader) -> Action:
     while True:
         is_set = reader.accept("SET")
         if reader.accept("DEFAULT LANGUAGE CYPHER"):
-            action = replace(action, language=_language(reader))
+            action = structs.replace(action, language=_language(reader))
         elif reader.accept("TOPOLOGY"):
             _skip_topology(reader)
         elif is_set:
@@ -78,7 +79,7 @@ def _create(reader: CommandReader) -> Action:
         else:
             break
     if reader.accept("OPTIONS"):
-        action = replace(action, options=_options(reader))
+        action = structs.replace(action, options=_options(reader))
     _skip_wait(reader)
     return action
 
@@ -107,9 +108,9 @@ def _alter(reader: CommandReader) -> Action:
             "REMOVE OPTION",
         )
         if clause == "SET ACCESS READ":
-            action = replace(action, read_only=reader.expect("ONLY", "WRITE") == "ONLY")
+            action = structs.replace(action, read_only=reader.expect("ONLY", "WRITE") == "ONLY")
         elif clause == "SET DEFAULT LANGUAGE CYPHER":
-            action = replace(action, language=_language(reader))
+            action = structs.replace(action, language=_language(reader))
         elif clause == "SET TOPOLOGY":
             _skip_topology(reader)
         else:
@@ -118,7 +119,7 @@ def _alter(reader: CommandReader) -> Action:
         if not reader.next_is("SET", "REMOVE"):
             break
     _skip_wait(reader)
-    return replace(action, options=tuple(options))
+    return structs.replace(action, options=tuple(options))
 
 
 def _start_or_stop(reader: CommandReader) -> Action:

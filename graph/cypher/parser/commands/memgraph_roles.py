@@ -17,8 +17,9 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import Final, NoReturn
+
+from msgspec import structs
 
 from rayft.graph.cypher.parser.commands.reader import CommandReader, Form
 from rayft.graph.cypher.syntax.commands import (
@@ -66,7 +67,9 @@ def read_memgraph_privileges(reader: CommandReader, verb: str) -> Action | None:
     if reader.next_is("DATABASE") and not reader.accept("DATABASE MANAGEMENT ON"):
         reader.expect("DATABASE")
         databases = () if reader.accept("*") else reader.list_of(reader.dashed_name)
-        return _to(reader, replace(change, action=PrivilegeAction.ACCESS, databases=databases))
+        return _to(
+            reader, structs.replace(change, action=PrivilegeAction.ACCESS, databases=databases)
+        )
     reader.parser.at = begin
     if verb == "REVOKE" and reader.next_is(*_OLDER_PLACES):
         return _on_elements(reader, change, _PERMISSIONS, reader.expect(*_OLDER_PLACES))
@@ -75,7 +78,7 @@ def read_memgraph_privileges(reader: CommandReader, verb: str) -> Action | None:
         for word in words if verb == "DENY" and words is not _CLAUSES else ():
             if word in NEVER_DENIED:
                 _refuse(f"DENY {word}", NEVER_DENIED[word])
-        return _to(reader, replace(change, keys=words))
+        return _to(reader, structs.replace(change, keys=words))
     if reader.accept("ON") and (place := next(filter(reader.accept, _PLACES), "")):
         return _on_elements(reader, change, words, place)
     while not reader.at_end():
@@ -106,12 +109,12 @@ def _on_elements(
     reader: CommandReader, change: ChangePrivileges, words: tuple[str, ...], place: str
 ) -> Action:
     names = () if reader.accept("*") else reader.list_of(lambda: _label(reader))
-    change = replace(change, elements=(_PLACES[place],), names=names, keys=words)
+    change = structs.replace(change, elements=(_PLACES[place],), names=names, keys=words)
     if len(set(names)) > 1 and place not in _OLDER_PLACES:
-        change = replace(change, is_label_set=True)
+        change = structs.replace(change, is_label_set=True)
     if words == ("NOTHING",):
         verb = "REVOKE DENY" if change.verb == "REVOKE" else "DENY"
-        change = replace(change, verb=verb, keys=_PERMISSIONS)
+        change = structs.replace(change, verb=verb, keys=_PERMISSIONS)
     elif place in _OLDER_PLACES and change.verb == "GRANT":
         if names and place == "LABELS":
             _refuse(
@@ -120,7 +123,7 @@ def _on_elements(
             )
         if len(words) != 1 or words[0] not in _LEVELS:
             reader.error(f"ON {place} must be preceded by one of NOTHING, {', '.join(_LEVELS)}")
-        change = replace(change, verb="GRANT ONLY", keys=_LEVELS[words[0]])
+        change = structs.replace(change, verb="GRANT ONLY", keys=_LEVELS[words[0]])
     if not change.keys or not set(change.keys) <= set(_PERMISSIONS):
         reader.error(
             f"ON {place} must be preceded by *, NOTHING, or some of {', '.join(_PERMISSIONS)}"
@@ -140,7 +143,9 @@ def _to(reader: CommandReader, change: ChangePrivileges) -> Action:
     reader.expect("TO", "FROM")
     kind = _kind(reader)
     grantees = reader.list_of(reader.identifier)
-    return replace(change, grantees=grantees, to_roles=kind != "USER", to_users=kind != "ROLE")
+    return structs.replace(
+        change, grantees=grantees, to_roles=kind != "USER", to_users=kind != "ROLE"
+    )
 
 
 def _kind(reader: CommandReader) -> str:

@@ -15,6 +15,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final, NoReturn
 
+from msgspec import structs
+
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.parser.commands.reader import CommandReader
 from rayft.graph.cypher.syntax.commands import ChangePrivileges, WrittenCondition
@@ -71,7 +73,7 @@ def read_property_rule(reader: CommandReader, change: ChangePrivileges) -> Chang
         parser.expect("WHERE")
         condition = _condition(reader, variable, parser.expression())
     element = RELATIONSHIP if of_relationships else NODE
-    return replace(change, elements=(element,), names=tuple(names), condition=condition)
+    return structs.replace(change, elements=(element,), names=tuple(names), condition=condition)
 
 
 def _condition(reader: CommandReader, variable: str | None, test: s.Expression) -> WrittenCondition:
@@ -83,11 +85,13 @@ def _condition(reader: CommandReader, variable: str | None, test: s.Expression) 
     match test:
         case s.Unary(operator="NOT", operand=operand):
             inner = _condition(reader, variable, operand)
-            return replace(inner, negated=not inner.negated)
+            return structs.replace(inner, negated=not inner.negated)
         case s.IsNull(operand=operand, negated=negated) if key := key_of(operand):
             return WrittenCondition(key, "IS NULL", "null", negated)
         case s.Binary(operator="<>"):
-            return replace(_condition(reader, variable, replace(test, operator="=")), negated=True)
+            return structs.replace(
+                _condition(reader, variable, replace(test, operator="=")), negated=True
+            )
         case s.Binary(operator=operator, left=left, right=right) if operator in _MIRRORED:
             if key := key_of(left):
                 return WrittenCondition(key, operator, _operand(reader, right))

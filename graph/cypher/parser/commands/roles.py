@@ -15,8 +15,9 @@ privileges (``FOR pattern``).
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import Final
+
+from msgspec import structs
 
 from rayft.graph.cypher.parser.commands.memgraph_roles import (
     MEMGRAPH_ROLE_FORMS,
@@ -134,7 +135,7 @@ def _privileges(reader: CommandReader) -> Action:
     if change.action is PrivilegeAction.MERGE and "DENY" in verb:
         raise _unsupported("DENY MERGE", "Deny CREATE or SET PROPERTY")
     reader.expect("FROM" if verb.startswith("REVOKE") else "TO")
-    return replace(change, grantees=reader.list_of(reader.identifier))
+    return structs.replace(change, grantees=reader.list_of(reader.identifier))
 
 
 def _qualified(reader: CommandReader, change: ChangePrivileges) -> ChangePrivileges:
@@ -142,16 +143,16 @@ def _qualified(reader: CommandReader, change: ChangePrivileges) -> ChangePrivile
     match DEFINITIONS[change.action].qualifier:
         case Qualifier.KEYS:
             reader.expect("{")
-            change = replace(change, keys=_names(reader))
+            change = structs.replace(change, keys=_names(reader))
             reader.expect("}")
         case Qualifier.LABELS:
-            change = replace(change, names=_names(reader), elements=(NODE,))
+            change = structs.replace(change, names=_names(reader), elements=(NODE,))
         case Qualifier.USERS if reader.accept("("):
             users = () if reader.accept("*") else reader.list_of(reader.identifier)
-            change = replace(change, names=users)
+            change = structs.replace(change, names=users)
             reader.expect(")")
         case Qualifier.PATTERNS:
-            change = replace(change, names=reader.list_of(lambda: _pattern(reader)))
+            change = structs.replace(change, names=reader.list_of(lambda: _pattern(reader)))
     return change
 
 
@@ -163,17 +164,19 @@ def _scoped(reader: CommandReader, change: ChangePrivileges, words: str) -> Chan
     actions = {DEFINITIONS[action].scope: action for action in _ACTIONS[words]}
     place = reader.expect(*(place for place, scope in _SCOPES.items() if scope in actions))
     scope = _SCOPES[place]
-    change = replace(change, action=actions[scope], home=place.startswith("HOME"))
+    change = structs.replace(change, action=actions[scope], home=place.startswith("HOME"))
     if scope in (PrivilegeScope.DATABASE, PrivilegeScope.GRAPH) and not change.home:
-        change = replace(change, databases=_databases(reader))
+        change = structs.replace(change, databases=_databases(reader))
     qualifier = DEFINITIONS[change.action].qualifier
     if scope is not PrivilegeScope.GRAPH or qualifier is Qualifier.LABELS:
         return change
     if reader.accept("FOR"):
         return read_property_rule(reader, change)
     if qualifier is Qualifier.NONE or not reader.next_is(*_ELEMENTS):
-        return replace(change, elements=(NODE, RELATIONSHIP))
-    change = replace(change, elements=_ELEMENTS[reader.expect(*_ELEMENTS)], names=_names(reader))
+        return structs.replace(change, elements=(NODE, RELATIONSHIP))
+    change = structs.replace(
+        change, elements=_ELEMENTS[reader.expect(*_ELEMENTS)], names=_names(reader)
+    )
     reader.accept("( * )")  # Neo4j 4 prints this suffix, which has no effect
     return change
 

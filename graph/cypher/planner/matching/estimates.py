@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
-from dataclasses import dataclass, field
 from math import prod
+
+from msgspec import Struct, field
 
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.columns import subject_of
@@ -39,8 +40,7 @@ _SHARE_MIN = 0.001
 _SAMPLED_MIN = 100  # drawn: 1..16
 
 
-@dataclass(slots=True)
-class Estimates:
+class Estimates(Struct):
     """Estimates for the variables of one pattern. ``labels`` has each node's required labels."""
 
     statistics: Statistics

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import random
-from dataclasses import fields
 from typing import Any
 
 import pytest
+from msgspec import structs
 
 from rayft.actors.database.auth import role_changes, user_changes
 from rayft.actors.database.auth.permissions import Allowed
@@ -57,7 +57,7 @@ class State:
 
 def change_of(action: Any) -> Any:
     """The change that a gateway would send for a command without parameters."""
-    values = {field.name: getattr(action, field.name) for field in fields(action)}
+    values = structs.asdict(action)
     if isinstance(action, c.ChangePrivileges):
         return role_changes.ChangePrivileges(**values | {"condition": ""})
     name = type(action).__name__

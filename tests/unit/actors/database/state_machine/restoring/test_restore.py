@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import Any
 from unittest.mock import patch
 
 import pytest
 from machines import GATEWAY, Machines
+from msgspec import structs
 
 from rayft.actors.base import limits
 from rayft.actors.base.errors import EntryFailed
@@ -492,7 +492,7 @@ def test_a_damaged_end_in_the_log(machines: Machines) -> None:
     machines.leader.machine.turn()
     (proposal,) = machines.leader.proposals()
     command = decode(join([proposal.payloads[0][1]])[0])
-    wrong = replace(command, size=len(data) - 1)  # type: ignore[type-var]
+    wrong = structs.replace(command, size=len(data) - 1)
     machines.append((EntryKind.COMMAND, encode(wrong)))  # type: ignore[arg-type]
     with pytest.raises(EntryFailed, match="completes a restore"):
         machines.feed(2)
