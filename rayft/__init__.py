@@ -11,6 +11,7 @@ import sys as _sys
 from typing import TYPE_CHECKING
 
 from rayft import actors as _actors
+from rayft._lazy_modules import import_lazily as _import_lazily
 from rayft.former import FormerNames as _FormerNames
 
 # For the pickles of earlier releases: see ``former/__init__.py``.
@@ -98,10 +99,7 @@ if not TYPE_CHECKING:  # a type checker would accept any name
             return installed_version()
         if name not in __all__ and name != "open":
             raise AttributeError(f"module 'rayft' has no attribute {name!r}")
-        from rayft.actors.platform.program_exit import import_executors
-
-        import_executors()
-        from rayft.actors.tools.client import public_names
-
+        _import_lazily("rayft.actors.platform.program_exit").import_executors()
+        public_names = _import_lazily("rayft.actors.tools.client.public_names")
         globals().update({public: getattr(public_names, public) for public in public_names.__all__})
         return globals()[name]

@@ -16,11 +16,19 @@ from __future__ import annotations
 import logging  # noqa: F401  # see ``register_at_fork`` below
 import os
 import pkgutil
+import sys
 import threading
 from importlib import import_module
+from types import ModuleType
 from typing import Any
 
-__all__ = ["LazyModule", "import_packages", "was_reinstalled", "with_restart_advice"]
+__all__ = [
+    "LazyModule",
+    "import_lazily",
+    "import_packages",
+    "was_reinstalled",
+    "with_restart_advice",
+]
 
 # One thread imports at a time. Python locks a module before its package, so two threads that enter
 # a package by different modules could each wait for the other.
@@ -59,6 +67,41 @@ def with_restart_advice(message: str) -> str:
     return f"{message} Rayft was reinstalled while process {os.getpid()} ran. Restart that program."
 
 
+# The modules that came with each lazy import, by the name that was imported.
+_LOADED: dict[str, dict[str, ModuleType]] = {
+    __name__: {
+        name: one for name, one in sys.modules.copy().items() if name.split(".")[0] == "rayft"
+    }
+}
+
+
+def _restore_dropped_modules() -> None:
+    """Put back the modules that ``mock.patch.dict(sys.modules)`` has dropped at its end.
+
+    A later import would otherwise load second copies, whose classes differ from those in use.
+    """
+    package = _LOADED[__name__]["rayft"]
+    if sys.modules.get("rayft", package) is not package:
+        return  # the program has imported Rayft anew, and that copy must not get these modules
+    for imported, modules in _LOADED.items():
+        if imported not in sys.modules:
+            for name, module in modules.items():
+                sys.modules.setdefault(name, module)
+
+
+def import_lazily(name: str) -> ModuleType:
+    """Import a module at the first use of its feature. Thread-safe."""
+    with _IMPORTING:
+        _restore_dropped_modules()
+        before = set(sys.modules)
+        module = import_module(name)
+        if name not in before:
+            _LOADED[name] = {
+                key: one for key, one in sys.modules.copy().items() if key not in before
+            }
+        return module
+
+
 class LazyModule:
     """Stands for a module, which is imported when one of its names is first read. Thread-safe."""
 
@@ -71,8 +114,7 @@ class LazyModule:
         if name.startswith("_"):  # tools such as ``inspect`` and ``pickle`` probe for such names
             raise AttributeError(name)
         try:
-            with _IMPORTING:
-                module = import_module(self._name)
+            module = import_lazily(self._name)
         except Exception as error:
             if was_reinstalled():
                 raise ImportError(with_restart_advice(f"{self._name} failed to load.")) from error

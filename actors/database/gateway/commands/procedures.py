@@ -13,6 +13,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
+from rayft._lazy_modules import LazyModule
 from rayft.actors.database.gateway.commands import connections, jobs
 from rayft.actors.database.gateway.commands.clients import call_actor, client_addresses
 from rayft.actors.database.gateway.commands.cluster_events import cluster_events
@@ -40,7 +41,12 @@ from rayft.graph.cypher.syntax.gds_names import PROGRESS_COLUMNS
 from rayft.graph.errors import GraphError
 
 if TYPE_CHECKING:
+    from rayft.graph import engine as engines
+    from rayft.graph.cypher.runtime import procedure as procedures
     from rayft.graph.engine import Engine, Prepared
+else:
+    engines = LazyModule("rayft.graph.engine")
+    procedures = LazyModule("rayft.graph.cypher.runtime.procedure")
 
 __all__ = ["PROCEDURES", "call_procedures"]
 
@@ -103,10 +109,8 @@ def _prepare(
     context: CommandContext, action: ProcedureCalls, loop: asyncio.AbstractEventLoop
 ) -> tuple[Engine, Prepared]:
     """Prepare a statement that runs in another thread, but calls gateway procedures in ``loop``."""
-    from rayft.graph.cypher.runtime.procedure import Procedure
-    from rayft.graph.engine import Engine
 
-    def bridged(name: str) -> Procedure:
+    def bridged(name: str) -> procedures.Procedure:
         procedure = PROCEDURES[name.lower()]
 
         def run(root: object, arguments: tuple[Any, ...]) -> list[tuple[Any, ...]]:
@@ -115,9 +119,11 @@ def _prepare(
 
         inputs = tuple((each, "any") for each in procedure.inputs)
         outputs = tuple((each, "any") for each in procedure.outputs)
-        return Procedure(name, inputs, outputs, run, defaults=(None,) * procedure.optional)
+        return procedures.Procedure(
+            name, inputs, outputs, run, defaults=(None,) * procedure.optional
+        )
 
-    engine = Engine({call.name: bridged(call.name) for call in action.calls})
+    engine = engines.Engine({call.name: bridged(call.name) for call in action.calls})
     return engine, engine.prepare(context.step.command.text)
 
 

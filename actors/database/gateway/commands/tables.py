@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 
 from msgspec.structs import replace
 
+from rayft._lazy_modules import LazyModule
 from rayft.actors.database.auth.users import CLUSTER
 from rayft.actors.database.gateway.commands.context import CommandContext
 from rayft.actors.database.rpc import requests
@@ -21,8 +22,17 @@ from rayft.graph.cypher.syntax.commands import Command
 from rayft.graph.errors import LimitError
 
 if TYPE_CHECKING:
-    from rayft.actors.database.execution.statement_context import StatementContext
+    from rayft.actors.database.execution import runtime, statement_context
+    from rayft.graph import engine as engines
+    from rayft.graph.cypher.runtime import budget
     from rayft.graph.engine import Engine, Prepared
+    from rayft.graph.storage import store
+else:
+    budget = LazyModule("rayft.graph.cypher.runtime.budget")
+    engines = LazyModule("rayft.graph.engine")
+    runtime = LazyModule("rayft.actors.database.execution.runtime")
+    statement_context = LazyModule("rayft.actors.database.execution.statement_context")
+    store = LazyModule("rayft.graph.storage.store")
 
 __all__ = ["ENGINE_SECONDS_MAX", "Table", "check_execute", "plan_summary", "run_engine", "select"]
 
@@ -80,15 +90,13 @@ async def run_engine(
         wait(check_execute(context, [name]))
 
     def rows() -> Table:
-        from rayft.graph.cypher.runtime.budget import StatementCaller
-        from rayft.graph.storage.store import Root
 
         @cache
-        def caller(_: object) -> StatementCaller:
+        def caller(_: object) -> budget.StatementCaller:
             request = requests.ShowMyself(read_only=True, staleness_ms_max=requests.ANY_STALENESS)
             for user in wait(context.caller.in_any_group().read(request)):
-                return StatementCaller(user["name"], roles=tuple(user["roles"]))
-            return StatementCaller()
+                return budget.StatementCaller(user["name"], roles=tuple(user["roles"]))
+            return budget.StatementCaller()
 
         settings = context.caller.router.delivery.queries
         seconds = min(settings.seconds(context.step.timeout_ms), ENGINE_SECONDS_MAX)
@@ -100,7 +108,7 @@ async def run_engine(
         own = replace(unbound, engine=engine).limited(
             deadline_s=deadline, cancelled=cancelled.is_set, authorize=authorize, caller=caller
         )
-        result = own.new_transaction(Root.empty()).run(prepared, context.parameters)
+        result = own.new_transaction(store.Root.empty()).run(prepared, context.parameters)
         return list(result.fields), [list(row) for row in result.rows()]
 
     try:
@@ -128,12 +136,9 @@ async def select(
 
 
 @cache
-def _unbound(bytes_max: int) -> StatementContext:
-    from rayft.actors.database.execution.runtime import Runtime
-    from rayft.actors.database.execution.statement_context import StatementContext
-    from rayft.graph.engine import Engine
-
-    return StatementContext.unbound(Engine(), Runtime(run_reads=lambda task: task()), bytes_max)
+def _unbound(bytes_max: int) -> statement_context.StatementContext:
+    in_place = runtime.Runtime(run_reads=lambda task: task())
+    return statement_context.StatementContext.unbound(engines.Engine(), in_place, bytes_max)
 
 
 def plan_summary(command: Command, table: Table) -> dict[str, Any]:

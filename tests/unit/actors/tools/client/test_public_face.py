@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import inspect
 import pickle
 
@@ -49,3 +50,29 @@ def test_each_method_has_a_twin_for_await(kind: type) -> None:
             list(inspect.signature(one).parameters) for one in (getattr(kind, name), twin)
         )
         assert expected == found, name
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        "FileImportSummary",
+        "FollowStatus",
+        "ImportSummary",
+        "Node",
+        "Path",
+        "RefreshSummary",
+        "Relationship",
+        "Schema",
+        "Subgraph",
+        "WriteSummary",
+    ],
+)
+def test_users_can_derive_standard_dataclasses_from_the_public_ones(name: str) -> None:
+    base = getattr(rayft, name)
+    extra = ("extra", int, dataclasses.field(default=0, kw_only=True))
+    frozen = base.__dataclass_params__.frozen
+    derived = dataclasses.make_dataclass("Derived", [extra], bases=(base,), frozen=frozen)
+    names = [field.name for field in dataclasses.fields(base) if field.init]
+    instance = derived(**dict.fromkeys(names, ()), extra=7)
+    assert isinstance(instance, base)
+    assert instance.extra == 7
