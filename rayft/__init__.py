@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from rayft import actors as _actors
 from rayft._lazy_modules import import_lazily as _import_lazily
-from rayft.former import FormerNames as _FormerNames
+from rayft.former.finder import FormerNames as _FormerNames
 
 # For the pickles of earlier releases: see ``former/__init__.py``.
 _sys.meta_path.append(_FormerNames())
