@@ -468,7 +468,8 @@ def _kept_callbacks(constructor: ast.FunctionDef) -> set[str]:
 def _mutable_statements(tree: ast.AST) -> Iterator[ast.AST]:
     """All statements but those of classes whose fields cannot be assigned."""
     for node in ast.iter_child_nodes(tree):
-        head = [*node.bases, *node.decorator_list] if isinstance(node, ast.ClassDef) else []
+        is_class = isinstance(node, ast.ClassDef)
+        head = [*node.bases, *node.keywords, *node.decorator_list] if is_class else []
         is_frozen = any(re.search("frozen=True|NamedTuple", ast.unparse(one)) for one in head)
         if not (is_frozen or isinstance(node, ast.expr)):
             yield node
