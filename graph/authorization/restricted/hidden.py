@@ -46,7 +46,7 @@ _STEP_IDS = 8_192  # drawn: 1..16
 # After its first step, a read continues a search for up to this multiple of its own work.
 _SEARCHED_PER_CHECKED = 8
 # Finding a relationship or looking at a node's list costs as much as checking this many ids.
-_IDS_PER_RELATIONSHIP = 4
+_IDS_PER_RELATIONSHIP = 16  # drawn: 0..4
 
 _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
 _Key = tuple[Hashable, ...]

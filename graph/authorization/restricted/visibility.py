@@ -301,10 +301,13 @@ class Visibility:
 
     def node_test(self) -> Test:
         """Return a predicate for the visibility of a node, valid until the root changes."""
-        if self.rules.nodes.allows_all:
+        rule = self.rules.nodes
+        if rule.allows_all:
             return _always
-        hidden = self.hidden_nodes()
-        test = self._label_test(self.rules.nodes) if hidden is None else hidden.excludes
+        # To test a single label is as fast as a lookup among the hidden nodes.
+        is_simple = not rule.condition_keys and len(rule.denied) + len(rule.granted or ()) == 1
+        hidden = None if is_simple else self.hidden_nodes()
+        test = self._label_test(rule) if hidden is None else hidden.excludes
         return self._or_own_test(test, True, None)
 
     def relationship_test(self) -> Test:
