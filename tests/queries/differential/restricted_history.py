@@ -33,6 +33,7 @@ from tests.queries.differential.restricted import (
     _CONDITIONS,
     Grant,
     _everything,
+    _plain,
     _random_grants,
     _random_graph,
     _restrictions,
@@ -191,7 +192,8 @@ def _check_own_writes(
         is_kept = is_kept and keeps_visibility(view, write_set, 0)
         kinds["visibility kept" if is_kept else "visibility changed"] += 1
         _compare(random, view, copy, kinds, f"after its own {write_set.steps}")
-        if is_kept and _everything(copy) != _everything(_without_hidden(stored_root(view), grants)):
+        seen_next = _without_hidden(stored_root(view), grants) if is_kept else copy
+        if _plain(_everything(copy)) != _plain(_everything(seen_next)):
             raise Difference(f"the next transaction must see something else: {write_set.steps}")
     committed = stored_root(view).fork()
     view = restricted(committed, _restrictions(grants), writes=False)
