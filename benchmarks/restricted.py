@@ -1,10 +1,11 @@
 """What privileges on labels and keys cost: ``python benchmarks/restricted.py [nodes]``.
 
 The engine alone, on a million nodes and two million relationships. Somebody else writes between any
-two statements, so each meets a new version of the graph. Figures are medians of processor time: an
-administrator's in microseconds, and those of two restricted users as multiples of that. One is
-denied a tenth of the nodes and a property; the other is granted one node in a hundred. The last
-column is for a user who is denied the same nodes by a property's value, as a multiple of the first.
+two statements, so each meets a new version of the graph. In the first table that write changes a
+salary, and in the second it also adds a node that is hidden from all restricted users. Figures are
+medians of processor time: an administrator's in microseconds, and the others as multiples of that.
+One user is denied a tenth of the nodes by a label, and a property. Another one is granted one node
+in a hundred. The third is denied the same nodes as the first, but by a property's value.
 """
 
 from __future__ import annotations
@@ -53,7 +54,7 @@ STATEMENTS = (
     ("a new text", "MATCH (n:Person {id: $id})-[:KNOWS]->(m:Person) RETURN m.id AS NEW", 20),
     ("scan", "MATCH (n:Person) WHERE n.salary > 90 RETURN avg(n.id)", 5),
     ("count nodes", "MATCH (n:Person) RETURN count(n)", 5),
-    ("count relationships", "MATCH ()-[r:KNOWS]->() RETURN count(r)", 3),
+    ("count relationships", "MATCH ()-[r:KNOWS]->() RETURN count(r)", 5),
 )
 
 
@@ -82,16 +83,20 @@ def graph(count: int) -> Root:
     return root
 
 
-def seconds(head: Root, text: str, runs: int, restrictions: Restrictions | None) -> float:
+def seconds(
+    head: Root, text: str, runs: int, restrictions: Restrictions | None, *, hides: bool
+) -> float:
     """The median time of a statement, each time on a new version of the graph."""
     engine, rng, limits = Engine(), Random(1), QueryLimits(restrictions=restrictions)
     ids, times = IdAllocator(head.next_node_id, head.next_relationship_id), []
+    people = head.type_count("KNOWS") // 2
     for run in range(runs):
         other = WriteSet()
-        other.set_values(True, rng.randrange(head.node_count), {"salary": rng.randrange(97)})
-        other.add_node_label(rng.randrange(head.node_count // 100) * 100 + 1, "Secret")
+        other.set_values(True, rng.randrange(people), {"salary": rng.randrange(97)})
+        if hides:
+            other.create_node(ids.nodes(1), ("Person", "Secret"), {"team": "team 5"})
         head.apply(other)
-        root, parameters = head.fork(), {"id": rng.randrange(head.node_count // 100) * 100}
+        root, parameters = head.fork(), {"id": rng.randrange(people // 100) * 100}
         started = time.process_time()
         prepared = engine.prepare(text.replace("NEW", f"new{run}"))
         reads = prepared.kind == "read"
@@ -104,13 +109,13 @@ def seconds(head: Root, text: str, runs: int, restrictions: Restrictions | None)
 
 def main() -> None:
     head = graph(int(sys.argv[1]) if sys.argv[1:] else NODES)
-    print("| statement | administrator, µs | denied | tenant | by value |\n|---|---|---|---|---|")
-    for name, text, runs in STATEMENTS:
-        whole, denied, tenant, by_value = (
-            seconds(head, text, runs, user) for user in USERS.values()
-        )
-        ratios = f"{denied / whole:,.1f} | {tenant / whole:,.1f} | {by_value / denied:,.1f}"
-        print(f"| {name} | {whole * 1e6:,.0f} | {ratios} |", flush=True)
+    for hides in (False, True):
+        print("\n| statement | administrator, µs | denied | tenant | by value |")
+        print("|---|---|---|---|---|")
+        for name, text, runs in STATEMENTS:
+            whole, *others = (seconds(head, text, runs, u, hides=hides) for u in USERS.values())
+            ratios = " | ".join(f"{each / whole:,.1f}" for each in others)
+            print(f"| {name} | {whole * 1e6:,.0f} | {ratios} |", flush=True)
 
 
 if __name__ == "__main__":
