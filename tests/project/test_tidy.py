@@ -98,6 +98,7 @@ ALLOWED_IMPORTS: dict[str, str] = {
     "graph/storage/stored/parts.py:threading": "several threads may be first to use a piece",
     "graph/storage/cells/stored_values.py:threading": "threads share one limit on decoded values",
     "graph/storage/store.py:threading": "transactions in threads take ids from one allocator",
+    "graph/authorization/restricted/hidden.py:threading": "threads share one search for a set",
 }
 
 
