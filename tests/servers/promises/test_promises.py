@@ -25,6 +25,7 @@ from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.execution.statement_context import StatementContext
 from rayft.actors.database.readers.board import Board
 from rayft.actors.database.rpc.requests import Request
+from rayft.actors.database.state_machine.commit.runs import WriteRunner
 from rayft.actors.database.state_machine.reading import PendingReads
 from rayft.graph.cypher.codegen.run import FallbackError, FunctionRun
 from rayft.graph.cypher.runtime.budget import Budget
@@ -338,6 +339,9 @@ def without(field, value):
             (StatementContext, "limited"),
         ):
             patch.setattr(owner, name, changed(getattr(owner, name)))
+        # A runner has kept the method that it was given when the server started.
+        kept = property(lambda runner: changed(vars(runner)["_context_of"]))
+        patch.setattr(WriteRunner, "_context_of", kept, raising=False)
         yield
 
 
