@@ -124,7 +124,9 @@ class Visibility:
 
     def hidden_nodes(self, work: int = 0) -> HiddenNodes | None:
         """The nodes that the rule hides, own ones included; None if they are not known yet."""
-        root, rule = self._original or self.root, self.rules.nodes
+        root = self._original or self.root
+        rules = self.rules
+        rule = rules.nodes
         state = root.alive, root.labels_members, root.node_columns
         known, hidden = self._hidden
         if state != known:
@@ -132,7 +134,8 @@ class Visibility:
             if root.epoch not in (state[0].epoch, state[1].epoch, state[2].epoch):
                 self._hidden = state, hidden
         if hidden is not None and not hidden.is_complete:
-            hidden.search(root, work, lambda ids: self.allowed(rule, ids, True))
+            # Other users get the result, so it must not depend on what this view has cached.
+            hidden.search(root, work, lambda ids: Visibility(root, rules).allowed(rule, ids, True))
         return hidden if hidden is not None and hidden.is_complete else None
 
     def hidden_relationships(self, work: int = 0) -> HiddenRelationships | None:

@@ -1,0 +1,84 @@
+"""The hidden sets that views share, as whole statements and other views meet them."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+import numpy as np
+import pytest
+from msgspec.structs import replace
+
+from rayft.graph.authorization.privileges import privileges, restrictions_of
+from rayft.graph.authorization.property_conditions import PropertyCondition, operand_of
+from rayft.graph.authorization.restricted import hidden
+from rayft.graph.authorization.restricted.view import RestrictedRoot, restricted
+from rayft.graph.storage.adjacency import topology
+from rayft.graph.storage.cells import value_codes
+from rayft.graph.storage.write_set import WriteSet
+from tests.unit.graph.engine_support import Graph
+
+(_NO_DOC,) = privileges("TRAVERSE", labels=["Doc"], types=(), denied=True)
+_IS_SECRET = PropertyCondition("level", "=", operand_of(1), negated=False)
+NO_SECRET_DOCS = restrictions_of(privileges("ALL"), conditional={(_NO_DOC, _IS_SECRET)})
+
+_DATA = (
+    "UNWIND range(0, 299) AS i CREATE (:User {i: i, city: i % 7})"
+    "-[:WROTE]->(:Doc {level: i % 3, city: i % 5})",
+    "MATCH (n:User) WITH collect(n) AS users UNWIND range(0, 1499) AS i"
+    " WITH users[i % 300] AS a, users[(i * i + i / 300) % 300] AS b CREATE (a)-[:KNOWS]->(b)",
+)
+_COUNTS = (
+    "MATCH (n:User) RETURN n.city, count(*)",
+    "MATCH (n:Doc) RETURN n.city, count(*)",
+    "MATCH (n) RETURN n.city, count(*)",
+    "MATCH (:User)-[:KNOWS]->(:User)-[:KNOWS]->(:User) RETURN count(*)",
+    "MATCH (a)-[:KNOWS]-(b)-[:KNOWS]-(c)-[:KNOWS]-(a) RETURN count(*)",
+    "MATCH (:User)-[:KNOWS]->()-[:KNOWS]->()-[:WROTE]->(:Doc) RETURN count(*)",
+    "MATCH ()--()--() RETURN count(*)",
+)
+
+
+def test_counts_from_stored_matrices_and_values_leave_out_hidden_data(monkeypatch):
+    monkeypatch.setattr(hidden, "_READ_IDS", 100_000)
+    monkeypatch.setattr(topology, "_ENTERED", 1_000)
+    monkeypatch.setattr(value_codes, "USES", 0)
+    answers = Counter()
+
+    def count_answers(name):
+        shortcut = getattr(RestrictedRoot, name)
+
+        def counted(*arguments):
+            answer = shortcut(*arguments)
+            answers[name, answer is not None] += 1
+            return answer
+
+        monkeypatch.setattr(RestrictedRoot, name, counted)
+
+    count_answers("adjacency_matrix")
+    count_answers("counted_property")
+    graph, copy = Graph(*_DATA), Graph(*_DATA, "MATCH (n:Doc {level: 1}) DETACH DELETE n")
+    graph.root = graph.root.fork()
+    limits = replace(graph.limits, restrictions=NO_SECRET_DOCS)
+    for text in _COUNTS * 2:
+        rows = graph.transaction(limits=limits, shared=True).run(graph.engine.prepare(text)).rows()
+        assert rows == copy.transaction().run(copy.engine.prepare(text)).rows(), text
+    assert len(answers) == 4, "each shortcut was both offered and withheld"
+
+
+@pytest.mark.parametrize("count", [3, 600])
+def test_an_outdated_view_does_not_uncover_a_node_for_other_views(monkeypatch, count):
+    root = Graph(f"UNWIND range(1, {count}) AS i CREATE (:Doc {{level: 0}})").root
+    ids = np.arange(count)
+    outdated = restricted(root, NO_SECRET_DOCS, writes=False)
+    monkeypatch.setattr(hidden, "_SEARCH_IDS", 1_000_000)
+    for _ in range(2):  # the view caches its verdicts
+        assert outdated.nodes_alive(ids).all()
+    write_set = WriteSet()
+    write_set.set_values(True, 0, {"level": 1})
+    root.apply(write_set)
+    committed = root.fork()
+    monkeypatch.setattr(hidden, "_READ_IDS", 2_000_000)
+    outdated.nodes_alive(ids)
+    view = restricted(committed, NO_SECRET_DOCS, writes=False)
+    assert not view.has_node(0)
+    assert view.label_count("Doc") == count - 1
