@@ -44,9 +44,9 @@ class ChangeMetadata(Generic[_Time]):
 
     def values(self) -> list[Any]:
         """Encode the metadata for the log."""
-        common = [self.user, self.server, self.mode, self.started, self.committed]
+        common: list[Any] = [self.user, self.server, self.mode, self.started, self.committed]
         flat = list(_flattened(dict(self.client_metadata)))
-        last = [] if self.impersonator is None else [self.impersonator]
+        last: list[str] = [] if self.impersonator is None else [self.impersonator]
         return [*common, flat, self.client_address, self.gateway_address, *last]
 
     @staticmethod
