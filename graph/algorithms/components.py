@@ -26,6 +26,7 @@ from rayft.graph.algorithms.projection import (
 )
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.errors import CypherArgumentError
+from rayft.graph.storage.adjacency import spans
 from rayft.graph.storage.base.distinct import distinct
 
 __all__ = ["core_numbers", "numbered", "strong", "topological_order", "weak"]
@@ -131,8 +132,6 @@ def core_numbers(
 
 
 def _neighbours(rows: Rows, nodes: npt.NDArray[Any]) -> PositionArray:
-    from rayft.graph.storage.adjacency import spans
-
     starts = rows.starts[nodes].astype(np.int64)
     return rows.neighbours[spans(starts, rows.starts[nodes + 1] - starts)]
 

@@ -12,7 +12,14 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
+
+from rayft._lazy_modules import LazyModule
+
+if TYPE_CHECKING:
+    from rayft.graph.storage.base import value_codec
+else:
+    value_codec = LazyModule("rayft.graph.storage.base.value_codec")
 
 __all__ = ["ROLES", "USERNAME", "PropertyCondition", "operand_of"]
 
@@ -34,9 +41,7 @@ class PropertyCondition(NamedTuple):
     @property
     def value(self) -> Any:
         """The constant that the operand encodes."""
-        from rayft.graph.storage.base.value_codec import decode_value
-
-        return decode_value(bytes.fromhex(self.operand))
+        return value_codec.decode_value(bytes.fromhex(self.operand))
 
     def for_user(self, name: str, roles: Sequence[str]) -> PropertyCondition:
         """Replace ``username()`` or ``roles()`` by its value."""
@@ -55,6 +60,4 @@ class PropertyCondition(NamedTuple):
 
 def operand_of(value: Any) -> str:
     """Encode a constant as a hex string, which is hashable and distinguishes 1 from true."""
-    from rayft.graph.storage.base.value_codec import encode_value
-
-    return encode_value(value).hex()
+    return value_codec.encode_value(value).hex()

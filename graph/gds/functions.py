@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from rayft._lazy_modules import LazyModule
 from rayft.graph.algorithms.node_values import as_vector
 from rayft.graph.cypher.functions.descriptions import Description
 from rayft.graph.cypher.runtime.evaluation import Context
@@ -20,7 +21,9 @@ from rayft.graph.values.references import NodeRef, boxed
 from rayft.graph.values.vector import Kind, Vector
 
 if TYPE_CHECKING:
-    from rayft.graph.gds.catalog_access import UserCatalog
+    from rayft.graph.gds import catalog_access
+else:  # avoids a cycle: the catalog imports the operators, which import functions
+    catalog_access = LazyModule("rayft.graph.gds.catalog_access")
 
 __all__ = ["GDS_FUNCTIONS"]
 
@@ -49,13 +52,6 @@ GDS_FUNCTIONS.function(
     "Whether a value is infinite, not a number, or null.",
     nulls=True,
 )(lambda value: value is None or not math.isfinite(value))
-
-
-def _catalog(context: Context) -> UserCatalog:
-    # Imported here to avoid a cycle: the catalog imports the operators, which import functions.
-    from rayft.graph.gds.catalog_access import UserCatalog
-
-    return UserCatalog(context)
 
 
 def _id(node: Any) -> int:
@@ -108,7 +104,7 @@ GDS_FUNCTIONS.functions["gds.util.asnode"] = replace(
     volatile=True,
 )
 def exists(context: Context, name: str) -> bool:
-    return _catalog(context).has_own(name)
+    return catalog_access.UserCatalog(context).has_own(name)
 
 
 @GDS_FUNCTIONS.function(
@@ -119,7 +115,7 @@ def exists(context: Context, name: str) -> bool:
     volatile=True,
 )
 def node_property(context: Context, name: str, node: Any, key: str, label: str) -> Any:
-    known = _catalog(context)
+    known = catalog_access.UserCatalog(context)
     stored = known.get(name)
     place = (id(stored), key, label)
     if place not in context.cache:

@@ -8,10 +8,11 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from msgspec.structs import replace
 
+from rayft._lazy_modules import LazyModule
 from rayft.actors.database.execution.statement_context import StatementContext
 from rayft.graph.authorization.rights import FUNCTION_SUFFIX, Right
 from rayft.graph.cypher.operators.base import Execution
@@ -23,6 +24,11 @@ from rayft.graph.library.procedures.user_functions import cypher_value, python_v
 from rayft.graph.storage.store import Root
 from rayft.graph.transactions.transaction import ACCESS_MODE
 from rayft.graph.values.sizes import own_bytes
+
+if TYPE_CHECKING:
+    from rayft.graph.library.apoc.support import statements
+else:
+    statements = LazyModule("rayft.graph.library.apoc.support.statements")
 
 __all__ = ["UserCursor", "UserQueries"]
 
@@ -117,21 +123,18 @@ class UserQueries:
                 yield [dict(zip(result.fields, row, strict=True)) for row in rows]
 
     def _write(self, text: str, parameters: Mapping[str, Any]) -> UserCursor:
-        # The libraries of procedures are loaded at their first use.
-        from rayft.graph.library.apoc.support.statements import prepare_statement, rows_of
-
         execution = self._execution
         if execution is None:
             raise GraphError(_READ_ONLY, code=ACCESS_MODE)
         context = execution.context
-        prepared = prepare_statement(context, text, writes=True)
+        prepared = statements.prepare_statement(context, text, writes=True)
         try:
             while self._streaming:
                 self._streaming.pop().buffer()
             # Run the write to its end before converting any row to Python values. The relationships
             # that it deletes become readable only after its last row.
             found = UserCursor(
-                ([row] for row in rows_of(execution, prepared, parameters)), self._budget
+                ([row] for row in statements.rows_of(execution, prepared, parameters)), self._budget
             )
             found.buffer()
             source = context.deleted_relationships or self._root

@@ -196,7 +196,7 @@ class Server:
         except Exception as error:
             self.fail(error)
 
-    # ----------------------------------------------------------- assembly.ServerLinks
+    # --------------------------------------------------------- environment.ServerLinks
 
     def send(self, peer: int, data: bytes, traffic: object) -> None:
         self.cluster.wire.append((self.id, peer, data))
