@@ -13,7 +13,7 @@ that a later piece reads are kept between pieces.
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from msgspec import Struct
 
@@ -31,7 +31,8 @@ from rayft.graph.values.vector import Kind
 __all__ = ["PlannedPiece", "StatementPiece", "cut", "plan_pieces"]
 
 
-class StatementPiece(Struct, frozen=True):
+@dataclass(frozen=True, slots=True)  # ``mentioned`` walks dataclasses only
+class StatementPiece:
     """One CALL IN TRANSACTIONS (if ``batches`` is set), or the clauses before or after one."""
 
     clauses: tuple[Clause, ...]
