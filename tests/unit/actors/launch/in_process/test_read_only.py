@@ -14,6 +14,7 @@ import rayft
 from rayft.actors.database.storage.backup_file import load_backup
 from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.graph.storage.digest import digest
+from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 
 pytestmark = pytest.mark.extended(needs="whole servers")
 
@@ -135,6 +136,9 @@ def test_the_directory_of_a_release_is_read_whole(release, tmp_path):
     with rayft.open(tmp_path / "old", read_only=True) as db:
         found = db._pool._database.server.assembly.replica.database.view()
         saved = load_backup([(RELEASED / release / "graph.backup").read_bytes()])
+        # An image gives each date-time its offset when it is read, as the replay of a log does.
+        found = read_snapshot(write_snapshot(found))
+        saved = read_snapshot(write_snapshot(saved))
         assert digest(found) == digest(saved) and count(db)
     assert files(tmp_path / "old") == before
 
