@@ -15,7 +15,7 @@ from tempfile import TemporaryDirectory
 from tests.queries.regression.compare import SLOWDOWN_MAX, Verdict, explanations, verdict
 from tests.queries.regression.suites import SUITES
 from tests.queries.regression.versions import LAST_RELEASE, ROOT, Version, source_of, start
-from tests.queries.regression.waits import MIXES
+from tests.queries.regression.waits import MIXES, PATIENCE_SECONDS
 
 # A shorter wait may be due to other programs on the machine.
 _WAIT_SECONDS_MIN = 1
@@ -41,7 +41,8 @@ def compare_waits(sources):
                 stack.callback(processes[-1].kill)
             new, old = (float(each.communicate(timeout=_MIX_SECONDS_MAX)[0]) for each in processes)
         description = f"the longest wait is {new:.1f} s; before: {old:.1f} s"
-        is_longer = new > max(_WAIT_SECONDS_MIN, SLOWDOWN_MAX * old)
+        is_unanswered = new >= PATIENCE_SECONDS > old  # its true wait is unknown
+        is_longer = is_unanswered or new > max(_WAIT_SECONDS_MIN, SLOWDOWN_MAX * old)
         yield mix.__name__, Verdict("WAITS" if is_longer else "same", description)
 
 
