@@ -1,8 +1,8 @@
 """Estimated counts of what a restricted user sees, for choosing between plans.
 
 The root's real counts would leak hidden data through EXPLAIN and the order of a plan's steps. Exact
-counts of a view take a scan, which is too expensive for a small statement. So counts are estimated
-from a sample of the view, and are exact if the sample covers everything.
+counts of a view may take a scan, which is too expensive for a small statement. So a count is exact
+if the hidden entities are known (``hidden.py``), and is estimated from a sample otherwise.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ def counts_of(root: GraphReads) -> Root:
 
 
 class _ViewEstimates:
-    """Estimates the counts of a restricted view by sampling. The view caches them until a write."""
+    """Estimates the counts of a restricted view. The view caches the samples until a write."""
 
     __slots__ = ("_root", "_view")
 
@@ -56,23 +56,46 @@ class _ViewEstimates:
 
     @property
     def node_count(self) -> int:
-        return self._sample(NODE, None)[1]
+        return self._node_count(None)
 
     @property
     def relationship_count(self) -> int:
-        return self._sample(RELATIONSHIP, None)[1]
+        return self._relationship_count(None)
 
     def label_count(self, label: str) -> int:
-        return self._sample(NODE, label)[1]
+        return self._node_count(label)
 
     def type_count(self, type: str) -> int:
-        return self._sample(RELATIONSHIP, type)[1]
+        return self._relationship_count(type)
 
     def index_size(self, index: IndexInfo) -> int:
-        return self._entries(index)[0]
+        return self._root.index_size(index) if self._shows_all(index) else self._entries(index)[0]
 
     def index_distinct(self, index: IndexInfo) -> int:
+        if self._shows_all(index):
+            return self._root.index_distinct(index)
         return self._entries(index)[1]
+
+    def _node_count(self, label: str | None) -> int:
+        hidden = self._view._visible.hidden_count(label, 0)
+        if hidden is None:
+            return self._sample(NODE, label)[1]
+        return self._view._stored_count(label) - hidden
+
+    def _relationship_count(self, type: str | None) -> int:
+        if not self._view._visible.shows_all(None if type is None else (type,)):
+            return self._sample(RELATIONSHIP, type)[1]
+        return self._root.relationship_count if type is None else self._root.type_count(type)
+
+    def _shows_all(self, index: IndexInfo) -> bool:
+        """Whether each entry of an index is known to be visible."""
+        visible = self._view._visible
+        of_nodes = index.entity == NODE
+        if any(visible.rules.key(key, of_nodes) is not None for key in index.top_keys):
+            return False
+        if of_nodes:
+            return all(visible.hidden_count(label, 0) == 0 for label in index.labels)
+        return visible.shows_all(index.labels)
 
     def _entries(self, index: IndexInfo) -> tuple[int, int]:
         """Estimate the number of an index's visible entries, and of their distinct keys."""

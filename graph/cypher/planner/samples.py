@@ -12,7 +12,9 @@ from weakref import WeakKeyDictionary
 import numpy as np
 from msgspec import Struct, field
 
+from rayft.graph.authorization.privileges import Restrictions
 from rayft.graph.authorization.restricted.estimates import counts_of
+from rayft.graph.authorization.restricted.view import rules_by_data
 from rayft.graph.cypher.planner.context import Way
 from rayft.graph.cypher.runtime.grouping import value_counts
 from rayft.graph.storage.reading.interface import GraphReads
@@ -45,6 +47,8 @@ _RUN_IDS, _RUNS, _RUNS_WANTED = 32, 128, 8
 _KEPT_RELATIONSHIPS_MIN = 10_000  # drawn: 0..16
 _KEPT_ARRAYS_MAX = 128
 _KEPT_NUMBERS_MAX = 4_096
+# The maximum number of caches for one graph. Users with equal restrictions share one.
+_KEPT_VIEWS_MAX = 8  # drawn: 1..2
 # The cache is also discarded when an underlying count changes by more than 1 / _DRIFT_PARTS.
 _DRIFT_PARTS = 128
 # Values count as common if they occur this many times in a sample, on average.
@@ -76,17 +80,26 @@ class _Known(Struct):
 
 # The cache is keyed by a graph's catalog of types, which all its versions share. A race between
 # threads at worst takes a sample twice.
-_KNOWN: WeakKeyDictionary[object, _Known] = WeakKeyDictionary()
+_KNOWN: WeakKeyDictionary[object, dict[Restrictions | None, _Known]] = WeakKeyDictionary()
 
 
 def _known_of(root: GraphReads) -> _Known:
     """Return a large graph's cached samples if it has changed little, or else an empty cache."""
-    if root.restrictions is not None or root.relationship_count < _KEPT_RELATIONSHIPS_MIN:
+    restrictions = root.restrictions
+    if restrictions is not None and rules_by_data(root) is None:
+        return _Known(())  # the transaction may see what other users with its restrictions do not
+    counted = counts_of(root)
+    relationships = counted.relationship_count
+    if relationships < _KEPT_RELATIONSHIPS_MIN:
         return _Known(())
-    counts = root.node_count, root.next_node_id, root.relationship_count, root.next_relationship_id
-    known = _KNOWN.get(root.type_names)
-    if known is None or not known.holds_for(root, counts):
-        known = _KNOWN[root.type_names] = _Known(counts)
+    counts = counted.node_count, root.next_node_id, relationships, root.next_relationship_id
+    caches = _KNOWN.setdefault(root.type_names, {})
+    known = caches.get(restrictions)
+    if known is None or not known.holds_for(counted, counts):
+        if known is None and len(caches) >= _KEPT_VIEWS_MAX:
+            caches.clear()
+        known = _Known(counts)
+        caches[restrictions] = known
     return known
 
 
@@ -265,7 +278,7 @@ class Sample:
 
     def _degrees_of(self, nodes: IntArray, types: tuple[str, ...], direction: str) -> IntArray:
         for name in types if self._known.counts else ():
-            self._known.types.setdefault(name, self._root.type_count(name))
+            self._known.types.setdefault(name, counts_of(self._root).type_count(name))
         if not len(nodes):
             return nodes
         sides = [self._root.degree(nodes, side, types or None) for side in _SIDES[direction]]
@@ -274,7 +287,7 @@ class Sample:
     def _noted(self, label: str) -> str:
         """Record that the samples depend on this label's count, and return the label."""
         if self._known.counts:
-            self._known.labels.setdefault(label, self._root.label_count(label))
+            self._known.labels.setdefault(label, counts_of(self._root).label_count(label))
         return label
 
     def _of(self, label: str | None) -> IntArray:

@@ -10,8 +10,9 @@ from msgspec.structs import replace
 
 from rayft.graph.authorization.privileges import privileges, restrictions_of
 from rayft.graph.authorization.property_conditions import PropertyCondition, operand_of
-from rayft.graph.authorization.restricted import hidden
+from rayft.graph.authorization.restricted import estimates, hidden
 from rayft.graph.authorization.restricted.view import RestrictedRoot, restricted
+from rayft.graph.cypher.planner import samples
 from rayft.graph.storage.adjacency import topology
 from rayft.graph.storage.cells import value_codes
 from rayft.graph.storage.write_set import WriteSet
@@ -82,3 +83,61 @@ def test_an_outdated_view_does_not_uncover_a_node_for_other_views(monkeypatch, c
     view = restricted(committed, NO_SECRET_DOCS, writes=False)
     assert not view.has_node(0)
     assert view.label_count("Doc") == count - 1
+
+
+def _without_keys(*keys):
+    return restrictions_of(privileges("ALL") | privileges("READ", keys=keys, denied=True))
+
+
+@pytest.mark.undrawn
+def test_estimates_are_exact_and_need_no_sample_once_the_hidden_nodes_are_known(monkeypatch):
+    monkeypatch.setattr(hidden, "_READ_IDS", 100_000)
+    monkeypatch.setattr(estimates._ViewEstimates, "_sample", None)
+    root = Graph(*_DATA, "CREATE INDEX FOR (n:User) ON n.city").root.fork()
+    view = restricted(root, NO_SECRET_DOCS, writes=False)
+    assert view.type_count("WROTE") == 200
+    counts = estimates.counts_of(view)
+    index = root.find_index("User", ("city",))
+    assert (counts.node_count, counts.label_count("Doc")) == (500, 200)
+    assert counts.type_count("KNOWS") == 1_500
+    assert (counts.index_size(index), counts.index_distinct(index)) == (300, 7)
+
+
+@pytest.mark.undrawn
+@pytest.mark.parametrize(
+    ("restrictions", "size", "written"),
+    [(NO_SECRET_DOCS, 200, 200), (_without_keys("city"), 0, 300), (_without_keys("i"), 300, 300)],
+)
+def test_estimates_count_no_hidden_entry_or_relationship(monkeypatch, restrictions, size, written):
+    monkeypatch.setattr(hidden, "_READ_IDS", 100_000)
+    root = Graph(*_DATA, "CREATE INDEX FOR (n:Doc) ON n.city").root.fork()
+    counts = estimates.counts_of(restricted(root, restrictions, writes=False))
+    assert counts.index_size(root.find_index("Doc", ("city",))) == size
+    assert counts.type_count("WROTE") == written
+
+
+@pytest.mark.undrawn
+def test_the_planners_samples_serve_only_users_with_the_same_restrictions(monkeypatch):
+    monkeypatch.setattr(samples, "_KEPT_RELATIONSHIPS_MIN", 0)
+    root = Graph(*_DATA).root.fork()
+
+    def degree(restrictions):
+        view = restricted(root, restrictions, writes=False)
+        return samples.Sample(view).degree("User", ("WROTE",), "out")
+
+    assert (degree(None), degree(NO_SECRET_DOCS)) == (1, 2 / 3)
+    monkeypatch.setattr(samples.Sample, "_degrees_of", None)
+    assert (degree(None), degree(NO_SECRET_DOCS)) == (1, 2 / 3)
+
+
+@pytest.mark.undrawn
+def test_a_transaction_that_sees_its_own_hidden_nodes_shares_no_sample(monkeypatch):
+    monkeypatch.setattr(samples, "_KEPT_RELATIONSHIPS_MIN", 0)
+    graph = Graph(*_DATA)
+    writer = graph.transaction(limits=replace(graph.limits, restrictions=NO_SECRET_DOCS))
+    create = "MATCH (n:User {i: 0}) CREATE (n)-[:WROTE]->(:Doc {level: 1})"
+    writer.run(graph.engine.prepare(create)).rows()
+    way = "User", ("WROTE",), "out"
+    assert samples.Sample(writer.root).degree(*way) == 201 / 300
+    reader = restricted(graph.root, NO_SECRET_DOCS, writes=False)
+    assert samples.Sample(reader).degree(*way) == 200 / 300
