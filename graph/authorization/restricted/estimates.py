@@ -83,9 +83,8 @@ class _ViewEstimates:
         return self._view._stored_count(label) - hidden
 
     def _relationship_count(self, type: str | None) -> int:
-        if not self._view._visible.shows_all(None if type is None else (type,)):
-            return self._sample(RELATIONSHIP, type)[1]
-        return self._root.relationship_count if type is None else self._root.type_count(type)
+        counts = self._view._known_type_counts(type, 0)
+        return self._sample(RELATIONSHIP, type)[1] if counts is None else counts[0]
 
     def _shows_all(self, index: IndexInfo) -> bool:
         """Whether each entry of an index is known to be visible."""

@@ -150,16 +150,22 @@ class RestrictedReads(CheckedWrites):
 
         A self-loop has one endpoint, and any other relationship has two.
         """
+        if "types" in self._counts:
+            return self._scanned_type_counts(type)
+        counts = self._known_type_counts(type, 2 * self._root.relationship_count)
+        return counts or self._scanned_type_counts(type)
+
+    def _known_type_counts(self, type: str | None, work: int) -> tuple[int, int] | None:
+        """Like ``_type_counts``; None if only a scan, which checks ``work`` ids, can tell."""
         root, visible = self._root, self._visible
         shown = visible.types(None if type is None else (type,))
-        is_split = visible.splits_types() and visible.hides_among(shown)
-        if is_split or "types" in self._counts:
-            return self._scanned_type_counts(type)
+        if visible.splits_types() and visible.hides_among(shown):
+            return None
         hidden = None
         if visible.hides_nodes():
-            hidden = visible.hidden_relationships(2 * root.relationship_count)
+            hidden = visible.hidden_relationships(work)
             if hidden is None:
-                return self._scanned_type_counts(type)
+                return None
         names = visible.rules.relationships.denied if shown is None else shown
         count, ends = _counts_without(root, hidden, names)
         if shown is None:

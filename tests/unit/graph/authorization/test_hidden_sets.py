@@ -99,7 +99,7 @@ def test_estimates_are_exact_and_need_no_sample_once_the_hidden_nodes_are_known(
     counts = estimates.counts_of(view)
     index = root.find_index("User", ("city",))
     assert (counts.node_count, counts.label_count("Doc")) == (500, 200)
-    assert counts.type_count("KNOWS") == 1_500
+    assert (counts.relationship_count, counts.type_count("WROTE")) == (1_700, 200)
     assert (counts.index_size(index), counts.index_distinct(index)) == (300, 7)
 
 
