@@ -234,7 +234,7 @@ PROMISES = {
     needs_the_rights_for_its_text: {"user": Request()},
     needs_the_rights_for_a_text_within: {"authorize": None},
     has_its_database_and_dialect: {"engine": Engine(), "database": FIRST},
-    has_the_time_of_day: {"runtime": Runtime(run_reads=print, now=lambda: 1)},
+    has_the_time_of_day: {"runtime": Runtime(run_reads=lambda task: task(), now=lambda: 1)},
     sees_what_was_acknowledged: {},  # a server alone has no older state
     needs_no_majority_for_a_local_read: {"staleness_seconds": 0.0},
     needs_a_majority_for_a_linearizable_read: {"staleness_seconds": inf},
