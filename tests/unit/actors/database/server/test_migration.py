@@ -64,7 +64,21 @@ def start(disk: SimulatedDisk, threshold: int = 1_000) -> LittleCluster:
     return LittleCluster(1, {1: disk}, log_size_snapshot_threshold=threshold)
 
 
-def test_the_conversion_survives_a_kill_at_each_step() -> None:
+def unlike_steps(steps: list[str]) -> set[int]:
+    """The positions of the steps that repeat no earlier one.
+
+    Between two renames, the conversion creates, writes and syncs many files in the same way.
+    """
+    positions = {}
+    for number in range(len(steps)):
+        renames = steps[:number].count("rename")
+        neighbours = steps[max(0, number - 1) : number + 2]
+        positions.setdefault((renames, *neighbours), number)
+    return set(positions.values())
+
+
+@pytest.mark.parametrize("with_repeated_steps", [False, pytest.param(True, marks=pytest.mark.slow)])
+def test_the_conversion_survives_a_kill_at_each_step(with_repeated_steps: bool) -> None:
     disk, ends = released()
     states = list(ends)
     expected = contents(start(deepcopy(disk), threshold=-1), states)
@@ -78,7 +92,10 @@ def test_the_conversion_survives_a_kill_at_each_step() -> None:
     assert {"create", "write", "sync", "rename", "remove"} <= {step for step, _ in left}
 
     were_converted = set()
+    unlike = unlike_steps([step for step, _ in left])
     for number, (step, crashed) in enumerate(left):
+        if number not in unlike and not with_repeated_steps:
+            continue
         crashed.on_operation, crashed.random = None, Random(number)
         if step == "sync":  # a kill here would leave the same files as one at the next step
             crashed.power_cut()
