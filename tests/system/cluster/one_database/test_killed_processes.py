@@ -49,18 +49,21 @@ def test_a_killed_gateway_comes_back(cluster: Cluster) -> None:
         driver.execute_query("CREATE (:AfterGateways)")
 
 
-def test_servers_are_restarted_one_by_one_while_clients_write(cluster: Cluster) -> None:
-    cluster.wait_until_whole()
+# In CI, test_rolling_upgrade.py and test_ray_up.py restart all servers while clients write.
+@pytest.mark.parametrize("restarted", ["leader", pytest.param("all", marks=pytest.mark.slow)])
+def test_servers_are_restarted_while_clients_write(cluster: Cluster, restarted: str) -> None:
+    leader = cluster.wait_until_whole()
+    label = f"Restart{restarted.title()}"
     with Writers(cluster) as writers:
-        writers.add(1, "neo4j", "Rolling", managed=True, threads=2)
+        writers.add(1, "neo4j", label, managed=True, threads=2)
         for writer in writers.all:
             writer.wait_for_progress(20)
-        cluster.restart()
+        cluster.restart(leader if restarted == "leader" else None)
         for writer in writers.all:
             writer.wait_for_progress()
     assert [error for writer in writers.all for error in writer.errors] == []
     for server in SERVERS:
-        rows = cluster.read(server, "MATCH (n:Rolling) RETURN n.id", writers.bookmarks())
+        rows = cluster.read(server, f"MATCH (n:{label}) RETURN n.id", writers.bookmarks())
         check(writers.all, rows)
 
 
