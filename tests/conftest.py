@@ -22,7 +22,7 @@ from pathlib import Path
 from time import monotonic
 
 import pytest
-from hypothesis import HealthCheck, settings
+from hypothesis import settings
 from hypothesis.internal.conjecture import providers
 
 pytest_plugins = ["pytester", "tests.support.tiers"]
@@ -42,13 +42,7 @@ if 0 <= _soft < 4096 <= _hard:
 # A test that needs more than these few has a number of its own.
 settings.register_profile("fuzz", deadline=None, max_examples=500, derandomize=False)
 settings.register_profile("drawn", deadline=None, max_examples=50, derandomize=False)
-settings.register_profile(
-    "quick",
-    deadline=None,
-    max_examples=25,
-    derandomize=True,
-    suppress_health_check=[HealthCheck.too_slow],
-)
+settings.register_profile("quick", deadline=None, max_examples=25, derandomize=True)
 settings.load_profile("quick")
 
 # Hypothesis parses all modules that happen to be imported, to draw their literals. That is slow,

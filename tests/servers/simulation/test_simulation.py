@@ -156,6 +156,7 @@ def test_the_same_seed_gives_the_same_trace_in_another_process() -> None:
         cwd=ROOT,
         env={**os.environ, "PYTHONHASHSEED": "random"},
         text=True,
+        timeout=120,
     )
     assert f"trace {run_seed(5).digest}" in said
 
