@@ -60,6 +60,7 @@ _THIN_CELLS = DENSE_CELLS_MIN // 4  # drawn: 2..1
 _FEW_CELLS = 32  # drawn: 1..4
 
 _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
+_FIRST_FIELD = slice(0, 1)  # of a cell, which is zero if the cell is empty
 _OFFSETS = np.arange(CHUNK_IDS)
 _NO_CELLS = SparseCells(Epoch())  # no root has its epoch, so it is never written to
 
@@ -73,7 +74,16 @@ class CellTable(Generic[Dense]):
     contains no empty array. ``sparse`` has all other cells.
     """
 
-    __slots__ = ("_dense", "_owns_dense", "arrays", "epoch", "has_many_names", "packing", "sparse")
+    __slots__ = (
+        "_dense",
+        "_lineage",
+        "_owns_dense",
+        "arrays",
+        "epoch",
+        "has_many_names",
+        "packing",
+        "sparse",
+    )
 
     def __init__(self, epoch: Epoch) -> None:
         self.epoch = epoch
@@ -83,9 +93,15 @@ class CellTable(Generic[Dense]):
         self.has_many_names = False  # whether the catalog is large, so most names are rare
         self._dense: _DenseNames | None = None  # built on first use
         self._owns_dense = False
+        self._lineage = _Lineage()
 
     def copy(self, epoch: Epoch) -> Self:
+        # If each state is read only after the next one was copied from it, none would inherit
+        # ``_dense``, and each would build it anew.
+        if self._dense is None and self._lineage.uses_dense_names:
+            self._index_arrays()
         twin = type(self)(epoch)
+        twin._lineage = self._lineage
         twin.arrays, twin.sparse, twin._dense = forked(self.arrays), self.sparse, self._dense
         twin.has_many_names, twin.packing = self.has_many_names, self.packing
         return twin
@@ -112,6 +128,7 @@ class CellTable(Generic[Dense]):
         return (self._dense or self._index_arrays()).by_chunk.get(number, ())
 
     def _index_arrays(self) -> _DenseNames:
+        self._lineage.uses_dense_names = True
         by_chunk: dict[int, list[int]] = {}
         for name in sorted(self.arrays):
             for number in self.arrays[name].chunks:
@@ -149,10 +166,19 @@ class CellTable(Generic[Dense]):
         for names, rows in self._dense_groups(ids):
             some = ids[rows]
             for name in names:
-                found = rows[self.arrays[name].gather(some)[0] != 0]
+                found = rows[self.arrays[name].gather(some, _FIRST_FIELD)[0] != 0]
                 parts.append((found, np.full(len(found), name)))
         all_rows, all_names = map(np.concatenate, zip(*parts, strict=True))
         return all_rows, all_names
+
+    def holders_by_name(self, ids: IntArray) -> list[tuple[int, IntArray]]:
+        """Like ``held``, but as (key or label id, indexes into ``ids``), both ascending."""
+        slots = self.packing.slots(ids)
+        (names, _), *others = self._dense_groups(slots)
+        if others or not len(ids) or next(self.sparse.rows(slots), None):
+            return list(by_name(*self.held(ids)))
+        holders = [self.arrays[name].gather(slots, _FIRST_FIELD)[0].nonzero()[0] for name in names]
+        return [(name, rows) for name, rows in zip(names, holders, strict=True) if len(rows)]
 
     def as_array(self, name: int) -> Dense:
         """Return a key's or label's cells as one read-only dense array."""
@@ -505,6 +531,12 @@ class CellTable(Generic[Dense]):
                 self.arrays[name] = equal.arrays[name]
         if self.sparse is start.sparse and len(alike) == len(start.arrays) == len(equal.arrays):
             self.sparse = equal.sparse
+
+
+class _Lineage:
+    """What a table and all its copies know of each other."""
+
+    uses_dense_names = False  # whether one of them has built its ``_DenseNames``
 
 
 class _DenseNames:

@@ -14,7 +14,6 @@ import numpy as np
 
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.adjacency import AdjacencyMatrix, Edges, FlatAdjacency, Selection
-from rayft.graph.storage.cells.tables import by_name
 from rayft.graph.storage.reading.state import RootState
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.element_ids import relationship_element_id
@@ -239,7 +238,7 @@ class Reads(RootState):
     def keys_held(self, ids: IntArray, *, of_nodes: bool) -> Iterator[tuple[str, IntArray]]:
         """Yield each property key that some of ``ids`` have, with the rows that have it."""
         columns = self.node_columns if of_nodes else self.relationship_columns
-        for number, rows in by_name(*columns.held(ids)):
+        for number, rows in columns.holders_by_name(ids):
             yield self.key_names.names[number], rows
 
     def node_properties(self, node_id: int) -> dict[str, Any]:
