@@ -273,6 +273,14 @@ class Guarded(NamedTuple):
     types: MutableMapping[str, int]
     relationship_keys: MutableMapping[str, int]
 
+    def count_rule(self, rule: ConstraintInfo, change: int) -> None:
+        """Count a constraint that is added (``change`` is 1) or dropped (-1)."""
+        names, keys = self[:2] if rule.entity == NODE else self[2:]
+        for counts, name in ((names, rule.label), *((keys, key) for key in rule.properties)):
+            counts[name] = counts.get(name, 0) + change
+            if not counts[name]:
+                del counts[name]
+
 
 class Schema:
     """The indexes and constraints of a root. Immutable; a change makes a new schema.
@@ -306,10 +314,12 @@ class Schema:
         "dependent_count",
         "enforcing",
         "guarded",
+        "guarded_unique",
         "has_required",
         "indexes",
         "is_closed",
         "key",
+        "key_constraint_count",
         "stand_ins",
         "vectors",
     )
@@ -332,8 +342,10 @@ class Schema:
         self.stand_ins: tuple[Index, ...] = ()
         self.vectors: tuple[Index, ...] = ()
         self.guarded = Guarded({}, {}, {}, {})
+        self.guarded_unique = Guarded({}, {}, {}, {})  # counts only uniqueness and key constraints
         self.count, self.key, self.has_required = 0, 0, False
         self._last_place = self._required_count = self.dependent_count = 0
+        self.key_constraint_count = 0
         self.enforcing: MutableMapping[str, tuple[ConstraintInfo, ...]] = {}
         self.is_closed = False
         self._declarations: dict[tuple[str, str], Declaration] = {}  # a cache
@@ -353,6 +365,7 @@ class Schema:
         twin._by_key, twin._by_form = forked(self._by_key), forked(self._by_form)
         twin._described, twin._rules = forked(self._described), forked(self._rules)
         twin.guarded = Guarded(*map(forked, self.guarded))
+        twin.guarded_unique = Guarded(*map(forked, self.guarded_unique))
         twin.enforcing, twin._declarations = forked(self.enforcing), {}
         return twin
 
@@ -421,17 +434,15 @@ class Schema:
         self._required_count += change * (rule.kind != UNIQUE)
         self.has_required = self._required_count > 0
         self.dependent_count += change * rule.is_dependent
+        self.key_constraint_count += change * (rule.kind == KEY)
         if rule.kind == CLOSED:
             self.is_closed = change > 0
         if rule.enforced_label:
             (_append if change > 0 else _remove)(self.enforcing, rule.type, rule)
-        if not rule.is_on_values:
-            return
-        names, keys = self.guarded[:2] if rule.entity == NODE else self.guarded[2:]
-        for counts, name in ((names, rule.label), *((keys, key) for key in rule.properties)):
-            counts[name] = counts.get(name, 0) + change
-            if not counts[name]:
-                del counts[name]
+        if rule.is_on_values:
+            self.guarded.count_rule(rule, change)
+        if rule.indexed:
+            self.guarded_unique.count_rule(rule, change)
 
     def _is_filled(self, index: Index) -> bool:
         # Indexes on labels are descriptions only: labels are always indexed by their bitmaps.

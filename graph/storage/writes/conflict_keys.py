@@ -135,7 +135,7 @@ def hashed(claims: Iterable[tuple[str, Iterable[bytes]]]) -> ConflictKeys:
 
 def rekeying_steps(schema: Schema, steps: Sequence[Any]) -> list[Any]:
     """Return the steps that may change an existing entity's key under a uniqueness constraint."""
-    labels, keys, _, relationship_keys = schema.guarded
+    labels, keys, _, relationship_keys = schema.guarded_unique
     found = []
     for step in steps:
         kind = type(step)

@@ -43,7 +43,7 @@ def check_constraints(root: IndexReads, steps: list[Step], partial: bool) -> Cla
     if not partial and (root.schema.is_closed or root.schema.enforcing):
         check_graph_type(root, steps)  # first, since a misspelled key explains a missing one
     claims: Claims = {}
-    for rows in outcome(root, steps):
+    for rows in outcome(root, steps, only_unique=partial):
         if rows.rule.indexed:
             _check_unique(root, steps, rows, claims.setdefault(rows.rule.name, set()))
         if rows.rule.kind != UNIQUE and not partial:
@@ -56,9 +56,8 @@ def check_constraints(root: IndexReads, steps: list[Step], partial: bool) -> Cla
 
 def claimed_keys(root: IndexReads, steps: Sequence[Step]) -> Iterator[tuple[str, list[bytes]]]:
     """Yield (uniqueness constraint name, index keys that the steps assign to entities)."""
-    for rows in outcome(root, steps):
-        if rows.rule.indexed:
-            yield rows.rule.name, complete_keys(_keys(root, rows))
+    for rows in outcome(root, steps, only_unique=True):
+        yield rows.rule.name, complete_keys(_keys(root, rows))
 
 
 def _keys(root: IndexReads, rows: ConstrainedEntities) -> list[Any]:

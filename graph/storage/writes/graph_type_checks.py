@@ -121,6 +121,8 @@ def removes_labels(steps: Iterable[w.Step]) -> bool:
 
 def check_graph_type(root: IndexReads, steps: list[w.Step]) -> None:
     """Raise ``GraphTypeError`` if the steps break a label constraint or a closed schema."""
+    if not root.schema.is_closed and _SETTINGS.keys() >= {*map(type, steps)}:
+        return  # only a closed schema restricts keys
     check = _GraphTypeCheck(root, root.schema, unjoined(steps))
     check.suspect_written()
     for found in check.violations():

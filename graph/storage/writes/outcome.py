@@ -31,7 +31,7 @@ from rayft.graph.storage.entity_changes import (
     RelationshipValue,
 )
 from rayft.graph.storage.reading.indexes import IndexReads
-from rayft.graph.storage.schema import NODE, RELATIONSHIP, ConstraintInfo
+from rayft.graph.storage.schema import NODE, RELATIONSHIP, ConstraintInfo, Guarded, Schema
 from rayft.graph.storage.write_set import (
     AddLabel,
     CreateNodes,
@@ -50,6 +50,7 @@ __all__ = ["ConstrainedEntities", "outcome"]
 _FEW_ROWS = 32  # drawn: 0..4
 _LABELLINGS = frozenset([LabelAdded, AddLabel, LabelRemoved, RemoveLabel])
 _COLUMNS = {SetNodeProperty: NODE, SetRelationshipProperty: RELATIONSHIP}
+_VALUES = {NodeValue: NODE, RelationshipValue: RELATIONSHIP}
 _OF_RELATIONSHIPS = (
     CreateRelationships,
     NewRelationship,
@@ -74,9 +75,15 @@ class ConstrainedEntities(Struct):
     replaced: Container[int] = ()
 
 
-def outcome(root: IndexReads, steps: Sequence[Any]) -> Iterable[ConstrainedEntities]:
-    """Return the final states of all entities that may now violate a constraint, or a superset."""
-    labels, keys, types, relationship_keys = root.schema.guarded
+def outcome(
+    root: IndexReads, steps: Sequence[Any], *, only_unique: bool = False
+) -> Iterable[ConstrainedEntities]:
+    """Return the final states of all entities that may now violate a constraint, or a superset.
+
+    With ``only_unique``, only uniqueness and key constraints are considered.
+    """
+    schema = root.schema
+    labels, keys, types, relationship_keys = _guarded(schema, only_unique)
     creations: list[Any] = []
     others: list[Any] = []  # the other steps that affect a constraint
     for step in steps:
@@ -96,17 +103,32 @@ def outcome(root: IndexReads, steps: Sequence[Any]) -> Iterable[ConstrainedEntit
         if found is not None:
             found.append(step)
     if not others:
-        return _created(root, creations) if creations else ()
-    is_column = not creations and len(others) == 1 and type(others[0]) in _COLUMNS
-    return _column_set(root, others[0]) if is_column else _changed(root, creations + others)
+        return _created(schema, creations, only_unique) if creations else ()
+    only_step = None if creations or len(others) > 1 else others[0]
+    if type(only_step) in _COLUMNS:
+        return _column_set(root, only_step, only_unique)
+    if type(only_step) in _VALUES:
+        return _value_set(root, only_step, only_unique)
+    return _changed(root, creations + others, only_unique)
 
 
-def _created(root: IndexReads, creations: list[Any]) -> Iterator[ConstrainedEntities]:
+def _guarded(schema: Schema, only_unique: bool) -> Guarded:
+    return schema.guarded_unique if only_unique else schema.guarded
+
+
+def _rules_on(
+    schema: Schema, names: Iterable[tuple[str, str]], only_unique: bool
+) -> list[ConstraintInfo]:
+    rules = schema.rules_on(names)
+    return [rule for rule in rules if (rule.indexed if only_unique else rule.is_on_values)]
+
+
+def _created(
+    schema: Schema, creations: list[Any], only_unique: bool
+) -> Iterator[ConstrainedEntities]:
     """Yield the states of new entities from their creation steps; no later step changes them."""
     for step in creations:
-        for rule in root.schema.rules_on(_names_of_new(step)):
-            if not rule.is_on_values:
-                continue
+        for rule in _rules_on(schema, _names_of_new(step), only_unique):
             if type(step) in ENTITY_CHANGES:
                 yield ConstrainedEntities(
                     rule, [step.id], [[step.properties.get(k)] for k in rule.properties]
@@ -129,15 +151,29 @@ def _names_of_new(step: Any) -> Iterator[tuple[str, str]]:
     return zip(repeat(NODE), step.labels)
 
 
-def _column_set(root: IndexReads, step: Any) -> Iterator[ConstrainedEntities]:
+def _value_set(root: IndexReads, step: Any, only_unique: bool) -> Iterator[ConstrainedEntities]:
+    """Yield the final state of an entity after one step that sets one of its properties."""
+    entity, ids = _VALUES[type(step)], [step.id]
+    names = zip(repeat(entity), root.names_of(entity, step.id))
+    for rule in _rules_on(root.schema, names, only_unique):
+        keys = rule.properties
+        if step.key in keys:
+            stored = root.indexed_values(rule, step.id) if len(keys) > 1 else [None]
+            pairs = zip(keys, stored, strict=True)
+            columns = [[step.value if key == step.key else value] for key, value in pairs]
+            yield ConstrainedEntities(rule, ids, columns, ids)
+
+
+def _column_set(root: IndexReads, step: Any, only_unique: bool) -> Iterator[ConstrainedEntities]:
     """Yield the final states after one step that sets a property, keeping values as vectors."""
     entity, touched = _COLUMNS[type(step)], dict[int, bool]()
     _say(touched, step.ids, True)
     if len(touched) < len(step.ids):  # only the last value of an entity counts
-        yield from _changed(root, [step])
+        yield from _changed(root, [step], only_unique)
         return
-    rules = root.schema.rules_on(zip(repeat(entity), root.names_of(entity, step.ids)))
-    for rule in [rule for rule in rules if step.key in rule.top_keys and rule.is_on_values]:
+    names = zip(repeat(entity), root.names_of(entity, step.ids))
+    rules = _rules_on(root.schema, names, only_unique)
+    for rule in [rule for rule in rules if step.key in rule.top_keys]:
         for start in range(0, len(step.ids), SLICE_KEYS):
             ids = step.ids[start : start + SLICE_KEYS]
             if len(rows := np.flatnonzero(root.members(rule, ids))):
@@ -148,9 +184,11 @@ def _column_set(root: IndexReads, step: Any) -> Iterator[ConstrainedEntities]:
                 )
 
 
-def _changed(root: IndexReads, steps: Sequence[Any]) -> Iterator[ConstrainedEntities]:
+def _changed(
+    root: IndexReads, steps: Sequence[Any], only_unique: bool
+) -> Iterator[ConstrainedEntities]:
     """Yield the entities' states after all steps. Unwritten values come from the root."""
-    guarded = root.schema.guarded
+    guarded = _guarded(root.schema, only_unique)
     labels, values = _Said(dict), _Said(dict)
     names: set[tuple[str, str]] = set()  # the labels and types whose constraints may be violated
     deletions: list[tuple[str, Any]] = []
@@ -175,14 +213,14 @@ def _changed(root: IndexReads, steps: Sequence[Any]) -> Iterator[ConstrainedEnti
                 names.add((NODE, step.label))
         elif ids is not None:
             deletions.append((entity, ids))
-    for rule in root.schema.rules_on(names) if names else ():
-        if not rule.is_on_values:
-            continue
+    for rule in _rules_on(root.schema, names, only_unique) if names else ():
         members = labels[rule.entity, rule.label]
         for entity, ids in deletions:  # a deletion overrides any later write
             if entity == rule.entity:
                 _say(members, ids, False)
-        yield from _rows(root, rule, members, [values[rule.entity, k] for k in rule.properties])
+        written = [values[rule.entity, key] for key in rule.properties]
+        if members or any(written):
+            yield from _rows(root, rule, members, written)
 
 
 def _say(said: dict[int, Any], ids: int | IntArray, value: Any) -> None:

@@ -20,6 +20,7 @@ def _tables(schema: Schema) -> list[Any]:
     subjects = [(entity, label) for entity in ("node", "relationship") for label in "AB"]
     return [
         (schema.count, schema.key, schema.has_required, schema.vectors, schema.guarded),
+        (schema.guarded_unique, schema.key_constraint_count),
         (schema.by_label, schema.by_type, schema._by_key, schema._by_form),
         [schema.described(*subject) for subject in subjects],
         schema.rules_on(subjects),
