@@ -41,6 +41,7 @@ from rayft.graph.storage.base.value_codec import (
     write_float_lists,
     write_value,
 )
+from rayft.graph.storage.cells.heap_utf8 import stored_utf8
 from rayft.graph.storage.cells.temporal_cells import decoded_cells, encoded_cells
 from rayft.graph.storage.entity_changes import (
     ENTITY_CHANGES,
@@ -90,6 +91,7 @@ __all__ = [
     "ByteReader",
     "decode",
     "encode",
+    "encoded_pieces",
     "has_matrices",
     "write_options",
     "write_vector",
@@ -105,6 +107,7 @@ _U32 = struct.Struct("<I")
 _I64 = struct.Struct("<q")
 _IDS_RANGE = struct.Struct("<BIq")
 _IDS_ARRAY = struct.Struct("<BI")
+_ANNEX = struct.Struct("<BI")  # a tag, and the length of its data
 _VECTOR = struct.Struct("<BB")
 _ONE_ROW = struct.Struct("<BBIq")  # an operation's tag, and its ids as a range
 _TWO_IDS = struct.Struct("<BIqBIq")
@@ -125,6 +128,7 @@ _STRING_KIND, _FLOAT_KIND, _OBJECT_KIND = int(Kind.STRING), int(Kind.FLOAT), int
 _ONE_ID = bytes([_RANGE]) + _U32.pack(1)
 
 _ColumnWriter = Callable[[bytearray, Vector], None]
+_Piece = bytes | bytearray | memoryview
 
 _TAGS: dict[type, int] = {
     CreateNodes: 1,
@@ -174,6 +178,11 @@ def encode(write_set: WriteSet, *, matrices: bool = False) -> bytes:
 
     Raises ``LimitError`` if the result exceeds one log entry, or a value overflows its field.
     """
+    return b"".join(encoded_pieces(write_set, matrices=matrices))
+
+
+def encoded_pieces(write_set: WriteSet, *, matrices: bool = False) -> list[_Piece]:
+    """Like ``encode``, but leaves it to the caller to join the bytes, and so to copy them."""
     steps: list[Any] = write_set.steps
     annexes = [(_CAPTURE, write_set.capture)] if write_set.capture else []
     if write_set.log_settings:
@@ -204,15 +213,15 @@ def encode(write_set: WriteSet, *, matrices: bool = False) -> bytes:
     if len(out) + matrix_bytes > WRITE_SET_BYTES_MAX // _MATRIX_EXPANSION and has_matrices(out):
         # Encode again without matrices. A logged write set must also fit the size limit in version
         # 1, and this one might not.
-        return encode(write_set)
+        return encoded_pieces(write_set)
+    pieces: list[_Piece] = [out] if writer is None else writer.pieces(out)
     for tag, data in annexes:
-        out.append(tag)
-        out += _U32.pack(len(data))
-        out += data
-    if writer is not None and matrix_bytes:
-        return writer.joined(out)
-    out += _U32.pack(crc32(out))
-    return bytes(out)
+        pieces += _ANNEX.pack(tag, len(data)), data
+    checksum = 0
+    for piece in filter(len, pieces):
+        checksum = crc32(piece, checksum)
+    pieces.append(_U32.pack(checksum))
+    return pieces
 
 
 def has_matrices(data: bytes | bytearray) -> bool:
@@ -352,7 +361,7 @@ def _write_ids(out: bytearray, ids: IntArray) -> None:
 class _MatrixWriter:
     """Encodes the float32 matrix columns of one write set.
 
-    The matrix data is left out until ``joined`` assembles the output, so it is copied only once.
+    The matrix data is left out until the output is joined, so it is copied only once.
     """
 
     def __init__(self) -> None:
@@ -370,24 +379,20 @@ class _MatrixWriter:
         self._numbers.append((len(out), matrix.astype("<f4", copy=False).ravel().data))
         self.size_bytes += matrix.nbytes
 
-    def joined(self, out: bytearray) -> bytes:
-        """Return the final bytes: ``out`` with the matrix data inserted, and then the checksum."""
-        view, start, pieces = memoryview(out), 0, list[memoryview]()
+    def pieces(self, out: bytearray) -> list[_Piece]:
+        """Return the parts of ``out``, with the matrix data between them."""
+        view, start, pieces = memoryview(out), 0, list[_Piece]()
         for position, numbers in self._numbers:
             pieces += view[start:position], numbers
             start = position
-        pieces.append(view[start:])
-        checksum = 0
-        for piece in filter(len, pieces):
-            checksum = crc32(piece, checksum)
-        return b"".join([*pieces, _U32.pack(checksum)])
+        return [*pieces, view[start:]]
 
 
 def write_vector(out: bytearray, vector: Vector) -> None:
     """Encode a property column and append it to ``out``. The row count is not included."""
     kind = vector.kind
     if kind is Kind.STRING:
-        _write_strings(out, vector.data.tolist())
+        _write_strings(out, vector)
         return
     if kind is Kind.OBJECT:
         out += _VECTOR.pack(kind, 0)
@@ -425,13 +430,20 @@ def _write_integers(out: bytearray, data: npt.NDArray[Any]) -> None:
     out += data.astype(_INT_DTYPES[width], copy=False).tobytes()
 
 
-def _write_strings(out: bytearray, texts: list[Any]) -> None:
-    nulls = not all(texts) and None in texts
+def _write_strings(out: bytearray, vector: Vector) -> None:
+    if (stored := stored_utf8(vector)) is not None:
+        nulls = bool(vector.null_mask().any())
+        data = stored[0]
+        lengths = stored[1].astype("<u4").tobytes()
+    else:
+        texts = vector.data.tolist()
+        nulls = not all(texts) and None in texts
+        data, sizes = _joined_utf8([text or "" for text in texts] if nulls else texts)
+        lengths = struct.pack(f"<{len(sizes)}I", *sizes)
     out += _VECTOR.pack(Kind.STRING, _HAS_NULLS if nulls else 0)
     if nulls:
-        out += np.packbits([text is None for text in texts]).tobytes()
-    data, lengths = _joined_utf8([text or "" for text in texts] if nulls else texts)
-    out += struct.pack(f"<{len(lengths)}I", *lengths)
+        out += np.packbits(vector.null_mask()).tobytes()
+    out += lengths
     out += data
 
 

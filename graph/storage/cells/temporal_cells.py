@@ -172,13 +172,11 @@ def decoded_cells(data: bytes, start: int, count: int) -> tuple[TemporalVector, 
     model, end = read_value(data, first)
     if (type := temporal_type(model)) is None or type is TemporalType.DURATION:
         return None
-    width, starts, end = end - first, [], start
-    for _ in range(count):
-        starts.append(end)
-        end += width if end < len(data) and data[end] else 1
+    width = end - first
+    places, end = _record_starts(data, start, count, width)
     if end > len(data):
         return None
-    raw, places = np.frombuffer(data, np.uint8), np.array(starts)
+    raw = np.frombuffer(data, np.uint8)
     present = raw.take(places) != _NULL
     records = sliding_window_view(raw, width)[np.where(present, places, first)]
     zone = records[:, 1 + sum([size for _, size in _FIELDS[type]]) :]
@@ -190,6 +188,18 @@ def decoded_cells(data: bytes, start: int, count: int) -> tuple[TemporalVector, 
     if vector is None or not is_ordinary(vector):
         return None
     return None if (vector.cells[:, TICKS] // NANOS_PER_DAY).any() else (vector, end)
+
+
+def _record_starts(data: bytes, start: int, count: int, width: int) -> tuple[IntArray, int]:
+    """Locate values that each have ``width`` bytes or are null; also return the end position."""
+    end = start + count * width
+    if end <= len(data) and _NULL not in data[start:end:width]:
+        return np.arange(start, end, width), end
+    starts, end = [], start
+    for _ in range(count):
+        starts.append(end)
+        end += width if end < len(data) and data[end] else 1
+    return np.array(starts), end
 
 
 def _of_records(
