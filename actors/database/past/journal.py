@@ -12,8 +12,9 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 from typing import Final, NamedTuple
+
+from msgspec.structs import replace
 
 from rayft.actors.database.storage.roots import StoredRoot, opened
 from rayft.graph.storage.cdc.change_log import ChangeLog, ChangeSegment

@@ -76,11 +76,12 @@ _NOTE_KEYS: Final[dict[tuple[str, ...], tuple[set[str], set[str]]]] = {
     ),
     ("RayftWrite",): ({"write", "task"}, {"batches"}),
 }
+_NOTE_LABELS: Final = tuple(label for (label,) in _NOTE_KEYS)
 
 
 def has_notes(root: Root) -> bool:
     """Whether a graph may contain notes: nodes in which imports record their progress."""
-    return any(root.label_count(label) for (label,) in _NOTE_KEYS)
+    return any(map(root.label_count, _NOTE_LABELS))
 
 
 def is_many(rows: int, names: int = 1) -> bool:
@@ -255,7 +256,7 @@ class EventFinder:
 
 
 def _may_be_notes(root: Root, ids: IntArray) -> BoolArray:
-    mask: BoolArray = np.any([root.has_label(ids, label) for (label,) in _NOTE_KEYS], axis=0)
+    mask: BoolArray = np.any([root.has_label(ids, label) for label in _NOTE_LABELS], axis=0)
     return mask
 
 

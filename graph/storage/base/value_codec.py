@@ -148,6 +148,10 @@ def write_value(out: bytearray, value: Any) -> None:
     elif kind is array:  # a packed list of floats (see ``cells/heap.py``)
         out += _TAG_U32.pack(_FLOATS, len(value))
         out += np.array(value, dtype="<f8").tobytes()
+    elif kind is UtcNanos:
+        days, ticks = divmod(value, NANOS_PER_DAY)
+        out += _TAG_DATE_TIME.pack(_DATE_TIME, days + UNIX_EPOCH_ORDINAL, ticks)
+        write_zone(out, value)
     elif isinstance(value, (bytes, bytearray)):
         out += _TAG_U32.pack(_BYTES, len(value))
         out += value
@@ -219,10 +223,6 @@ def _write_structure(out: bytearray, value: Any) -> None:
             out += _U32.pack(len(text))
             out += text
             write_value(out, value[key])
-    elif type(value) is UtcNanos:
-        days, ticks = divmod(value, NANOS_PER_DAY)
-        out += _TAG_DATE_TIME.pack(_DATE_TIME, days + UNIX_EPOCH_ORDINAL, ticks)
-        write_zone(out, value)
     elif isinstance(value, DateTime):
         out += _TAG_DATE_TIME.pack(_DATE_TIME, value.to_ordinal(), value.timetz().ticks)
         write_zone(out, value)

@@ -13,6 +13,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from functools import lru_cache
 from itertools import repeat
 from typing import Any, Generic, NamedTuple, TypeVar
 
@@ -41,7 +42,7 @@ from rayft.graph.storage.write_set import (
     Step,
     WriteSet,
 )
-from rayft.graph.storage.write_set_codec import decode, encode
+from rayft.graph.storage.write_set_codec import decode, encoded_pieces
 from rayft.graph.storage.writes.conflict_keys import rekeying_steps
 from rayft.graph.values.vector import IntArray, Vector
 
@@ -110,7 +111,9 @@ def changes_ends(schema: Schema, steps: Sequence[Step]) -> bool:
     """Whether steps may change what an event shows of a relationship's nodes: labels and keys."""
     if not _LABEL_STEPS.isdisjoint(map(type, steps)):
         return True
-    keys = {step.key for step in rekeying_steps(schema, steps)} if schema.has_required else set()
+    if not schema.key_constraint_count:
+        return False
+    keys = {step.key for step in rekeying_steps(schema, steps)}
     rules = schema.constraints.values() if keys else ()
     return any(rule.kind == KEY and keys.intersection(rule.properties) for rule in rules)
 
@@ -130,7 +133,7 @@ def captured(root: Root, write_set: WriteSet, metadata: list[Any]) -> bytes:
     schema = root.schema
     rules = [
         (info.entity, info.label, info.properties)
-        for info in (schema.rules_for(images.names()) if schema.has_required else ())
+        for info in (schema.rules_for(images.names()) if schema.key_constraint_count else ())
         if info.kind == KEY
     ]
     return _encoded(metadata, rules, WriteSet() if write_set.has_schema else images.before(rules))
@@ -143,9 +146,13 @@ def restated_capture(data: bytes) -> bytes:
 
 
 def _encoded(metadata: list[Any], rules: Sequence[KeyRule], graph: WriteSet) -> bytes:
+    return b"".join([encode_value(metadata), _encoded_rules(tuple(rules)), *encoded_pieces(graph)])
+
+
+@lru_cache(maxsize=256)
+def _encoded_rules(rules: tuple[KeyRule, ...]) -> bytes:
     flat = [[entity, label, *names] for entity, label, names in rules]
-    rules_data = b"".join(map(encode_value, flat))
-    return encode_value(metadata) + encode_value([len(flat)]) + rules_data + encode(graph)
+    return b"".join(map(encode_value, [[len(flat)], *flat]))
 
 
 def read_capture(data: bytes) -> Before:
@@ -194,8 +201,10 @@ class _Images(ABC, Generic[_Ids]):
         for entity, _, names in rules:
             keys[entity].update(names)
         steps = self._changed(NODE, self._nodes, keys[NODE])
-        steps += self._images(NODE, self._ends, keys[NODE])
-        steps += self._changed(RELATIONSHIP, self._relationships, keys[RELATIONSHIP])
+        if len(self._ends):
+            steps += self._images(NODE, self._ends, keys[NODE])
+        if len(self._relationships):
+            steps += self._changed(RELATIONSHIP, self._relationships, keys[RELATIONSHIP])
         return WriteSet(steps)
 
     def _changed(self, entity: str, ids: _Ids, keys: set[str]) -> list[Step]:
@@ -268,17 +277,20 @@ class _ColumnImages(_Images[IntArray]):
 class _SingleImages(_Images[list[int]]):
     def __init__(self, root: Root, write_set: WriteSet) -> None:
         super().__init__(root, write_set)
-        self._nodes = sorted(filter(root.has_node, self._changed_ids(NODE)))
-        entries = {id: root.relationship_entry(id) for id in self._changed_ids(RELATIONSHIP)}
-        self._entries = {id: entry for id, entry in entries.items() if entry is not None}
+        nodes: set[int] = set()
+        ends: set[int] = set()
+        self._entries: dict[int, tuple[str, int, int]] = {}
+        for step in write_set.entity_changes or ():
+            if type(step) is NewRelationship:
+                ends.update((step.source, step.target))
+            elif type(step) not in _RELATIONSHIP_CHANGES:
+                nodes.add(step.id)
+            elif (entry := root.relationship_entry(step.id)) is not None:
+                self._entries[step.id] = entry
+                ends.update(entry[1:])
+        self._nodes = sorted(filter(root.has_node, nodes))
         self._relationships = sorted(self._entries)
-        ends = {end for entry in self._entries.values() for end in entry[1:]}
-        for step in self._touched.steps((RELATIONSHIP, CREATE)):
-            ends.update((step.source, step.target))
-        self._ends = sorted(filter(root.has_node, ends.difference(self._nodes)))
-
-    def _changed_ids(self, entity: str) -> set[int]:
-        return {*self._touched.id_list((entity, UPDATE)), *self._touched.id_list((entity, DELETE))}
+        self._ends = sorted(filter(root.has_node, ends - nodes))
 
     def _names_of(self, entity: str, ids: list[int]) -> Iterable[str]:
         if entity == NODE:

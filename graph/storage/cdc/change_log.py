@@ -18,10 +18,12 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 import zstandard
+from msgspec import Struct
+from msgspec.structs import replace
 
 from rayft.graph.errors import CorruptionError
 from rayft.graph.limits import CHANGE_LOG_BYTES_MAX
@@ -131,8 +133,7 @@ class LogSettings:
         return LogSettings(mode, following, timeline)
 
 
-@dataclass(frozen=True, slots=True)
-class ChangeLog:
+class ChangeLog(Struct, frozen=True):
     """An immutable log of captured transactions. ``next`` is the next transaction's number."""
 
     mode: str = OFF
@@ -179,7 +180,8 @@ class ChangeLog:
         if not write_set.projections:
             return self.appended(encoded)
         # Omit projections: they do not change the graph, and a standby has its own.
-        rest = replace(write_set, projections=())
+        rest = write_set.copy()
+        rest.projections = ()
         return self if rest.empty else self.appended(encode(rest))
 
     def set(self, settings: LogSettings) -> ChangeLog:

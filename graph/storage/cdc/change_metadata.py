@@ -8,9 +8,9 @@ Format 5 adds the user who has logged on, if that one impersonates another.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
 from typing import Any, Final, Generic, TypeVar
 
+from msgspec import Struct
 from neo4j.time import DateTime
 
 from rayft.graph.storage.base.value_codec import UtcNanos
@@ -25,8 +25,7 @@ _LIST: Final = "list"  # followed by the number of elements, and the elements
 _PLAIN: Final = "value"  # followed by the value
 
 
-@dataclass(frozen=True, slots=True)
-class ChangeMetadata(Generic[_Time]):
+class ChangeMetadata(Struct, Generic[_Time], frozen=True):
     """Who made a captured transaction, when and from where.
 
     The times are in UTC, without a zone. An address that is not known is empty.
@@ -45,7 +44,7 @@ class ChangeMetadata(Generic[_Time]):
     def values(self) -> list[Any]:
         """Encode the metadata for the log."""
         common: list[Any] = [self.user, self.server, self.mode, self.started, self.committed]
-        flat = list(_flattened(dict(self.client_metadata)))
+        flat = list(_flattened(dict(self.client_metadata))) if self.client_metadata else [_MAP, 0]
         last: list[str] = [] if self.impersonator is None else [self.impersonator]
         return [*common, flat, self.client_address, self.gateway_address, *last]
 

@@ -12,10 +12,10 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Callable
-from dataclasses import replace
 from itertools import chain
 
 import numpy as np
+from msgspec.structs import replace
 
 from rayft.graph.errors import CorruptionError, LimitError
 from rayft.graph.storage.base.blocks import (

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import zlib
+from dataclasses import astuple
 from typing import Any
 
 import numpy as np
@@ -292,3 +293,10 @@ def test_columns_of_text_come_back(texts: list[str | None]) -> None:
     data = bytearray()
     write_vector(data, Vector.objects(texts, Kind.STRING))
     assert ByteReader(bytes(data), 0, len(data)).vector(len(texts)).to_list() == texts
+
+
+def test_a_copy_has_every_field_and_lists_of_its_own() -> None:
+    write_set = WriteSet(*[[name] for name in WriteSet.__dataclass_fields__])
+    copy = write_set.copy()
+    assert astuple(copy) == astuple(write_set)
+    assert copy.steps is not write_set.steps and copy.merged is not write_set.merged
