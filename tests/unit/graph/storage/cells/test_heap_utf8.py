@@ -7,9 +7,10 @@ from typing import Any
 import numpy as np
 import pytest
 
-from rayft.graph.storage.cells import heap_utf8, stored_values
+from rayft.graph.storage.cells import heap_utf8
 from rayft.graph.storage.entity_changes import NodeValue
 from rayft.graph.storage.store import Root
+from rayft.graph.storage.stored import heaps
 from rayft.graph.storage.write_set import CreateNodes, WriteSet
 from rayft.graph.storage.write_set_codec import write_vector
 from rayft.graph.values.vector import Kind, Vector
@@ -28,7 +29,7 @@ ROWS = {
 
 @pytest.fixture(autouse=True)
 def small_pages(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(stored_values, "PAGE_VALUES_MAX", 8)
+    monkeypatch.setattr(heaps, "PAGE_VALUES_MAX", 8)
     monkeypatch.setattr(heap_utf8, "_STRINGS_MIN", 2)
     monkeypatch.setattr(heap_utf8, "_STRINGS_PER_PAGE_MIN", 1)
     monkeypatch.setattr(heap_utf8, "_STRING_BYTES_MAX", 128)
@@ -56,6 +57,7 @@ def test_stored_strings_are_written_without_objects(rows, changes) -> None:
     expected = [changes.get(row, TEXTS[row]) for row in rows.tolist()]
     assert written(column) == written(Vector.objects(expected, Kind.STRING))
     assert not column.is_decoded
+    assert len(column.dictionary.heap.adopted.pages) > 3
 
 
 @pytest.mark.parametrize(
