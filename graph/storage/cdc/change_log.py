@@ -89,7 +89,7 @@ class ChangeSegment:
 
     @staticmethod
     def of(first: int, transactions: tuple[bytes, ...]) -> ChangeSegment:
-        raw = b"".join([_LENGTH.pack(len(data)) + data for data in transactions])
+        raw = b"".join([part for data in transactions for part in (_LENGTH.pack(len(data)), data)])
         packed = zstandard.ZstdCompressor(level=1).compress(raw)
         return ChangeSegment(first, len(transactions), len(raw), packed)
 
