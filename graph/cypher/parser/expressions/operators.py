@@ -15,7 +15,6 @@ not associative (``1 + 2 + 'a'``), so a long sum is one node with many operands.
 from __future__ import annotations
 
 from abc import abstractmethod
-from dataclasses import fields, is_dataclass
 from typing import Any, Final
 
 from rayft.graph.cypher.parser.base import DEPTH_MAX
@@ -44,6 +43,7 @@ from rayft.graph.cypher.syntax import (
     Slice,
     Unary,
 )
+from rayft.graph.cypher.syntax.dataclass_fields import field_names
 from rayft.graph.cypher.syntax.label_logic import names_of
 
 __all__ = ["NORMAL_FORMS", "OperatorParser", "balanced", "height"]
@@ -64,8 +64,6 @@ NORMAL_FORMS: Final = ("NFC", "NFD", "NFKC", "NFKD")
 # A chain of up to this many terms stays a left-deep tree, which is what people expect in a plan.
 # Longer chains are balanced or flattened.
 _LEFT_DEEP_TERMS: Final = 16  # drawn: 2..4
-
-_FIELD_NAMES: dict[type[Any], tuple[str, ...]] = {}  # caches the field names of syntax classes
 
 
 class OperatorParser(PatternParser):
@@ -314,14 +312,6 @@ def balanced(operator: str, terms: list[Expression]) -> Expression:
     return Binary(operator, left, balanced(operator, terms[middle:]), position=left.position)
 
 
-def _field_names(kind: type[Any]) -> tuple[str, ...]:
-    names = _FIELD_NAMES.get(kind)
-    if names is None:
-        names = tuple(f.name for f in fields(kind)) if is_dataclass(kind) else ()
-        _FIELD_NAMES[kind] = names
-    return names
-
-
 def height(tree: Any) -> int:
     """The maximum depth of nested expressions in ``tree``, computed without recursion."""
     highest = 0
@@ -334,5 +324,5 @@ def height(tree: Any) -> int:
         if isinstance(item, Expression):
             level += 1
             highest = max(highest, level)
-        pending.extend([(getattr(item, name), level) for name in _field_names(type(item))])
+        pending.extend([(getattr(item, name), level) for name in field_names(type(item)) or ()])
     return highest
