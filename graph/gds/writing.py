@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING, NamedTuple
 import numpy as np
 
 from rayft._lazy_modules import LazyModule
-from rayft.graph.cypher.operators.writes.procedure_writes import ProcedureWrites
 from rayft.graph.cypher.runtime.budget import WritePart
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.errors import ErrorText, LimitError
@@ -27,6 +26,7 @@ from rayft.graph.storage.write_set_codec import encode
 
 if TYPE_CHECKING:
     from rayft.graph.algorithms import node_values
+    from rayft.graph.cypher.operators.writes.procedure_writes import ProcedureWrites
     from rayft.graph.gds import configuration
     from rayft.graph.gds.packed_projection import PackedProjection
     from rayft.graph.gds.parts import Array

@@ -28,6 +28,7 @@ from typing import TYPE_CHECKING, Any
 from msgspec import Struct
 from msgspec.structs import asdict
 
+from rayft._lazy_modules import LazyModule
 from rayft.graph.authorization.restricted.view import restricted
 from rayft.graph.cypher.algebra.effects import writes
 from rayft.graph.cypher.binder.clauses import BoundQuery, bind
@@ -39,7 +40,6 @@ from rayft.graph.cypher.planner.probes import (
 )
 from rayft.graph.cypher.planner.statistics import statistics_of
 from rayft.graph.cypher.reports.remark_notifications import is_empty, notifications_of
-from rayft.graph.cypher.rules.transaction_pieces import StatementPiece, cut, plan_pieces
 from rayft.graph.cypher.runtime.budget import (
     TERMINATED,
     TIMED_OUT,
@@ -65,13 +65,17 @@ from rayft.graph.values.vector import Chunk, Kind, Vector
 if TYPE_CHECKING:
     from random import Random
 
+    from rayft.graph.cypher.rules import transaction_pieces
+else:
+    transaction_pieces = LazyModule("rayft.graph.cypher.rules.transaction_pieces")
+
 __all__ = ["BatchStep", "BatchedStatement", "pieces_of"]
 
 # The default batch size in rows, as in Neo4j.
 _ROWS_DEFAULT = 1_000
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, eq=False, repr=False)
 class PieceExecutable(Executable):
     """The plan of a statement fragment. A failed batch sets the fields in ``nulls`` to null."""
 
@@ -83,7 +87,9 @@ class PieceShape(Shape):
 
     __slots__ = ("_number", "_query", "piece")
 
-    def __init__(self, whole: Shape, query: BoundQuery, number: int, piece: StatementPiece) -> None:
+    def __init__(
+        self, whole: Shape, query: BoundQuery, number: int, piece: transaction_pieces.StatementPiece
+    ) -> None:
         super().__init__(whole.analysed, whole.procedures, whole.functions)
         self.piece = piece
         self._query = query
@@ -93,7 +99,8 @@ class PieceShape(Shape):
         self, root: GraphReads, measure: Measure, observed: Mapping[Expression, float]
     ) -> Executable:
         statistics = statistics_of(root, measure)
-        planned = plan_pieces(self._query, statistics, self.procedures)[self._number]
+        plans = transaction_pieces.plan_pieces(self._query, statistics, self.procedures)
+        planned = plans[self._number]
         plan = planned.plan
         operator = compile_plan(plan, self.procedures, self.functions, planned.columns)
         return PieceExecutable(plan, operator, planned.fields, nulls=planned.nulls)
@@ -104,7 +111,8 @@ def pieces_of(shape: Shape) -> tuple[PieceShape, ...]:
     assert isinstance(shape.statement, Query)
     (part,) = with_call_pieces(shape.statement).parts
     query = bind(part, shape.procedures, shape.is_optimized)
-    return tuple(PieceShape(shape, query, *each) for each in enumerate(cut(query)))
+    pieces = transaction_pieces.cut(query)
+    return tuple(PieceShape(shape, query, *each) for each in enumerate(pieces))
 
 
 class BatchStep(Struct, frozen=True):

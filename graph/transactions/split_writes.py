@@ -10,10 +10,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
+from rayft._lazy_modules import LazyModule
 from rayft.graph.cypher.operators.base import Execution, Operator
-from rayft.graph.cypher.operators.writes.procedure_writes import ProcedureWrites
 from rayft.graph.cypher.runtime.budget import WritePart
 from rayft.graph.cypher.statements.prepared import Prepared
 from rayft.graph.cypher.syntax import CallProcedure, Mode, Query, Return, With
@@ -23,6 +23,11 @@ from rayft.graph.notifications import Notification
 from rayft.graph.result import Result
 from rayft.graph.storage.store import Root
 from rayft.graph.transactions.in_transactions import BatchStep
+
+if TYPE_CHECKING:
+    from rayft.graph.cypher.operators.writes import procedure_writes
+else:
+    procedure_writes = LazyModule("rayft.graph.cypher.operators.writes.procedure_writes")
 
 __all__ = ["SplitWrite", "may_split"]
 
@@ -48,7 +53,7 @@ class _PartOperator(Operator):
         self.part = part
 
     def run(self, execution: Execution) -> Iterator[Any]:
-        self.part.write(ProcedureWrites(execution))
+        self.part.write(procedure_writes.ProcedureWrites(execution))
         yield from ()
 
 

@@ -28,9 +28,11 @@ import weakref
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from functools import partial
+from typing import TYPE_CHECKING
 
 from msgspec import Struct, ValidationError, convert, structs
 
+from rayft._lazy_modules import LazyModule
 from rayft.actors.base import limits
 from rayft.actors.base.cypher_dialects import MEMGRAPH
 from rayft.actors.database.auth.saved_access import denials_on, encode_access
@@ -51,14 +53,6 @@ from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.execution.scheduler import Scheduler
 from rayft.actors.database.execution.stages import Event
 from rayft.actors.database.rpc.replies import Reply
-from rayft.actors.database.storage.backup_file import (
-    LogPlace,
-    as_part,
-    in_pieces,
-    write_blocks,
-    write_databases,
-    write_graph,
-)
 from rayft.actors.database.storage.backup_manifest import BackupRequest, Manifest
 from rayft.actors.database.storage.packed_blocks import split_names
 from rayft.bolt import status as codes
@@ -68,6 +62,11 @@ from rayft.graph.errors import GraphError
 from rayft.graph.result import Batch, Result
 from rayft.graph.storage.store import Root
 from rayft.graph.values.temporal.values import date_time_of
+
+if TYPE_CHECKING:
+    from rayft.actors.database.storage import backup_file as files
+else:
+    files = LazyModule("rayft.actors.database.storage.backup_file")
 
 __all__ = ["Backups"]
 
@@ -82,7 +81,7 @@ _SEVERAL_GROUPS = (
 
 def _rows(file: Iterable[bytes]) -> Iterator[Batch]:
     """Cut the bytes of a backup file into rows."""
-    for row in in_pieces(file, ROW_BYTES):
+    for row in files.in_pieces(file, ROW_BYTES):
         yield 1, [[row]]
 
 
@@ -134,7 +133,7 @@ class Backups:
         self,
         context: RequestContext,
         databases: Databases,
-        place: LogPlace,
+        place: files.LogPlace,
         past: Root | None = None,
     ) -> None:
         """Snapshot the committed graphs, and have a query thread stream the backup.
@@ -191,17 +190,17 @@ class Backups:
             manifest = None if wanted is None else selection.manifest(wanted)
             if manifest and not only and parameters.get("group") == directory.group:
                 saved = directory.with_records(one for one in directory if one.number in graphs)
-                manifest = as_part(manifest, directory, saved, graph_of, place)
+                manifest = files.as_part(manifest, directory, saved, graph_of, place)
             elif directory.catalog.further or directory.group:
                 if parameters.get("joins") is not True:
                     raise GraphError(_SEVERAL_GROUPS, code=codes.STATEMENT_ARGUMENT_ERROR)
-                return write_databases(directory.with_records(()), graph_of, place, created)
+                return files.write_databases(directory.with_records(()), graph_of, place, created)
             if isinstance(known, bytes | bytearray):
                 names = set(split_names(bytes(known)))
-                return write_blocks(saved, graph_of, place, created, only, names, manifest)
+                return files.write_blocks(saved, graph_of, place, created, only, names, manifest)
             if is_one_graph and manifest is None:
-                return write_graph(graph_of(directory.default), place, created)
-            return write_databases(saved, graph_of, place, created, only, manifest)
+                return files.write_graph(graph_of(directory.default), place, created)
+            return files.write_databases(saved, graph_of, place, created, only, manifest)
 
         self._scheduler.long(
             partial(self._first_reply, directory, bool(only), file, place), context
@@ -226,7 +225,7 @@ class Backups:
         directory: DatabaseDirectory,
         is_chosen: bool,
         file: Callable[[str], Iterator[bytes]],
-        place: LogPlace,
+        place: files.LogPlace,
         context: RequestContext,
     ) -> Reply:
         if not is_chosen:

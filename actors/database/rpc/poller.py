@@ -8,8 +8,10 @@ from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
+from typing import TYPE_CHECKING
 
-from rayft.actors.database.rpc.connection import Connection
+if TYPE_CHECKING:
+    from rayft.actors.database.rpc.connection import Connection
 
 __all__ = ["Poller"]
 

@@ -20,10 +20,11 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import chain
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from msgspec import json, structs
 
+from rayft._lazy_modules import LazyModule
 from rayft.actors.base.confinement import REQUESTS, confined_to
 from rayft.actors.base.errors import OLDER, NotLeader
 from rayft.actors.database.auth.users import CLUSTER
@@ -57,7 +58,6 @@ from rayft.actors.database.state_machine.state_machine import StateMachine
 from rayft.actors.database.state_machine.user_registry import identity, shown_users
 from rayft.actors.database.state_machine.without_graph.quarantine import QuarantinedMachine
 from rayft.actors.database.statements.transaction_rows import ENDED, NOT_FOUND, READER_SILENT, ROW
-from rayft.actors.database.storage.backup_file import LogPlace
 from rayft.actors.raft.messages import PeerBusy
 from rayft.bolt import status as codes
 from rayft.bolt.limits import RESULTS
@@ -67,6 +67,11 @@ from rayft.graph.branches.sharing import own_bytes
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.store import Root
+
+if TYPE_CHECKING:
+    from rayft.actors.database.storage import backup_file
+else:
+    backup_file = LazyModule("rayft.actors.database.storage.backup_file")
 
 __all__ = ["Dispatcher"]
 
@@ -396,11 +401,15 @@ class Dispatcher:
         replica = self._machine.replica
 
         def begin() -> None:
-            place = LogPlace(replica.command_index, replica.applied_term, replica.cluster_id)
+            place = backup_file.LogPlace(
+                replica.command_index, replica.applied_term, replica.cluster_id
+            )
             self._backups.begin(context, self._executor.databases, place)
 
         def begin_in_past(state: PastState) -> None:
-            place = LogPlace(max(state.last_index, 0), replica.applied_term, replica.cluster_id)
+            place = backup_file.LogPlace(
+                max(state.last_index, 0), replica.applied_term, replica.cluster_id
+            )
             self._backups.begin(context, self._executor.databases, place, state.root)
 
         def on_view(context: RequestContext, view: View) -> None:

@@ -10,8 +10,9 @@ entries, so they show up to when an archive is complete, even if nobody writes.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
+from rayft._lazy_modules import LazyModule
 from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.database.execution.context import RequestContext, parameters_of
 from rayft.actors.database.execution.responder import Responder
@@ -30,13 +31,17 @@ from rayft.actors.database.state_machine.log_commands import (
     UsersChanged,
 )
 from rayft.actors.database.state_machine.progress import Progress
-from rayft.actors.database.storage.log_file import encode_entries
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.bolt import status as codes
 from rayft.bolt.errors import BoltError
 from rayft.bolt.packer import Packer
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.errors import GraphError
+
+if TYPE_CHECKING:
+    from rayft.actors.database.storage import log_file
+else:
+    log_file = LazyModule("rayft.actors.database.storage.log_file")
 
 __all__ = ["LogArchiving"]
 
@@ -130,7 +135,7 @@ class LogArchiving:
 
         def answer(found: EntriesFound) -> None:
             entries = _blanked(found, _OF_JOBS if with_users else _OF_JOBS + _OF_USERS)
-            packed = None if found.entries is None else encode_entries(entries)
+            packed = None if found.entries is None else log_file.encode_entries(entries)
             row = [cluster_id, min(found.begin, whole_index), packed]
             body = _PACKER.pack([["cluster", "begin", "entries"], [row]])
             self._responder.reply(context, context.reply(body=body))

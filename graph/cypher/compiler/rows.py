@@ -13,8 +13,6 @@ from rayft.graph.cypher.compiler.remainders import guarded_input, remainder_chec
 from rayft.graph.cypher.functions.aggregates import make_aggregate
 from rayft.graph.cypher.operators import rows
 from rayft.graph.cypher.operators.base import Operator
-from rayft.graph.cypher.operators.call import ProcedureCallOperator
-from rayft.graph.cypher.operators.expand import ExpandOperator
 from rayft.graph.cypher.operators.row_counts import PredicateEstimate
 from rayft.graph.cypher.plan.walk import is_recheck
 from rayft.graph.cypher.runtime.evaluation import Compiled
@@ -29,10 +27,11 @@ from rayft.graph.cypher.syntax.variables import free_variables
 from rayft.graph.values.vector import Kind
 
 if TYPE_CHECKING:
-    from rayft.graph.cypher.operators import aggregate
+    from rayft.graph.cypher.operators import aggregate, call
     from rayft.graph.cypher.operators import sort as sorting
 else:
     aggregate = LazyModule("rayft.graph.cypher.operators.aggregate")
+    call = LazyModule("rayft.graph.cypher.operators.call")
     sorting = LazyModule("rayft.graph.cypher.operators.sort")
 
 __all__ = ["METHODS"]
@@ -62,10 +61,7 @@ def _project(compiler: Compiler, plan: p.Project, outer: Columns) -> tuple[Opera
 
 def _drop(source: Operator, columns: Columns, needed: Collection[str]) -> bool:
     """Tell an expansion not to copy unneeded columns. Return False for other operators."""
-    if not isinstance(source, ExpandOperator):
-        return False
-    source.dropped |= {name for name in columns if name not in needed and not _hidden(name)}
-    return True
+    return source.drop({name for name in columns if name not in needed and not _hidden(name)})
 
 
 def _hidden(name: str) -> bool:
@@ -185,7 +181,7 @@ def _procedure_call(
     procedure = find_procedure(compiler.procedures, plan.name)
     compile = compiler.own_expression if procedure.writes else compiler.expression
     arguments = tuple(compile(argument, columns) for argument in plan.arguments)
-    operator = ProcedureCallOperator(source, procedure, arguments, plan.yields)
+    operator = call.ProcedureCallOperator(source, procedure, arguments, plan.yields)
     return operator, {**columns, **{variable: None for _, variable in plan.yields}}
 
 

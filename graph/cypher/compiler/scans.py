@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
+from rayft._lazy_modules import LazyModule
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.columns import IndexScan
 from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
 from rayft.graph.cypher.compiler.remainders import guarded_input, remainder_check
-from rayft.graph.cypher.operators import (
-    index_scans,
-    labels,
-    rows,
-    scans,
-)
+from rayft.graph.cypher.operators import index_scans, rows, scans
 from rayft.graph.cypher.operators.access_union import AccessUnionOperator
 from rayft.graph.cypher.operators.base import Operator
 from rayft.graph.cypher.operators.gather import GatherOperator
@@ -20,6 +18,11 @@ from rayft.graph.cypher.operators.parts import InPartOperator
 from rayft.graph.cypher.operators.row_counts import PredicateEstimate
 from rayft.graph.storage.schema import POINT, RANGE
 from rayft.graph.values.vector import Kind
+
+if TYPE_CHECKING:
+    from rayft.graph.cypher.operators import labels
+else:
+    labels = LazyModule("rayft.graph.cypher.operators.labels")
 
 __all__ = ["METHODS"]
 

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
+from rayft._lazy_modules import LazyModule
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.binder.substitution import replaced
@@ -9,10 +12,7 @@ from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
 from rayft.graph.cypher.expressions.expressions import compile_expression
 from rayft.graph.cypher.operators.base import ArgumentOperator, Operator
 from rayft.graph.cypher.operators.writes import create
-from rayft.graph.cypher.operators.writes.delete import DeleteOperator
-from rayft.graph.cypher.operators.writes.merge import MergeOperator
 from rayft.graph.cypher.operators.writes.statement_writer import PropertySource
-from rayft.graph.cypher.operators.writes.update import UpdateGroup, UpdateOperator, UpdateStep
 from rayft.graph.cypher.operators.writes.waves import OLD_VALUE
 from rayft.graph.cypher.runtime.evaluation import Compiled, Scope
 from rayft.graph.cypher.syntax import (
@@ -26,6 +26,13 @@ from rayft.graph.cypher.syntax import (
 )
 from rayft.graph.cypher.syntax.variables import descendants
 from rayft.graph.values.vector import Kind
+
+if TYPE_CHECKING:
+    from rayft.graph.cypher.operators.writes import delete, merge, update
+else:
+    delete = LazyModule("rayft.graph.cypher.operators.writes.delete")
+    merge = LazyModule("rayft.graph.cypher.operators.writes.merge")
+    update = LazyModule("rayft.graph.cypher.operators.writes.update")
 
 __all__ = ["METHODS"]
 
@@ -75,7 +82,7 @@ def _create(compiler: Compiler, plan: p.Create, outer: Columns) -> tuple[Operato
 
 def _update_operator(
     compiler: Compiler, source: Operator, plan: p.Update, columns: Columns
-) -> UpdateOperator:
+) -> update.UpdateOperator:
     runs = plan.simultaneous()
     # An item that reads nothing need not wait for those before it, which saves a step.
     for place in reversed(range(1, len(runs))):
@@ -85,7 +92,7 @@ def _update_operator(
             runs[place - 1 : place + 1] = [runs[place - 1] + runs[place]]
     subjects = {run[0].subject: compiler.own_expression(run[0].subject, columns) for run in runs}
     groups = tuple(
-        UpdateGroup(
+        update.UpdateGroup(
             subjects[run[0].subject],
             tuple(_step(compiler, item, columns) for item in run),
             _accumulated(run),
@@ -93,7 +100,7 @@ def _update_operator(
         )
         for run in runs
     )
-    return UpdateOperator(source, compiler.generated(plan), groups, plan.ends_clause)
+    return update.UpdateOperator(source, compiler.generated(plan), groups, plan.ends_clause)
 
 
 def _accumulated(items: tuple[p.UpdateItem, ...]) -> str | None:
@@ -128,10 +135,10 @@ def _is_fixed(item: p.UpdateItem) -> bool:
     return isinstance(item.subject, Variable) and (is_constant or is_label)
 
 
-def _step(compiler: Compiler, item: p.UpdateItem, columns: Columns) -> UpdateStep:
+def _step(compiler: Compiler, item: p.UpdateItem, columns: Columns) -> update.UpdateStep:
     value = None if item.value is None else compiler.own_expression(item.value, columns)
     names = tuple(compiler.own_expression(name, columns) for name in item.names)
-    return UpdateStep(item.action, item.key, value, item.labels, names)
+    return update.UpdateStep(item.action, item.key, value, item.labels, names)
 
 
 def _update(compiler: Compiler, plan: p.Update, outer: Columns) -> tuple[Operator, Columns]:
@@ -142,7 +149,9 @@ def _update(compiler: Compiler, plan: p.Update, outer: Columns) -> tuple[Operato
 def _delete(compiler: Compiler, plan: p.Delete, outer: Columns) -> tuple[Operator, Columns]:
     source, columns = compiler.compile(plan.input, outer)
     expressions = tuple(compiler.own_expression(e, columns) for e in plan.expressions)
-    return DeleteOperator(source, compiler.generated(plan), expressions, plan.detach), columns
+    return delete.DeleteOperator(
+        source, compiler.generated(plan), expressions, plan.detach
+    ), columns
 
 
 def _merge(compiler: Compiler, plan: p.Merge, outer: Columns) -> tuple[Operator, Columns]:
@@ -159,7 +168,8 @@ def _merge(compiler: Compiler, plan: p.Merge, outer: Columns) -> tuple[Operator,
     )
     match, _ = compiler.inner(plan.match, columns, plan.row)
     generated = compiler.generated(plan)
-    return MergeOperator(source, generated, plan, match, blueprint, (on_create, on_match)), given
+    operator = merge.MergeOperator(source, generated, plan, match, blueprint, (on_create, on_match))
+    return operator, given
 
 
 METHODS: Methods = {

@@ -13,12 +13,13 @@ from __future__ import annotations
 import datetime as native
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from neo4j.time import Date, DateTime, Time
 
+from rayft._lazy_modules import LazyModule
 from rayft.graph import gql
-from rayft.graph.cypher.functions import temporal_durations, temporal_parse, temporal_patterns
+from rayft.graph.cypher.functions import temporal_durations, temporal_patterns
 from rayft.graph.cypher.functions.definition import (
     Family,
     VectorImplementation,
@@ -59,6 +60,11 @@ from rayft.graph.values.temporal.vector_maps import moments_of
 from rayft.graph.values.temporal.vector_parse import parsed_cells
 from rayft.graph.values.temporal.wide_dates import date_of_ordinal, make_date, week_of, week_start
 from rayft.graph.values.vector import Kind, Vector
+
+if TYPE_CHECKING:
+    from rayft.graph.cypher.functions import temporal_parse
+else:
+    temporal_parse = LazyModule("rayft.graph.cypher.functions.temporal_parse")
 
 __all__ = ["FAMILY"]
 

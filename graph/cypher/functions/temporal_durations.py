@@ -13,10 +13,11 @@ import datetime as native
 from collections.abc import Callable, Sequence
 from fractions import Fraction
 from functools import partial
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from neo4j.time import Date, DateTime, Duration, Time
 
+from rayft._lazy_modules import LazyModule
 from rayft.graph import gql
 from rayft.graph.cypher.functions.definition import (
     Family,
@@ -24,7 +25,6 @@ from rayft.graph.cypher.functions.definition import (
     wrong_type,
 )
 from rayft.graph.cypher.functions.temporal_fields import usual_names
-from rayft.graph.cypher.functions.temporal_parse import parse_duration
 from rayft.graph.cypher.functions.temporal_patterns import read_duration
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.values.temporal import arithmetic
@@ -43,6 +43,11 @@ from rayft.graph.values.temporal.vector_fields import cell_operands
 from rayft.graph.values.temporal.vector_maps import durations_of
 from rayft.graph.values.temporal.wide_dates import date_of_ordinal
 from rayft.graph.values.vector import Vector
+
+if TYPE_CHECKING:
+    from rayft.graph.cypher.functions import temporal_parse
+else:
+    temporal_parse = LazyModule("rayft.graph.cypher.functions.temporal_parse")
 
 __all__ = ["register"]
 
@@ -67,7 +72,7 @@ def duration(value: Any, pattern: Any = _NOTHING) -> Duration:
     if pattern is not _NOTHING:
         return read_duration(value, pattern)
     if isinstance(value, str):
-        return parse_duration(value)
+        return temporal_parse.parse_duration(value)
     if isinstance(value, Duration):
         return value
     if not isinstance(value, dict):

@@ -59,7 +59,7 @@ _BULK_ROWS = 4 * CHUNK_ROWS  # drawn: 4..64
 _BULK_BYTES_MIN = 64 << 20
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, eq=False, repr=False)
 class Execution:
     """One run of a plan."""
 
@@ -181,6 +181,10 @@ class Operator:
         if execution.profile is None:
             return self.run(execution)
         return execution.profile.watch(self.number, self.run(execution))
+
+    def drop(self, names: set[str]) -> bool:
+        """Leave these columns out of the output if that saves work, and return whether it does."""
+        return False
 
 
 class ArgumentOperator(Operator):

@@ -153,6 +153,10 @@ class ExpandOperator(Operator):
         self.direction = DIRECTIONS[direction]
         self.distinct_from = distinct_from
 
+    def drop(self, names: set[str]) -> bool:
+        self.dropped |= names
+        return True
+
     def run(self, execution: Execution) -> Iterator[Chunk]:
         root, sizes = execution.context.root, page_sizes(execution)
         for given in growing(self.input.stream(execution), execution):

@@ -13,26 +13,27 @@ from rayft.graph.cypher.rules.column_lifetimes import column_lifetimes
 from rayft.graph.cypher.rules.consecutive_creates import consecutive_creates
 from rayft.graph.cypher.rules.count_store import count_store
 from rayft.graph.cypher.rules.eager_aggregates import eager_aggregates
-from rayft.graph.cypher.rules.ends import ends
 from rayft.graph.cypher.rules.kept_order import kept_order
 from rayft.graph.cypher.rules.known_distinct import known_distinct
 from rayft.graph.cypher.rules.late_paths import late_paths
-from rayft.graph.cypher.rules.memoize import memoize
 from rayft.graph.cypher.rules.semi_apply import semi_apply
 from rayft.graph.cypher.rules.separate_aggregates import separate_aggregates
 from rayft.graph.cypher.rules.stages import in_stages
 from rayft.graph.cypher.rules.top import limit_early, top, top_below_joins
-from rayft.graph.cypher.rules.unread_optionals import unread_optionals
 from rayft.graph.cypher.rules.values import by_value
 
 if TYPE_CHECKING:
     from rayft.graph.cypher.rules import count_matches as counting
+    from rayft.graph.cypher.rules import ends, memoize, unread_optionals
     from rayft.graph.cypher.rules import index_order as ordering
     from rayft.graph.cypher.rules.paths import methods as paths
 else:
     counting = LazyModule("rayft.graph.cypher.rules.count_matches")
+    ends = LazyModule("rayft.graph.cypher.rules.ends")
+    memoize = LazyModule("rayft.graph.cypher.rules.memoize")
     ordering = LazyModule("rayft.graph.cypher.rules.index_order")
     paths = LazyModule("rayft.graph.cypher.rules.paths.methods")
+    unread_optionals = LazyModule("rayft.graph.cypher.rules.unread_optionals")
 
 __all__ = ["RULES", "rewrite_plan"]
 
@@ -88,7 +89,9 @@ RULES: dict[str, _Rule] = {
         p.VariableExpand,
     ),
     "column_lifetimes": lambda plan, given: column_lifetimes(plan, given.names),
-    "unread_optionals": _with_any(lambda plan, _: unread_optionals(plan), p.Optional),
+    "unread_optionals": _with_any(
+        lambda plan, _: unread_optionals.unread_optionals(plan), p.Optional
+    ),
     "known_distinct": _after_one_row(known_distinct, p.Aggregation),
     "count_matches": _with_any(
         lambda plan, given: counting.count_matches(plan, given.statistics),
@@ -96,10 +99,10 @@ RULES: dict[str, _Rule] = {
         p.Distinct,
         p.RollUp,
     ),
-    "ends": _with_any(lambda plan, _: ends(plan), p.Aggregation, p.Distinct),
+    "ends": _with_any(lambda plan, _: ends.ends(plan), p.Aggregation, p.Distinct),
     "eager_aggregates": _at_each_node(eager_aggregates, p.Aggregation),
     "memoize": _with_any(
-        lambda plan, given: memoize(plan, given.names, given.statistics),
+        lambda plan, given: memoize.memoize(plan, given.names, given.statistics),
         p.Apply,
         p.Expand,
         p.Optional,

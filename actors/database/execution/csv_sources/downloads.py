@@ -12,7 +12,6 @@ however slowly the host answers.
 
 from __future__ import annotations
 
-import http.client
 import socket
 import ssl
 import tempfile
@@ -20,10 +19,16 @@ import threading
 import time
 from collections.abc import Callable, Collection, Iterator
 from contextlib import closing, contextmanager, suppress
-from typing import IO, Final
+from typing import IO, TYPE_CHECKING, Final
 from urllib.parse import quote, urljoin, urlsplit
 
+from rayft._lazy_modules import LazyModule
 from rayft.actors.base.addresses import write_host_port
+
+if TYPE_CHECKING:
+    from http import client as http_client
+else:
+    http_client = LazyModule("http.client")
 
 __all__ = ["HTTPS_PORT", "CsvDownloads", "DownloadFailed"]
 
@@ -133,7 +138,7 @@ class _Download:
             self._failure = None
         except (DownloadFailed, OSError, ValueError) as error:
             self._failure = f"{'after a redirect, ' * bool(redirects)}{error}"
-        except http.client.HTTPException as error:
+        except http_client.HTTPException as error:
             self._failure = f"the host's answer is damaged ({type(error).__name__})"
 
     def _get(self, url: str) -> str:
@@ -141,7 +146,7 @@ class _Download:
         host, port, target = _allowed(url, self._hosts)
         context = ssl.create_default_context()
         with closing(
-            http.client.HTTPSConnection(host, port, timeout=_SILENCE_SECONDS_MAX, context=context)
+            http_client.HTTPSConnection(host, port, timeout=_SILENCE_SECONDS_MAX, context=context)
         ) as connection:
             connection.connect()
             self._socket = connection.sock
@@ -154,9 +159,9 @@ class _Download:
                 self._save(response)
         return ""
 
-    def _save(self, response: http.client.HTTPResponse) -> None:
-        if response.status != http.client.OK:
-            phrase = http.client.responses.get(response.status, "")
+    def _save(self, response: http_client.HTTPResponse) -> None:
+        if response.status != http_client.OK:
+            phrase = http_client.responses.get(response.status, "")
             raise DownloadFailed(f"the host answers {response.status} {phrase}".rstrip())
         size = 0
         while size + (response.length or 0) <= self._bytes_max:

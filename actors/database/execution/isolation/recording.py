@@ -22,11 +22,12 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from math import inf
 from random import Random
-from typing import Any, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from msgspec import Struct
 from msgspec.structs import replace
 
+from rayft._lazy_modules import LazyModule
 from rayft.actors.base import limits
 from rayft.actors.database.execution.isolation.anchors import ChangedEntities, Reach
 from rayft.actors.database.execution.isolation.key_set import KeySet
@@ -39,7 +40,6 @@ from rayft.actors.database.rpc.requests import Statement
 from rayft.bolt.errors import BoltError
 from rayft.bolt.records import decode_parameters
 from rayft.graph.authorization.restricted.view import stored_root
-from rayft.graph.branches.merge import merge
 from rayft.graph.cypher.codegen import ALWAYS, NEVER
 from rayft.graph.engine import Prepared, Result, Transaction
 from rayft.graph.errors import ConflictError, GraphError, LimitError
@@ -57,6 +57,11 @@ from rayft.graph.storage.writes.conflict_keys import (
     unique_keys,
 )
 from rayft.graph.values.temporal.values import NANOS_PER_DAY, UNIX_EPOCH_ORDINAL, Moment
+
+if TYPE_CHECKING:
+    from rayft.graph.branches import merge as merging
+else:
+    merging = LazyModule("rayft.graph.branches.merge")
 
 __all__ = ["SHORT_STATEMENTS_MAX", "Answered", "Recording", "WrittenKeys", "nanoseconds"]
 
@@ -536,7 +541,7 @@ class Recording:
         own = saved.fork()
         try:
             own.apply(WriteSet(whole.steps[start : self._statements[-1].ends[0]]), partial=True)
-            if own.dangling or (planned := merge(old, own, new)).conflict_count:
+            if own.dangling or (planned := merging.merge(old, own, new)).conflict_count:
                 return None
             merged = planned.applied_to(own)
         except GraphError:

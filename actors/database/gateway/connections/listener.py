@@ -18,14 +18,19 @@ import ssl
 from collections import Counter, deque
 from collections.abc import Callable
 from functools import partial
-from typing import Any, cast
+from typing import TYPE_CHECKING, Any, cast
 
+from rayft._lazy_modules import LazyModule
 from rayft.actors.base import limits
-from rayft.actors.base.certificates import BoltCertificate, CertificateFiles, bolt_certificate
 from rayft.actors.base.logs import log
 from rayft.actors.database.gateway.bolt_settings import BoltSettings
 from rayft.actors.database.gateway.connections.admission import Admission, Visitor
 from rayft.actors.database.gateway.connections.load_balancing import LoadBalancer
+
+if TYPE_CHECKING:
+    from rayft.actors.base import certificates
+else:
+    certificates = LazyModule("rayft.actors.base.certificates")
 
 __all__ = ["Listener", "has_body", "is_http"]
 
@@ -55,9 +60,11 @@ class Listener:
         self.plain = settings.plain
         self.admission = admission
         self.greet = greet
-        self.certificates: CertificateFiles[BoltCertificate] | None = None
+        self.certificates: certificates.CertificateFiles[certificates.BoltCertificate] | None = None
         if settings.certificate_file:
-            self.certificates = bolt_certificate(settings.certificate_file, settings.key_file)
+            self.certificates = certificates.bolt_certificate(
+                settings.certificate_file, settings.key_file
+            )
         self.balancer: LoadBalancer | None = None
         self.sockets: list[socket.socket] = []
         self._ended: Counter[str] = Counter()

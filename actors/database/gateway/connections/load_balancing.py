@@ -25,11 +25,17 @@ from collections import deque
 from collections.abc import Awaitable, Callable
 from contextlib import closing, suppress
 from functools import partial
+from typing import TYPE_CHECKING
 
+from rayft._lazy_modules import LazyModule
 from rayft.actors.base import limits
 from rayft.actors.base.logs import log
 from rayft.actors.database.gateway.connections.admission import Admission, Visitor
-from rayft.actors.database.rpc.connection import is_same_user
+
+if TYPE_CHECKING:
+    from rayft.actors.database.rpc import connection as connections
+else:
+    connections = LazyModule("rayft.actors.database.rpc.connection")
 
 __all__ = ["LoadBalancer", "Sibling", "answer_siblings", "ask_first", "meeting_place"]
 
@@ -60,7 +66,7 @@ async def ask_first(place: str, question: bytes) -> bytes:
         async with asyncio.timeout(QUESTION_SECONDS_MAX):
             reader, writer = await asyncio.open_unix_connection(place + _QUESTIONS)
             with closing(writer):
-                if is_same_user(writer.get_extra_info("socket")):
+                if connections.is_same_user(writer.get_extra_info("socket")):
                     writer.write(question)
                     writer.write_eof()
                     return await reader.read()
@@ -72,7 +78,7 @@ async def answer_siblings(place: str, answer: Callable[[bytes], Awaitable[bytes]
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with suppress(OSError), closing(writer):
-            if not is_same_user(writer.get_extra_info("socket")):
+            if not connections.is_same_user(writer.get_extra_info("socket")):
                 return
             if question := await asyncio.wait_for(reader.read(), QUESTION_SECONDS_MAX):
                 writer.write(await answer(question))
@@ -151,7 +157,7 @@ class LoadBalancer:
     def _accept(self) -> None:
         with suppress(OSError):
             link, _ = self._listening.accept()
-            if not is_same_user(link):
+            if not connections.is_same_user(link):
                 link.close()
                 return
             link.setblocking(False)
@@ -206,7 +212,7 @@ class Sibling:
             self._tell()
             return
         link = _new_socket()
-        if link.connect_ex(self._place) or not is_same_user(link):
+        if link.connect_ex(self._place) or not connections.is_same_user(link):
             link.close()
             return
         self._link = link

@@ -25,19 +25,21 @@ from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.rpc.requests import Begin, ChangeLog
 from rayft.bolt.records import decode_parameters
 from rayft.graph.errors import CorruptionError, GraphError
-from rayft.graph.library.procedures.cdc_procedures import identifier
 from rayft.graph.storage.base.value_codec import UtcNanos
 from rayft.graph.storage.capture.change_capture import captured
 from rayft.graph.storage.cdc.change_log import LogSettings
-from rayft.graph.storage.cdc.change_metadata import ChangeMetadata
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import decode, encode
 from rayft.graph.values.temporal.values import epoch_nanos
 
 if TYPE_CHECKING:
+    from rayft.graph.library.procedures import cdc_procedures
     from rayft.graph.storage import old_zones
+    from rayft.graph.storage.cdc import change_metadata
 else:
+    cdc_procedures = LazyModule("rayft.graph.library.procedures.cdc_procedures")
+    change_metadata = LazyModule("rayft.graph.storage.cdc.change_metadata")
     old_zones = LazyModule("rayft.graph.storage.old_zones")
 
 __all__ = ["Capture", "capture", "check_not_following", "write_sets_of"]
@@ -67,7 +69,7 @@ def capture(
     elapsed_us = round(max(0.0, runtime.clock() - began_at) * 1_000_000)
     began = UtcNanos(now - 1_000 * elapsed_us)
     mode = before.changes.mode
-    metadata = ChangeMetadata(
+    metadata = change_metadata.ChangeMetadata(
         guard.name(request),
         server_id,
         mode,
@@ -129,7 +131,10 @@ def _check_empty(root: Root, replace: bool) -> None:
 def _follow(head: Root, since: str, records: list[Any]) -> WriteSets:
     """Decode transactions from a standby's source. ``since`` must be the last change applied."""
     found = []
-    if not head.changes.following or identifier(head, head.changes.next - 1) != since:
+    if (
+        not head.changes.following
+        or cdc_procedures.identifier(head, head.changes.next - 1) != since
+    ):
         raise GraphError(
             "These changes are out of sequence: they were applied before, or this database does "
             "not follow another one. Nothing was done.",

@@ -12,10 +12,11 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
 from itertools import zip_longest
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from msgspec import structs
 
+from rayft._lazy_modules import LazyModule
 from rayft.actors.base import limits
 from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.database.databases.branches import decide_branch, expired, find_branch
@@ -39,7 +40,6 @@ from rayft.actors.database.execution.responder import Responder
 from rayft.actors.database.execution.rights import PrivilegeGuard
 from rayft.actors.database.execution.wall_clock import WallClock
 from rayft.actors.database.past.states import PastState
-from rayft.actors.database.rpc.conflict_rows import conflict_error, encode_rows
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import Request
 from rayft.actors.database.state_machine import log_commands
@@ -55,10 +55,6 @@ from rayft.bolt.packer import Packer
 from rayft.graph.authorization.privileges import Restrictions
 from rayft.graph.authorization.restricted.view import restricted
 from rayft.graph.authorization.rights import Right
-from rayft.graph.branches.conflicts import Side
-from rayft.graph.branches.merge import BranchMerge, Winner, merge
-from rayft.graph.branches.merged_constraints import check_constraints
-from rayft.graph.branches.prepared_merge import PreparedMerge
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.errors import ConflictError, ConstraintError, GraphError
 from rayft.graph.storage import write_set as w
@@ -66,6 +62,19 @@ from rayft.graph.storage.cdc.change_log import OFF
 from rayft.graph.storage.schema import CLOSED_SCHEMA
 from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.storage.writes.conflict_keys import conflict_keys
+
+if TYPE_CHECKING:
+    from rayft.actors.database.rpc import conflict_rows
+    from rayft.graph.branches import conflicts, merged_constraints, prepared_merge
+    from rayft.graph.branches import merge as merging
+    from rayft.graph.branches.merge import BranchMerge
+    from rayft.graph.branches.prepared_merge import PreparedMerge
+else:
+    conflict_rows = LazyModule("rayft.actors.database.rpc.conflict_rows")
+    conflicts = LazyModule("rayft.graph.branches.conflicts")
+    merged_constraints = LazyModule("rayft.graph.branches.merged_constraints")
+    merging = LazyModule("rayft.graph.branches.merge")
+    prepared_merge = LazyModule("rayft.graph.branches.prepared_merge")
 
 __all__ = ["Branching"]
 
@@ -247,11 +256,13 @@ class Branching:
         base, ids = branch.base, branch.ids
         assert base is not None and ids is not None, "this server leads the branch"
         keep = change.keep if isinstance(change, MergeBranch) else ""
-        winner = Winner(Side(keep), ids) if keep else None
+        winner = merging.Winner(conflicts.Side(keep), ids) if keep else None
 
         def work() -> PreparedMerge | None:
             check, start = self._side_work.limits_check(context), base.recent_root()
-            planned = merge(start, ours, theirs, check, winner=winner, restrictions=restrictions)
+            planned = merging.merge(
+                start, ours, theirs, check, winner=winner, restrictions=restrictions
+            )
             return self._work_out(context, change, branch, planned, restrictions)
 
         if is_beside:
@@ -288,13 +299,13 @@ class Branching:
             # Most merges violate no constraint, so try that before searching for violations.
             with suppress(ConstraintError):
                 return self._prepare(request, parent, planned, restrictions)
-        check_constraints(planned)
+        merged_constraints.check_constraints(planned)
         sees_schema = self._guard.sees_schema(request, parent)
         if isinstance(change, BranchConflicts):
-            self._answer(context, encode_rows(planned, sees_schema))
+            self._answer(context, conflict_rows.encode_rows(planned, sees_schema))
             return None
         if planned.conflict_count and not planned.visible.has_hidden:
-            raise conflict_error(branch.name, planned, sees_schema)
+            raise conflict_rows.conflict_error(branch.name, planned, sees_schema)
         return self._prepare(request, parent, planned, restrictions)
 
     def _prepare(
@@ -317,7 +328,9 @@ class Branching:
                 f"'{parent.name}' does not store such values. First run ALTER DATABASE "
                 f"`{parent.name}` SET OPTION nestedProperties true"
             )
-        prepared = PreparedMerge(ours, write_sets, list(map(conflict_keys, write_sets)))
+        prepared = prepared_merge.PreparedMerge(
+            ours, write_sets, list(map(conflict_keys, write_sets))
+        )
         # Change capture needs the head as of the commit, so no fork can be prepared for it.
         is_captured = ours.changes.mode != OFF
         if is_captured and not (planned.constraints or ours.schema.is_closed):

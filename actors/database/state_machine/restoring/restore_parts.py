@@ -12,9 +12,10 @@ starts or catches up half-way goes on with it.
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import TYPE_CHECKING
 
+from rayft._lazy_modules import LazyModule
 from rayft.actors.database.state_machine.log_commands import RestorePart
-from rayft.actors.database.storage.backup_file import load_backup
 from rayft.actors.database.storage.checkpoint import StoredGraph
 from rayft.actors.database.storage.packed_blocks import split_records
 from rayft.actors.database.storage.roots import ChangedRoots, Roots
@@ -24,6 +25,11 @@ from rayft.graph.storage.base.blocks import BlockSource
 from rayft.graph.storage.cdc.change_log import ChangeLog
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.roots import Lender, open_root
+
+if TYPE_CHECKING:
+    from rayft.actors.database.storage import backup_file
+else:
+    backup_file = LazyModule("rayft.actors.database.storage.backup_file")
 
 __all__ = ["BLOCKS_MAGIC", "CHECKPOINT_BYTES", "RestoreParts"]
 
@@ -93,7 +99,7 @@ class RestoreParts:
         """
         parts, blocks, uuid = self.parts, self._blocks, self._uuid
         if blocks is None:
-            return load_backup(parts, check)
+            return backup_file.load_backup(parts, check)
         root = blocks.open()
         root.database = uuid
         return root
