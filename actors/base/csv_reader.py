@@ -11,12 +11,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
 from io import StringIO
 from itertools import compress, repeat
 from typing import Any, Final, NamedTuple
 
 import numpy as np
+from msgspec import Struct
 
 from rayft.graph.values.vector import IntArray
 
@@ -52,8 +52,7 @@ class Fault(NamedTuple):
         )
 
 
-@dataclass(frozen=True, slots=True)
-class Records:
+class Records(Struct, frozen=True):
     """A batch of consecutive records. Empty lines do not count as records."""
 
     cells: list[Any]  # the cells of all records, concatenated

@@ -16,9 +16,10 @@ retained past and the archived log both use these rules.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass
 from itertools import pairwise
 from typing import Final, NamedTuple
+
+from msgspec import Struct
 
 __all__ = ["SKEW_MS", "Candidates", "Reading", "states_at", "steps_in"]
 
@@ -64,8 +65,7 @@ class _Pause(NamedTuple):
     end_ms: int
 
 
-@dataclass(slots=True)
-class _Stretch:
+class _Stretch(Struct):
     readings: list[Reading]
     begin_ms: int
     end_ms: int

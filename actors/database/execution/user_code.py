@@ -20,10 +20,10 @@ import platform
 import re
 import sys
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
 from typing import Any, get_type_hints
 
 import cloudpickle
+from msgspec import Struct
 
 from rayft.actors.platform import pickled_names
 from rayft.bolt.errors import BoltError
@@ -61,8 +61,7 @@ class FunctionUnavailable(GraphError):
     """This server cannot run a function until an operator has registered or installed something."""
 
 
-@dataclass(frozen=True, slots=True)
-class Registration:
+class Registration(Struct, frozen=True):
     """A registered function or procedure: its signature, its right, and its pickled code."""
 
     name: str

@@ -7,8 +7,9 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable
-from dataclasses import dataclass, field
 from functools import partial
+
+from msgspec import Struct, field
 
 from rayft.actors.base.logs import log
 from rayft.actors.database.execution.database import View
@@ -36,8 +37,7 @@ SILENT_SECONDS = 30.0
 READS_MAX, PARTS_MAX = 64, 64
 
 
-@dataclass(slots=True, eq=False)
-class _Read:
+class _Read(Struct, eq=False):
     coordinator: Address
     hold: Hold  # the newest ``Hold`` message
     heard_at: float

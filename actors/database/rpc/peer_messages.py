@@ -26,7 +26,6 @@ retried.
 from __future__ import annotations
 
 import struct
-from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from msgspec import DecodeError, Struct, msgpack
@@ -127,8 +126,7 @@ class EmptyEntryWanted(Struct, frozen=True):
     index: int
 
 
-@dataclass(frozen=True, slots=True)
-class FreshnessAsked:
+class FreshnessAsked(Struct, frozen=True):
     """A follower's request for the leader's read index.
 
     ``term`` holds the low 32 bits of the sender's term at the time of sending.
@@ -138,8 +136,7 @@ class FreshnessAsked:
     term: int = 0
 
 
-@dataclass(frozen=True, slots=True)
-class FreshnessTold:
+class FreshnessTold(Struct, frozen=True):
     """The leader's read index, which covers all writes acknowledged before the request.
 
     A majority has confirmed that the sender led.

@@ -25,7 +25,9 @@ introduces itself from another address with the same directory.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
+
+from msgspec import Struct, field
 
 from rayft.actors.base import formats
 from rayft.actors.base.addresses import ServerLocation
@@ -94,8 +96,7 @@ _PACKER = Packer()
 _WAIT = (RefusalReason.CHANGE_IN_PROGRESS, RefusalReason.NOT_READY, RefusalReason.TRANSFERRING)
 
 
-@dataclass(frozen=True, slots=True)
-class AdminRequest:
+class AdminRequest(Struct, frozen=True):
     """A client's statement about servers. ``deadline`` is in seconds of the server's clock."""
 
     gateway: int
@@ -103,8 +104,7 @@ class AdminRequest:
     deadline: float
 
 
-@dataclass(frozen=True, slots=True)
-class PeerMet:
+class PeerMet(Struct, frozen=True):
     """The event that a server has introduced itself and was accepted.
 
     ``peers`` are the data directories that it knows, ``format`` is the newest that it reads
@@ -122,16 +122,14 @@ class PeerMet:
     installation: Mapping[str, str] = field(default_factory=dict)
 
 
-@dataclass(frozen=True, slots=True)
-class PeerRefused:
+class PeerRefused(Struct, frozen=True):
     """The event that a server was refused when it introduced itself. ``note`` is the reason."""
 
     server_id: int
     note: str
 
 
-@dataclass(frozen=True, slots=True)
-class GatewayMet:
+class GatewayMet(Struct, frozen=True):
     """The event that a server's gateway has started at ``address``.
 
     ``open`` says that the gateway requires no login.
@@ -145,8 +143,7 @@ class GatewayMet:
     key: int = 0
 
 
-@dataclass(frozen=True, slots=True)
-class GatewayGone:
+class GatewayGone(Struct, frozen=True):
     """The event that a gateway's process has ended."""
 
     key: int
@@ -155,8 +152,7 @@ class GatewayGone:
 AdministratorEvent = AdminRequest | PeerMet | PeerRefused | GatewayMet | GatewayGone | PeerDown
 
 
-@dataclass(slots=True)
-class _Pending:
+class _Pending(Struct):
     """A statement about servers that has not been answered yet."""
 
     gateway: int

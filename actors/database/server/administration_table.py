@@ -6,8 +6,9 @@ Only the leader uses these functions, which read the core's state and the record
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
 from typing import Any
+
+from msgspec import Struct, field
 
 from rayft.actors.base import formats
 from rayft.actors.base.addresses import ServerLocation
@@ -39,8 +40,7 @@ _OPEN = ServerNote(
 _NOTE_COLUMN = SERVER_COLUMNS.index("note")
 
 
-@dataclass(slots=True)
-class PeerRecord:
+class PeerRecord(Struct):
     """This server's record of a peer that has introduced itself."""
 
     place: ServerLocation = field(default_factory=ServerLocation)

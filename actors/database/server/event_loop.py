@@ -13,8 +13,10 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
 from typing import Protocol
+
+from msgspec import Struct
+from msgspec.structs import replace
 
 from rayft.actors.base.addresses import directories_of
 from rayft.actors.base.confinement import LOOP, confined_to
@@ -88,8 +90,7 @@ DISMISSAL_MS = 1_000
 TERM_MASK = 2**32 - 1
 
 
-@dataclass(slots=True)
-class FromPeer:
+class FromPeer(Struct):
     """The event that a message from another server has arrived, still encoded."""
 
     data: bytes

@@ -9,8 +9,10 @@ leadership. ``health/DESIGN.md`` has the whole picture.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from math import inf, isclose
+
+from msgspec import Struct, field
 
 from rayft.actors.base import metrics
 from rayft.actors.base.addresses import parse_address
@@ -65,8 +67,7 @@ class MonitorSettings:
     thresholds: Thresholds = THRESHOLDS
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class MonitorPorts:
+class MonitorPorts(Struct, frozen=True, kw_only=True):
     """The effects that a monitor needs."""
 
     clock: Callable[[], float] = float
@@ -77,8 +78,7 @@ class MonitorPorts:
     is_busy: Callable[[], bool] = bool  # whether write transactions are open on this server
 
 
-@dataclass(slots=True)
-class _Peer:
+class _Peer(Struct):
     """What has been measured about one incarnation of another member."""
 
     incarnation: int

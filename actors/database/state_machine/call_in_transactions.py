@@ -29,10 +29,10 @@ from __future__ import annotations
 import threading
 from collections import deque
 from collections.abc import Callable
-from dataclasses import dataclass
 from functools import partial
 from typing import NamedTuple
 
+from msgspec import Struct
 from msgspec.structs import replace
 
 from rayft.actors.base import limits
@@ -65,8 +65,7 @@ class _Outcome(NamedTuple):
     root: Root | None
 
 
-@dataclass(slots=True)
-class _Batch:
+class _Batch(Struct):
     """A step that was handed to the writer. The state machine's thread sets the fields."""
 
     is_proposed: bool = False

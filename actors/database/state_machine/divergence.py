@@ -27,9 +27,10 @@ import hashlib
 import threading
 from collections import Counter
 from collections.abc import Callable, Collection, Sequence
-from dataclasses import dataclass
 from functools import partial
 from math import inf
+
+from msgspec import Struct
 
 from rayft.actors.base import limits
 from rayft.actors.base.confinement import MACHINE, any_thread, confined_to
@@ -82,8 +83,7 @@ def _rest_if_costly(throttle: Throttle) -> None:
         throttle.rest()
 
 
-@dataclass(frozen=True, slots=True)
-class Divergence:
+class Divergence(Struct, frozen=True):
     """A finding that this server's graph differs from the majority's."""
 
     index: int  # the log index at which the graph differs

@@ -17,12 +17,12 @@ entities from expiring.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
 from functools import partial
 from itertools import filterfalse, islice
 from math import inf
 
 import numpy as np
+from msgspec import Struct, field
 
 from rayft.actors.base import metrics
 from rayft.actors.base.logs import log
@@ -75,8 +75,7 @@ _DELETE = {
 }
 
 
-@dataclass(frozen=True, slots=True)
-class _ExpiryBatch:
+class _ExpiryBatch(Struct, frozen=True):
     """The entities that one transaction deletes.
 
     With ``is_hub``, ``ids`` holds one node of high degree, and only relationships of it are
@@ -88,8 +87,7 @@ class _ExpiryBatch:
     is_hub: bool = False
 
 
-@dataclass(slots=True)
-class _FailedDeletions:
+class _FailedDeletions(Struct):
     """The expired entities of one database whose deletion has failed."""
 
     ids: dict[str, set[int]] = field(default_factory=lambda: {NODE: set(), RELATIONSHIP: set()})
@@ -99,8 +97,7 @@ class _FailedDeletions:
         return sum(map(len, self.ids.values()))
 
 
-@dataclass(slots=True)
-class _ExpiryRun:
+class _ExpiryRun(Struct):
     """This leader's progress in deleting a database's entities that expire before ``moment``."""
 
     moment: int  # in seconds since 1970
@@ -140,8 +137,7 @@ class _ExpiryRun:
             self.refused.ids[batch.entity].update(ids)
 
 
-@dataclass(frozen=True, slots=True)
-class _Ended:
+class _Ended(Struct, frozen=True):
     """The result of a database's last run, which lets an idle database skip most later runs."""
 
     moment: int = 0

@@ -19,13 +19,12 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
 from functools import partial
 from itertools import repeat
 from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
-from msgspec import convert, structs, to_builtins
+from msgspec import Struct, convert, structs, to_builtins
 
 from rayft._lazy_modules import LazyModule
 from rayft.actors.base import formats
@@ -105,8 +104,7 @@ else:
 __all__ = ["Replica", "Speculation"]
 
 
-@dataclass(slots=True)
-class Speculation:
+class Speculation(Struct):
     """A command that the leader has executed on the head and proposed, until it commits."""
 
     # The new root and version of each database that the command has written.

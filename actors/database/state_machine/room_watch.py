@@ -22,8 +22,9 @@ small writes have a *reserve* of their own, which only they use up, and only whi
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
-from dataclasses import dataclass
 from math import inf
+
+from msgspec import Struct
 
 from rayft.actors.base import limits
 from rayft.actors.base.confinement import MACHINE, any_thread, confined_to
@@ -73,8 +74,7 @@ _LAST_DISK_PARTS = 16
 _MIB = 2**20
 
 
-@dataclass(slots=True)
-class _FreeSpace:
+class _FreeSpace(Struct):
     """The free disk space and memory of one server, as it last reported them."""
 
     when: float = 0.0

@@ -9,9 +9,11 @@ server. To add a command, give it a syntax node (``graph/cypher/syntax/commands.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
 from enum import Enum, auto
 from typing import Final, TypeAlias
+
+from msgspec import Struct
+from msgspec.structs import replace
 
 from rayft.graph.authorization.rights import Right
 from rayft.graph.cypher.syntax import commands as c
@@ -60,8 +62,7 @@ Need: TypeAlias = PrivilegeAction | Right | OpenTo
 _P: Final = PrivilegeAction
 
 
-@dataclass(frozen=True, slots=True)
-class StatementRule:
+class StatementRule(Struct, frozen=True):
     executor: ExecutedBy
     need: Need
     transaction: InTransaction = InTransaction.RUNS

@@ -19,9 +19,8 @@ from __future__ import annotations
 
 import struct
 from contextlib import suppress
-from dataclasses import dataclass, field
 
-from msgspec import Struct
+from msgspec import Struct, field
 from zlib_ng.zlib_ng import crc32
 
 from rayft.actors.base.errors import DAMAGED, DirectoryRefused
@@ -53,8 +52,7 @@ _PROMISE_BYTES_MIN = RECORD.size + PAIR.size
 _LAST_INDEX = 2**64 - 1
 
 
-@dataclass(slots=True)
-class Recovered:
+class Recovered(Struct):
     """The state recovered from the log. The module's docstring explains the fields on damage."""
 
     hard_state: HardState = field(default_factory=lambda: HardState(0, 0))
@@ -76,8 +74,7 @@ class WalSegment(Struct):
     last_index: int = 0
 
 
-@dataclass(slots=True)
-class _EntryRun:
+class _EntryRun(Struct):
     entries: list[Entry] = field(default_factory=list)
     end: LogEnd | None = None  # None until a record says where the log ends
     committed: int = 0

@@ -10,13 +10,14 @@ from __future__ import annotations
 import os
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, fields, is_dataclass
+from dataclasses import fields, is_dataclass
 from decimal import Decimal
 from functools import lru_cache, partial
 from itertools import accumulate, chain
 from typing import TYPE_CHECKING, Any, Final
 
 import numpy as np
+from msgspec import Struct
 
 from rayft._lazy_modules import LazyModule
 from rayft.actors.base.errors import RayftError
@@ -54,8 +55,7 @@ class FrameError(RayftError, ValueError):
     """A frame, a file or a NetworkX graph cannot be imported. The message says what was written."""
 
 
-@dataclass(frozen=True, slots=True)
-class Frame:
+class Frame(Struct, frozen=True):
     """A data frame of any supported library, as one reader function per column.
 
     Most cells of pandas' ``object`` columns keep their Python types.

@@ -16,8 +16,9 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
 from typing import Any, Literal, TypedDict, TypeVar, Unpack
+
+from msgspec import Struct
 
 from rayft.graph import gql
 from rayft.graph.cypher.functions.demands import Demand, admit, demand_of
@@ -51,8 +52,7 @@ Reads = Literal["key", "label", "type", "graph"]
 ImplementationT = TypeVar("ImplementationT", bound=Implementation)
 
 
-@dataclass(frozen=True, slots=True)
-class Function:
+class Function(Struct, frozen=True):
     """The definition of a scalar function. A ``max_args`` of None means no limit."""
 
     name: str

@@ -10,8 +10,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass
 from typing import Final
+
+from msgspec import Struct
 
 __all__ = ["Description"]
 
@@ -19,8 +20,7 @@ __all__ = ["Description"]
 _BETWEEN: Final = re.compile(r", (?!\d)| IN | WHERE |(?<=VARIABLE) = | \| (?=\w+ ::)")
 
 
-@dataclass(frozen=True, slots=True)
-class Description:
+class Description(Struct, frozen=True):
     """One signature of a function, with its documentation for SHOW FUNCTIONS.
 
     For a deprecated function, ``replaced_by`` names its successor.

@@ -7,11 +7,11 @@ holds for the ids of entities. Such elements need no sort keys, type checks or r
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from itertools import chain, pairwise
 from typing import Any
 
 import numpy as np
+from msgspec import Struct
 
 from rayft.graph.cypher.expressions.basic import repeat
 from rayft.graph.cypher.runtime.evaluation import Context, counted_lists
@@ -32,8 +32,7 @@ _PIECE_ELEMENTS = CHUNK_ROWS  # drawn: 1..16
 _ELEMENT_BYTES = 16
 
 
-@dataclass(frozen=True, slots=True)
-class PlainLists:
+class PlainLists(Struct, frozen=True):
     """Vectorizes a list function by applying ``operation`` to plain Python lists.
 
     It applies only if the elements have one of ``kinds``. Set ``selects`` if the result is a list

@@ -10,10 +10,10 @@ from __future__ import annotations
 import operator
 import threading
 from collections.abc import Iterator
-from dataclasses import dataclass
 from typing import Any, Protocol
 
 import numpy as np
+from msgspec import Struct
 
 from rayft.graph.storage.base.keys import Key
 from rayft.graph.storage.index.entries import Index
@@ -39,8 +39,7 @@ _DUPLICATES_MAX = 100
 _rebuilding = threading.Lock()
 
 
-@dataclass
-class Findings:
+class Findings(Struct):
     """A process-wide counter that rises with each wrong index, rebuild and duplicate key.
 
     While it stays the same, nobody needs to look through the indexes for such things.

@@ -9,10 +9,10 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
 from enum import IntEnum
 from functools import cached_property
 
+from msgspec import Struct, field
 from zlib_ng.zlib_ng import crc32
 
 from rayft.graph.errors import ConflictError, CorruptionError, ErrorText, LimitError
@@ -42,8 +42,7 @@ class CatalogAction(IntEnum):
     DROP = 3
 
 
-@dataclass(frozen=True, slots=True)
-class CatalogChange:
+class CatalogChange(Struct, frozen=True):
     """A change of one projection. ``identity`` distinguishes projections that reuse a name."""
 
     action: CatalogAction
@@ -89,8 +88,7 @@ class CatalogChange:
             raise CorruptionError(f"a change of the graph catalog is damaged: {error}") from error
 
 
-@dataclass(frozen=True)
-class StoredProjection:
+class StoredProjection(Struct, frozen=True, dict=True):
     """A projection as the catalog keeps it."""
 
     owner: str
@@ -112,8 +110,7 @@ class StoredProjection:
         return checksum
 
 
-@dataclass(frozen=True, slots=True)
-class ProjectionCatalog:
+class ProjectionCatalog(Struct, frozen=True):
     """A database's projections, keyed by (owner, name), in the order of their creation."""
 
     entries: Mapping[tuple[str, str], StoredProjection] = field(default_factory=dict)

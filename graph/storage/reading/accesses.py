@@ -13,12 +13,12 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterator, Mapping
-from dataclasses import dataclass, field
 from enum import Enum, auto
 from functools import cached_property
 from typing import Any, NamedTuple
 
 import numpy as np
+from msgspec import Struct, field
 
 from rayft.graph.storage import write_set as w
 from rayft.graph.storage.base.distinct import distinct, is_ascending
@@ -63,8 +63,7 @@ class Action(Enum):
     OTHER = auto()  # a deletion, or a change of the schema or a catalog: it concerns everything
 
 
-@dataclass(frozen=True, eq=False)
-class Entities:
+class Entities(Struct, frozen=True, eq=False, dict=True):
     """The ids of nodes or of relationships, each with the row for which it is accessed.
 
     ``rows`` has the ascending row numbers for each enclosing clause, the outermost first. It is

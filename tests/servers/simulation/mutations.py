@@ -26,6 +26,7 @@ from functools import cache
 from typing import Any
 
 import pytest
+from msgspec import structs
 
 from rayft.actors.base.errors import DiskFailure
 from rayft.actors.database.execution.context import UNBOUND
@@ -378,7 +379,7 @@ def follower_reads_too_early(patch: Patch) -> None:
     told = Freshness.on_answer
 
     def told_(self: Freshness, note: Any, applied_index: int) -> None:
-        told(self, replace(note, index=0), applied_index)
+        told(self, structs.replace(note, index=0), applied_index)
 
     patch.setattr(Freshness, "on_answer", told_)
 

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from asyncio import WriteTransport
 from collections.abc import Iterable
-from dataclasses import dataclass
 from typing import Any
+
+from msgspec import Struct
 
 from rayft.actors.base import limits
 from rayft.actors.database.auth import users
@@ -33,8 +34,7 @@ READ_ONLY_BIT = 1 << 40
 _PACKER = Packer()
 
 
-@dataclass(frozen=True, slots=True)
-class Login:
+class Login(Struct, frozen=True):
     """The identity of a logged-on client. Servers look up its rights by ``number``."""
 
     number: int
@@ -50,8 +50,7 @@ CLUSTER = Login(users.CLUSTER)
 TRUSTED = Login(users.CLUSTER, trusted=True)
 
 
-@dataclass(slots=True)
-class Client:
+class Client(Struct):
     """A client's connection. Servers refuse its requests until somebody has logged on."""
 
     number: int = 0  # names the connection in requests; 0 stands for the gateway itself

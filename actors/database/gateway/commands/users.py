@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import suppress
-from dataclasses import replace
 from typing import Any, Final
+
+from msgspec.structs import replace
 
 from rayft.actors.base.errors import NotDone, OutcomeUnknown
 from rayft.actors.database.auth import role_changes

@@ -10,8 +10,9 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, cast
+
+from msgspec import Struct, field
 
 from rayft._lazy_modules import LazyModule
 from rayft.actors.base import limits
@@ -50,8 +51,7 @@ __all__ = ["BoltProtocol", "Services"]
 _ROUTED = (Ask, Sleep)
 
 
-@dataclass(frozen=True, slots=True)
-class Services:
+class Services(Struct, frozen=True):
     """The parts of a gateway that all its connections use."""
 
     router: Router

@@ -34,11 +34,12 @@ import json
 import secrets
 import time
 from collections.abc import Callable, Mapping
-from dataclasses import asdict, dataclass, field, fields
+from dataclasses import asdict, dataclass, fields
 from math import ceil, inf
 from typing import TYPE_CHECKING, Any
 
 from cachetools import FIFOCache, LRUCache
+from msgspec import Struct, field
 
 from rayft.actors.base.errors import NotDone, NotLeader, OutcomeUnknown, Overloaded
 from rayft.actors.base.logs import log
@@ -130,8 +131,7 @@ class _UserIdentity:
     users: int
 
 
-@dataclass(slots=True)
-class _KnownAddress:
+class _KnownAddress(Struct):
     """An address from which a user has logged on with the present password."""
 
     next_turn: float = -inf
@@ -139,8 +139,7 @@ class _KnownAddress:
     last_guess: bytes = b""
 
 
-@dataclass(slots=True)
-class _WaitingLogins:
+class _WaitingLogins(Struct):
     """The logins of one user name that wait for their passwords to be checked."""
 
     count: int = 0
@@ -487,8 +486,7 @@ FORGET_SECONDS = 600.0
 ENTRIES_MAX = 10_000
 
 
-@dataclass(slots=True)
-class _UserRecord:
+class _UserRecord(Struct):
     count: int = 0
     last: float = 0.0
     until: float = 0.0

@@ -28,9 +28,11 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from functools import partial
 from math import inf
+
+from msgspec import Struct, field
 
 from rayft.actors.base import limits
 from rayft.actors.base.confinement import MACHINE, confined_to
@@ -82,8 +84,7 @@ DOUBT_SECONDS = 0.25
 DOUBT_LINE_MAX = 32
 
 
-@dataclass(slots=True, eq=False)
-class WriteAttempt:
+class WriteAttempt(Struct, eq=False):
     """One run of a long write. Its query thread fills it in, and then hands it to the writer."""
 
     start: Root
@@ -148,8 +149,7 @@ class WriteAttempt:
         return None if self.fork is None else self.fork.in_place_of(head)
 
 
-@dataclass(slots=True, eq=False)
-class LongWrite:
+class LongWrite(Struct, eq=False):
     """A write request that runs in the background. The object lasts through all its attempts."""
 
     context: RequestContext

@@ -23,10 +23,9 @@ explicit transaction that was open before conflicts afterwards.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, field
 from functools import partial
 
-from msgspec import structs
+from msgspec import Struct, field, structs
 
 from rayft.actors.base import limits
 from rayft.actors.base.confinement import MACHINE, confined_to
@@ -85,8 +84,7 @@ _COPIES = 2
 _HELD_BYTES_MAX = 3 * CHECKPOINT_BYTES
 
 
-@dataclass(slots=True)
-class _Upload:
+class _Upload(Struct):
     """The leader's record of a backup that a client is uploading for a restore."""
 
     name: str

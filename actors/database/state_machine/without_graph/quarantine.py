@@ -25,8 +25,10 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
-from dataclasses import asdict, dataclass, replace
 from typing import NoReturn
+
+from msgspec import Struct
+from msgspec.structs import asdict, replace
 
 from rayft.actors.base.errors import DAMAGED, DirectoryRefused, Restart
 from rayft.actors.database.rpc.peer_messages import ImageChunk, Note
@@ -46,8 +48,7 @@ _FILE = "diverged.json"
 _RESCUE = "rescue"
 
 
-@dataclass(frozen=True, slots=True)
-class DivergenceRecord:
+class DivergenceRecord(Struct, frozen=True):
     """The record of one divergence of this server's state, and of its repair in quarantine."""
 
     time: str  # when the divergence was detected

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from rayft.graph import gql
 from rayft.graph.cypher.expressions.labels import given_names, rows_by_names
@@ -26,8 +27,7 @@ from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 __all__ = ["Blueprint", "CreateOperator", "NodeTemplate", "RelationshipTemplate", "one_type"]
 
 
-@dataclass(frozen=True, slots=True)
-class NodeTemplate:
+class NodeTemplate(Struct, frozen=True):
     variable: str
     labels: tuple[str, ...]
     properties: PropertySource
@@ -49,8 +49,7 @@ class NodeTemplate:
             step.create_nodes(ids[rows], labels, part)
 
 
-@dataclass(frozen=True, slots=True)
-class RelationshipTemplate:
+class RelationshipTemplate(Struct, frozen=True):
     variable: str
     type: str
     source: str
@@ -76,8 +75,7 @@ class RelationshipTemplate:
             step.create_relationships(ids[rows], type, sources[rows], targets[rows], part)
 
 
-@dataclass(frozen=True, slots=True)
-class Blueprint:
+class Blueprint(Struct, frozen=True):
     """The nodes and relationships that are created for each input row."""
 
     nodes: tuple[NodeTemplate, ...]

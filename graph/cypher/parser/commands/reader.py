@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
 from itertools import pairwise, product
 from typing import TYPE_CHECKING, Final, NoReturn, TypeVar
+
+from msgspec import Struct
 
 from rayft.graph.cypher.parser.lexer import ANY_NAMES, Tokens, unescape_string
 from rayft.graph.cypher.parser.show import read_selection
@@ -24,8 +25,7 @@ _SELECTION: Final = ("YIELD", "WHERE", "RETURN")
 _IN_BARE_NAMES: Final = ANY_NAMES | {"INTEGER", "FLOAT", "BADNUMBER", "-", "."}
 
 
-@dataclass(frozen=True, slots=True)
-class Form:
+class Form(Struct, frozen=True):
     """The grammar of one command: its leading keywords, and a function that parses the rest.
 
     In ``keywords``, ``A|B`` is a choice, and ``[A|B]`` is optional. ``read`` parses what follows

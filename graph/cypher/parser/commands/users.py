@@ -30,6 +30,8 @@ import re
 from dataclasses import replace
 from typing import Final
 
+from msgspec import structs
+
 from rayft.graph.cypher.parser.commands.reader import CommandReader, Form
 from rayft.graph.cypher.parser.commands.roles import ROLE_FORMS
 from rayft.graph.cypher.syntax.commands import (
@@ -248,4 +250,4 @@ _FORMS: Final = (
         "SHOW PRIVILEGES [AS [REVOKE] COMMANDS]",
     ),
 )
-USER_FORMS: Final = (*(replace(form, secret=True) for form in _FORMS), *ROLE_FORMS)
+USER_FORMS: Final = (*(structs.replace(form, secret=True) for form in _FORMS), *ROLE_FORMS)

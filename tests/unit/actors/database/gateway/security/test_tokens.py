@@ -14,6 +14,7 @@ import jwt
 import neo4j
 import pytest
 from bolt_cluster import BoltCluster
+from msgspec import structs
 from neo4j.auth_management import AuthManagers, ExpiringAuth
 from neo4j.exceptions import AuthError, Forbidden, TokenExpired
 from structlog.testing import CapturingLogger
@@ -213,7 +214,7 @@ def cluster(running: Issuer) -> Iterator[BoltCluster]:
 def expire_logins(cluster: BoltCluster) -> None:
     def expire() -> None:
         for client in cluster.routers[1].clients.values():
-            client.login = replace(client.login, expires=0.0)
+            client.login = structs.replace(client.login, expires=0.0)
 
     cluster.do(expire)
 
