@@ -6,8 +6,6 @@ and decoded without arrays. Each class means the same as a columnar operation wi
 the same bytes in ``write_set_codec.py``.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from msgspec import Struct

@@ -5,8 +5,6 @@ directory of databases, and computes the records to store or drop. Only that res
 log.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from enum import Enum

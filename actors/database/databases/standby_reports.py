@@ -5,8 +5,6 @@ the command are both lost, and a restarted command knows which source it has fol
 also updates the standby's job, which status and metrics show (``jobs/implied.py``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Final, TypeAlias

@@ -3,8 +3,6 @@
 Fields are serialized by position, so append new ones, with defaults.
 """
 
-from __future__ import annotations
-
 from typing import TypeAlias
 
 from msgspec import Struct

@@ -4,8 +4,6 @@ Records are part of the replicated state. Their times are *stamps*: readings of 
 clock, in milliseconds since 1970. Stamps are only shown. Every decision takes an ``Age`` instead.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Mapping
 from typing import Final, TypeAlias

@@ -5,8 +5,6 @@ The *coordinator* is the process that runs the statement, and a
 so append new ones, with defaults.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from msgspec import Struct

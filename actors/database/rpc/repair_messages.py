@@ -1,7 +1,5 @@
 """The notes by which servers repair each other's files (``server/repair/``)."""
 
-from __future__ import annotations
-
 from typing import Annotated, TypeAlias
 
 from msgspec import Meta, Struct

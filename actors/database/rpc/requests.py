@@ -7,8 +7,6 @@ defaults. A new field therefore needs a default under which the request means wh
 ``replies.py`` has the answers.
 """
 
-from __future__ import annotations
-
 from msgspec import Struct
 
 from rayft.actors.database.auth.users import CLUSTER
