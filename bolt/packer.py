@@ -42,12 +42,8 @@ _write_f64 = Struct(">bd").pack
 _M16, _M32, _M64, _MFLOAT = 0xC9 - 256, 0xCA - 256, 0xCB - 256, 0xC1 - 256
 
 
-def _small_int(value: int) -> bytes:
-    if -0x10 <= value < 0x80:
-        return bytes((value & 0xFF,))
-    if value < 0:
-        return bytes((0xC8, value & 0xFF))
-    return _write_i16(_M16, value)
+def _one_byte_int(value: int) -> bytes:
+    return bytes((value & 0xFF,) if value >= -0x10 else (0xC8, value & 0xFF))
 
 
 def _header(tiny: int | None, first: int, size: int) -> bytes:
@@ -64,7 +60,10 @@ def _header(tiny: int | None, first: int, size: int) -> bytes:
     )
 
 
-_SMALL_INTS = tuple(_small_int(value) for value in range(_INT_LOW, _INT_HIGH))
+_SMALL_INTS = (
+    *map(_one_byte_int, range(_INT_LOW, 0x80)),
+    *map(partial(_write_i16, _M16), range(0x80, _INT_HIGH)),
+)
 _STRING_HEADERS = tuple(_header(0x80, 0xD0, size) for size in range(0x100))
 _LIST_HEADERS = tuple(_header(0x90, 0xD4, size) for size in range(0x100))
 _MAP_HEADERS = tuple(_header(0xA0, 0xD8, size) for size in range(0x100))
