@@ -43,7 +43,7 @@ class PartWorkers(Workers, Protocol):
         """A ``View`` that all servers can provide, for a parallel read (``parts/exchange.py``)."""
 
 
-@dataclass(frozen=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True, eq=False, repr=False)
 class Runtime:
     run_reads: Callable[[Task], None]  # runs a task in a query thread
     query_load: Callable[[], Load] = Load

@@ -57,7 +57,7 @@ class ServerLinks(Protocol):
     ) -> None: ...
 
 
-@dataclass(frozen=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True, eq=False, repr=False)
 class ServerEnvironment(Runtime):
     """The effects that a server needs besides disk and network: clocks, threads, callbacks.
 

@@ -55,9 +55,10 @@ class FallibleStep(Step):
     remainder: Remainder | None = field(default=None, compare=False, repr=False, kw_only=True)
 
 
-@dataclass(frozen=True, slots=True)
 class Argument(Plan):
     """The leaf that yields the rows which an outer plan passes in."""
+
+    __slots__ = ()
 
 
 def _plan_fields(kind: type[Plan]) -> tuple[str, ...]:

@@ -88,5 +88,7 @@ class HashJoin(FallibleStep):
 
 @dataclass(frozen=True, slots=True)
 class Union(Plan):
+    """Yields the rows of all ``parts``, with the columns ``names``."""
+
     parts: tuple[Plan, ...]
     names: tuple[str, ...]

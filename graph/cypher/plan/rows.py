@@ -10,6 +10,8 @@ from rayft.graph.cypher.syntax import Expression
 
 @dataclass(frozen=True, slots=True)
 class Filter(FallibleStep):
+    """Keeps the rows for which ``predicate`` is true."""
+
     predicate: Expression
     timing: Timing = Timing.WRITTEN
 
@@ -54,6 +56,8 @@ class AggregateItem:
 
 @dataclass(frozen=True, slots=True)
 class Aggregation(Step):
+    """Groups the rows by ``keys``, and computes the ``aggregates`` of each group."""
+
     keys: tuple[tuple[str, Expression], ...]
     aggregates: tuple[AggregateItem, ...]
 
@@ -114,6 +118,7 @@ class ProcedureCall(Step):
     yields: tuple[tuple[str, str], ...]
 
 
-@dataclass(frozen=True, slots=True)
 class WritingCall(ProcedureCall):
     """CALL of a procedure that changes the graph."""
+
+    __slots__ = ()

@@ -15,12 +15,16 @@ from rayft.graph.storage.index.ranges import RangeShape
 
 @dataclass(frozen=True, slots=True)
 class AllNodesScan(Step):
+    """Binds ``variable`` to each node."""
+
     variable: str
     equal: tuple[str, Expression] | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class NodeLabelScan(Step):
+    """Binds ``variable`` to each node that has ``label``."""
+
     variable: str
     label: str
     equal: tuple[str, Expression] | None = None

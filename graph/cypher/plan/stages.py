@@ -17,6 +17,7 @@ class Stages(Plan):
     parts: tuple[Plan, ...]
 
 
-@dataclass(frozen=True, slots=True)
 class PreviousStage(Plan):
     """The leaf that yields the output rows of the previous stage."""
+
+    __slots__ = ()

@@ -30,9 +30,10 @@ class Apply(Step):
     is_clause: bool = False
 
 
-@dataclass(frozen=True, slots=True)
 class RowOrder(Step):
     """Sorts the rows of an inner plan by the outer row that they belong to."""
+
+    __slots__ = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -76,6 +76,8 @@ class Update(Step):
 
 @dataclass(frozen=True, slots=True)
 class Delete(Step):
+    """Deletes the entities and paths that the ``expressions`` give."""
+
     expressions: tuple[Expression, ...]
     detach: bool
 

@@ -102,7 +102,7 @@ class IndexUse(Struct, frozen=True):
         return float(self.size / self.distinct ** (length / len(self.keys)))
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, eq=False, repr=False)
 class Statistics:
     """The counts and samples of the graph from which the planner estimates costs."""
 
@@ -156,7 +156,7 @@ def united(parts: list[PlannedQuery], *, distinct: bool, in_order: bool = False)
     return PlannedQuery(plan, names, scope)
 
 
-@dataclass
+@dataclass(eq=False, repr=False)
 class PlannerContext:
     """The state that is shared while one query is planned.
 

@@ -190,7 +190,7 @@ class EntityPart(Enum):
     FIXED = auto()  # a relationship's type and ends, which stay readable after its deletion
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, eq=False, repr=False)
 class Context:
     """The evaluation state of one run of a plan. Not shared between threads."""
 

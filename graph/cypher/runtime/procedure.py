@@ -42,7 +42,7 @@ _TYPES: dict[str, type | tuple[type, ...]] = {
 Rows = Iterable[tuple[Any, ...]]
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, eq=False, repr=False)
 class Call:
     """The context of a procedure call: the graph, the budget and the requested outputs.
 

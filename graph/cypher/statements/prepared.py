@@ -62,7 +62,7 @@ _EXECUTABLES_MAX = 32
 _RESTRICTIONS_MAX = 64
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, eq=False, repr=False)
 class Executable:
     """A plan for one state of the schema, ready to run."""
 
@@ -78,7 +78,7 @@ class Executable:
     division: Division | None = None
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, eq=False, repr=False)
 class _Plans:
     """The cached plans of one statement, for all users with the same access restrictions."""
 

@@ -24,6 +24,8 @@ class Clause:
 
 @dataclass(frozen=True, slots=True)
 class Match(Clause):
+    """``[OPTIONAL] MATCH patterns [WHERE predicate]``"""
+
     patterns: tuple[PathPattern, ...]
     where: Expression | None
     optional: bool
@@ -32,6 +34,8 @@ class Match(Clause):
 
 @dataclass(frozen=True, slots=True)
 class Unwind(Clause):
+    """``UNWIND source AS variable``"""
+
     source: Expression
     variable: str
     word: str = "UNWIND"
@@ -49,6 +53,8 @@ class ProjectionItem:
 
 @dataclass(frozen=True, slots=True)
 class SortItem:
+    """One sort key of ``ORDER BY``."""
+
     expression: Expression
     descending: bool
 
@@ -90,11 +96,15 @@ class With(Clause):
 
 @dataclass(frozen=True, slots=True)
 class Return(Clause):
+    """``RETURN projection``"""
+
     projection: Projection
 
 
 @dataclass(frozen=True, slots=True)
 class Create(Clause):
+    """``CREATE patterns``"""
+
     patterns: tuple[PathPattern, ...]
 
 
@@ -158,11 +168,15 @@ SetItem = SetProperty | SetDynamicProperty | SetProperties | AddToMap | SetLabel
 
 @dataclass(frozen=True, slots=True)
 class Set(Clause):
+    """``SET item, ...``"""
+
     items: tuple[SetItem, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class RemoveProperty:
+    """``REMOVE subject.key``"""
+
     subject: Expression
     key: str
     position: int = field(default=-1, compare=False, repr=False, kw_only=True)
@@ -179,6 +193,8 @@ class RemoveDynamicProperty:
 
 @dataclass(frozen=True, slots=True)
 class RemoveLabels:
+    """``REMOVE variable:Label``"""
+
     variable: str
     labels: tuple[str, ...]
     dynamic: tuple[Expression, ...] = ()
@@ -190,17 +206,23 @@ RemoveItem = RemoveProperty | RemoveDynamicProperty | RemoveLabels
 
 @dataclass(frozen=True, slots=True)
 class Remove(Clause):
+    """``REMOVE item, ...``"""
+
     items: tuple[RemoveItem, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Delete(Clause):
+    """``[DETACH] DELETE expression, ...``"""
+
     expressions: tuple[Expression, ...]
     detach: bool
 
 
 @dataclass(frozen=True, slots=True)
 class Merge(Clause):
+    """``MERGE pattern [ON CREATE SET ...] [ON MATCH SET ...]``"""
+
     pattern: PathPattern
     on_create: tuple[SetItem, ...]
     on_match: tuple[SetItem, ...]

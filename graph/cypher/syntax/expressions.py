@@ -51,6 +51,8 @@ class Parameter(Expression):
 
 @dataclass(frozen=True, slots=True)
 class Variable(Expression):
+    """A reference to the variable ``name``."""
+
     name: str
 
 
@@ -81,11 +83,15 @@ class Slice(Expression):
 
 @dataclass(frozen=True, slots=True)
 class ListLiteral(Expression):
+    """``[item, ...]``"""
+
     items: tuple[Expression, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class MapLiteral(Expression):
+    """``{key: value, ...}``, with the pairs in their written order."""
+
     items: tuple[tuple[str, Expression], ...]
 
 
@@ -204,9 +210,10 @@ class FunctionCall(Expression):
     distinct: bool = False
 
 
-@dataclass(frozen=True, slots=True)
 class CountStar(Expression):
     """The expression ``count(*)``."""
+
+    __slots__ = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -224,9 +231,10 @@ class Case(Expression):
     tests: bool = False
 
 
-@dataclass(frozen=True, slots=True)
 class CaseSubject(Expression):
     """A placeholder in a WHEN condition for the value of the enclosing CASE's subject."""
+
+    __slots__ = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,12 +21,15 @@ class LabelTerm:
 
 @dataclass(frozen=True, slots=True)
 class LabelName(LabelTerm):
+    """One label or relationship type, by its name."""
+
     name: str
 
 
-@dataclass(frozen=True, slots=True)
 class AnyLabel(LabelTerm):
     """The wildcard ``%``, which matches any node that has a label, and every relationship."""
+
+    __slots__ = ()
 
 
 @dataclass(frozen=True, slots=True)

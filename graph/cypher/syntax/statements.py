@@ -26,6 +26,8 @@ class Mode(Enum):
 
 @dataclass(frozen=True, slots=True)
 class SingleQuery:
+    """A sequence of clauses without UNION."""
+
     clauses: tuple[Clause, ...]
 
 

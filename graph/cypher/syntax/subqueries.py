@@ -50,6 +50,7 @@ class Foreach(Clause):
     clauses: tuple[Clause, ...]
 
 
-@dataclass(frozen=True, slots=True)
 class Finish(Clause):
     """FINISH: the query runs to its end and returns nothing."""
+
+    __slots__ = ()

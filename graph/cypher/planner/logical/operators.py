@@ -116,7 +116,6 @@ class PatternJoin(LogicalOperator):
         return self if name in found.reads else found
 
 
-@dataclass(frozen=True)
 class RecursiveJoin(PatternJoin):
     """A join whose pattern has a recursive expansion: a repeated step, or a search for paths."""
 
