@@ -52,6 +52,8 @@ class Scene:
         self._command += [f"{flags[name]}={v}" for name, v in self.workload.options.items()]
         self.sql = self._psycopg.connect(server.address, autocommit=True)
         self.sql.execute(";".join(self.workload.schema()))
+        # A partition without a TOAST table looks the same after TRUNCATE as after SET UNLOGGED.
+        self.sql.execute("ALTER TABLE orders ADD note text")
         self.followers = []
 
     def run(self, flag):
@@ -132,7 +134,7 @@ def test_the_graph_equals_a_fresh_import_after_kills(cluster, seed, faults):
         own = "MATCH (a:Account)-[:MINE]->(a) WHERE a.mine = a.id RETURN count(*)"
         assert db.query(own).single()[0] == ACCOUNTS
         if faults == SHORT:  # none of these faults needs a refresh, which would hide a mistake
-            assert not any("refreshing" in one.output for one in scene.followers)
+            assert not [one.output for one in scene.followers if "refreshing" in one.output]
         for follower in scene.followers:
             follower.wait_for(BEGUN)
             assert follower.stop(signal.SIGTERM) == 0, follower.output
