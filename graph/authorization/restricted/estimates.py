@@ -87,7 +87,9 @@ class _ViewEstimates:
         return self._sample(RELATIONSHIP, type)[1] if counts is None else counts[0]
 
     def _shows_all(self, index: IndexInfo) -> bool:
-        """Whether each entry of an index is known to be visible."""
+        """Whether the stored counts of an index are known to cover only visible entries."""
+        if not self._root.serving_index(index).ordered:
+            return False  # its size is bounded by the number of values under all labels
         visible = self._view._visible
         of_nodes = index.entity == NODE
         if any(visible.rules.key(key, of_nodes) is not None for key in index.top_keys):

@@ -14,7 +14,7 @@ from msgspec import Struct, field
 
 from rayft.graph.authorization.privileges import Restrictions
 from rayft.graph.authorization.restricted.estimates import counts_of
-from rayft.graph.authorization.restricted.view import rules_by_data
+from rayft.graph.authorization.restricted.view import rules_by_data, stored_root
 from rayft.graph.cypher.planner.context import Way
 from rayft.graph.cypher.runtime.grouping import value_counts
 from rayft.graph.storage.reading.interface import GraphReads
@@ -47,7 +47,7 @@ _RUN_IDS, _RUNS, _RUNS_WANTED = 32, 128, 8
 _KEPT_RELATIONSHIPS_MIN = 10_000  # drawn: 0..16
 _KEPT_ARRAYS_MAX = 128
 _KEPT_NUMBERS_MAX = 4_096
-# The maximum number of caches for one graph. Users with equal restrictions share one.
+# The maximum number of a graph's caches for restricted users. Equal restrictions share one.
 _KEPT_VIEWS_MAX = 8  # drawn: 1..2
 # The cache is also discarded when an underlying count changes by more than 1 / _DRIFT_PARTS.
 _DRIFT_PARTS = 128
@@ -58,7 +58,10 @@ _OPPOSITE = {"out": "in", "in": "out", "both": "both"}
 
 
 class _Known(Struct):
-    """Cached sample results, with the graph, label and type counts at which they were taken."""
+    """Cached sample results, with the graph, label and type counts at which they were taken.
+
+    ``labels`` and ``types`` include hidden entities. They decide only when to sample again.
+    """
 
     counts: tuple[int, ...]
     labels: dict[str, int] = field(default_factory=dict)
@@ -95,11 +98,11 @@ def _known_of(root: GraphReads) -> _Known:
     counts = counted.node_count, root.next_node_id, relationships, root.next_relationship_id
     caches = _KNOWN.setdefault(root.type_names, {})
     known = caches.get(restrictions)
-    if known is None or not known.holds_for(counted, counts):
-        if known is None and len(caches) >= _KEPT_VIEWS_MAX:
-            caches.clear()
+    if known is None or not known.holds_for(stored_root(root), counts):
         known = _Known(counts)
         caches[restrictions] = known
+        for oldest in [key for key in list(caches) if key is not None][:-_KEPT_VIEWS_MAX]:
+            caches.pop(oldest, None)
     return known
 
 
@@ -278,7 +281,7 @@ class Sample:
 
     def _degrees_of(self, nodes: IntArray, types: tuple[str, ...], direction: str) -> IntArray:
         for name in types if self._known.counts else ():
-            self._known.types.setdefault(name, counts_of(self._root).type_count(name))
+            self._known.types.setdefault(name, stored_root(self._root).type_count(name))
         if not len(nodes):
             return nodes
         sides = [self._root.degree(nodes, side, types or None) for side in _SIDES[direction]]
@@ -287,7 +290,7 @@ class Sample:
     def _noted(self, label: str) -> str:
         """Record that the samples depend on this label's count, and return the label."""
         if self._known.counts:
-            self._known.labels.setdefault(label, counts_of(self._root).label_count(label))
+            self._known.labels.setdefault(label, stored_root(self._root).label_count(label))
         return label
 
     def _of(self, label: str | None) -> IntArray:

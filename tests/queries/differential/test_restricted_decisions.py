@@ -44,7 +44,7 @@ FAULTS = [
     (Visibility, "shows_all", "hidden.counts.keys()", "set()"),
     (Visibility, "hides_among", "rule.allows((name,))", "rule.may_allow(name)"),
     (Visibility, "nodes", "mask | own.mask(ids)", "mask"),
-    (RestrictedReads, "_type_counts", "is_split or ", ""),
+    (RestrictedReads, "_known_type_counts", "visible.splits_types()", "False"),
     (RestrictedRoot, "counted_property", "self._hidden_count(label) != 0", "False"),
     (RestrictedRoot, "counted_property", "self._visible.rules.key(key, True)", "None"),
     (RestrictedRoot, "flat_adjacency", "self._visible.shows_all(types)", "True"),

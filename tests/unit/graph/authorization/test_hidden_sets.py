@@ -15,6 +15,7 @@ from rayft.graph.authorization.restricted.view import RestrictedRoot, restricted
 from rayft.graph.cypher.planner import samples
 from rayft.graph.storage.adjacency import topology
 from rayft.graph.storage.cells import value_codes
+from rayft.graph.storage.schema import TEXT
 from rayft.graph.storage.write_set import WriteSet
 from tests.unit.graph.engine_support import Graph
 
@@ -141,3 +142,26 @@ def test_a_transaction_that_sees_its_own_hidden_nodes_shares_no_sample(monkeypat
     assert samples.Sample(writer.root).degree(*way) == 201 / 300
     reader = restricted(graph.root, NO_SECRET_DOCS, writes=False)
     assert samples.Sample(reader).degree(*way) == 200 / 300
+
+
+@pytest.mark.undrawn
+def test_the_estimated_size_of_a_text_index_counts_no_value_of_a_hidden_label(monkeypatch):
+    monkeypatch.setattr(hidden, "_READ_IDS", 100_000)
+    root = Graph(
+        *_DATA,
+        "MATCH (n:User) WHERE n.i < 10 SET n.mail = 'u' + n.i",
+        "MATCH (n:Doc {level: 1}) SET n.mail = 'hidden'",
+        "CREATE TEXT INDEX FOR (n:User) ON n.mail",
+    ).root.fork()
+    counts = estimates.counts_of(restricted(root, NO_SECRET_DOCS, writes=False))
+    assert counts.index_size(root.find_index("User", ("mail",), TEXT)) == 10
+
+
+@pytest.mark.undrawn
+def test_many_restrictions_displace_only_each_others_samples(monkeypatch):
+    monkeypatch.setattr(samples, "_KEPT_RELATIONSHIPS_MIN", 0)
+    root = Graph(*_DATA).root.fork()
+    every = [_without_keys(f"key{number}") for number in range(20)]
+    for restrictions in (None, *every):
+        samples.Sample(restricted(root, restrictions, writes=False))
+    assert [*samples._KNOWN[root.type_names]] == [None, *every[-samples._KEPT_VIEWS_MAX :]]
