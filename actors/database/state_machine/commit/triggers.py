@@ -36,6 +36,7 @@ from rayft.actors.database.execution.context import (
 from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.failures import for_client
 from rayft.actors.database.execution.memory_pool import MemoryPool
+from rayft.actors.database.execution.needs import rights_for
 from rayft.actors.database.execution.projections import caller_of
 from rayft.actors.database.execution.state_parts import pending_bytes
 from rayft.actors.database.execution.statement_context import StatementContext
@@ -366,7 +367,7 @@ class Firer:
     ) -> WriteSet:
         own, body = fired.context, body_of(fired.trigger.definition)
         prepared = own.engine.prepare(body.text)
-        self._binder.bind(own, prepared)
+        self._guard.check_rights(own.user, own.database, rights_for(prepared))
         work = own.new_transaction(root, context.database.ids, explicit=is_partial, shared=False)
         parameters = body.parameters(fired.events, work.root, client_metadata(fired.metadata))
         for _ in work.run(prepared, parameters).chunks():
