@@ -465,6 +465,9 @@ def check_seed(
     for texts in given_texts or _random_transactions(random, procedures):
         searches = any(name in texts[0] for name in searched)
         wanted = _run(other, copies[searches], texts, limits)
+        if wanted.writes:
+            # A first run may use up ids in a batch that it gives up, and the user's is a second.
+            wanted = _run(other, copies[searches], texts, limits)
         _run(engine, root, texts, limits)  # what this leaves in caches must not reach the user
         got = _run(engine, root, texts, structs.replace(limits, restrictions=restrictions))
         try:
