@@ -211,7 +211,7 @@ def _differing(old: Vector, new: Vector) -> BoolArray:
         differs |= is_open & (old.data != new.data)
     else:
         differs |= is_open & _surely_differing(old, new)
-        rows = np.flatnonzero(is_open & ~differs)
+        rows = np.flatnonzero(is_open & ~differs & ~_surely_equal(old, new))
         differs[rows] = list(map(differ, boxed(old.take(rows)), boxed(new.take(rows))))
     return differs
 
@@ -229,3 +229,13 @@ def _surely_differing(old: Vector, new: Vector) -> BoolArray:
             columns = [DAY] if new.type is TemporalType.DATE else columns
             differs = (old.cells[:, columns] != new.cells[:, columns]).any(axis=1)
     return differs
+
+
+def _surely_equal(old: Vector, new: Vector) -> BoolArray:
+    """Mark the rows that are seen to be equal without building their values. Nulls are ignored."""
+    if isinstance(old, TemporalVector) and isinstance(new, TemporalVector) and old.type is new.type:
+        both = concat_values([old, new])  # this gives the zones of both the same numbers
+        if isinstance(both, TemporalVector):
+            are_equal: BoolArray = (both.cells[: len(old)] == both.cells[len(old) :]).all(axis=1)
+            return are_equal
+    return np.zeros(len(new), np.bool_)
