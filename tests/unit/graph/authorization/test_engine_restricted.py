@@ -128,6 +128,7 @@ def test_only_these_modules_look_behind_a_view():
         "neighbours",  # for the state and the cost of a copy, which it reads through the view
         "prepared",  # for when to plan again
         "procedure_writes",  # as "batches", for the log of its pending writes
+        "samples",  # for when to sample again; the samples come from the view
         "statement_writer",  # for the memory that a write takes
         "stored",  # for the counts by which a search chooses its method
         "transaction",  # for changes of the schema, and for the fork that becomes the head
