@@ -59,7 +59,7 @@ _CONDITIONS = {
     ("k", "=", 2, False): [2],
     ("k", "=", 2.0, True): [0, 1],
     ("k", "IS NULL", None, False): [None],
-    ("i", "<", 3, True): range(3, 15),
+    ("i", "<", 3, True): range(3, 100),
     ("s", "IN", ("a", "ab", ""), False): ["a", "ab", ""],
     ("s", ">", 1, True): [],
     ("w", ">=", 1, False): [1, 2, 3],
