@@ -127,13 +127,17 @@ class Servers:
         data = encode_requests(requests)
         began = time.process_time()
         leader.dispatcher.submit(7, decode_requests(data))
-        self._turn(began)
-        for _ in requests:  # on a busy host, a turn may take only one of them
-            if leader.machine.writer.waiting_count:
-                self._turn(time.process_time())
-        replies = [reply for data in leader.sent for reply in decode_replies(data)]
-        leader.sent.clear()
-        assert len(replies) == sum(type(request) is not Release for request in requests)
+        expected = sum(type(request) is not Release for request in requests)
+        replies: list[Reply] = []
+        # On a busy host, a turn may take only one request, and treat it as a long write.
+        for _ in range(3 * len(requests) + 1):
+            self._turn(began)
+            replies += [reply for data in leader.sent for reply in decode_replies(data)]
+            leader.sent.clear()
+            if len(replies) >= expected:
+                break
+            began = time.process_time()
+        assert len(replies) == expected
         assert all(reply.status is Status.DONE for reply in replies), replies
         return replies
 
