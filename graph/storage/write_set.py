@@ -15,7 +15,7 @@ Arrays and vectors handed in are kept, not copied: the caller must not change th
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import chain, filterfalse
 from operator import is_not
 from typing import Any, NamedTuple, TypeGuard
@@ -362,16 +362,7 @@ class WriteSet:
 
     def copy(self) -> WriteSet:
         """A write set with the same steps, to which others can be appended."""
-        return WriteSet(
-            self.steps.copy(),
-            self.merged.copy(),
-            self.capture,
-            self.log_settings,
-            self.projections,
-            self.triggers,
-            self.is_checked,
-            self.allows_nested,
-        )
+        return replace(self, steps=self.steps.copy(), merged=self.merged.copy())
 
     # one entity
 
