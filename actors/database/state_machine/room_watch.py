@@ -1,7 +1,7 @@
 """Tracks free disk space and memory, so that the leader refuses writes before either runs out.
 
-Every server reports its free space to the leader twice a second. Reads continue during any
-shortage, and writes resume as soon as there is room again.
+Every server reports its free space to the leader twice a second, and when the leader changes. Reads
+continue during any shortage, and writes resume as soon as there is room again.
 
 *Disks.* A log that cannot be written ends the process. So a leader refuses new data while its own
 disk has less than ``limits.DISK_FREE_BYTES_MIN`` left, or while the servers with room form no
@@ -170,11 +170,14 @@ class RoomWatch:
         elif was_full and not own.disk_full:
             log.info("the disk has room again", free_bytes=own.disk_free)
         self._log_memory(now)
+        self._update_refusals()
+        return [disk, memory] if has_graph else [disk]
+
+    def _update_refusals(self) -> None:
         leads = bool(self._progress.leading_term)
         self.disk_refusal = self._disk_refusal() if leads else None
         is_full = leads and any(room.memory_full for _, room in self._voters())
         self._pool.refusing = is_full or bool(self.disk_refusal)
-        return [disk, memory] if has_graph else [disk]
 
     def _log_memory(self, now: float) -> None:
         troubles = {s: text for s, r in self._rooms.items() if (text := r.memory_trouble(now))}
@@ -187,6 +190,7 @@ class RoomWatch:
     @confined_to(MACHINE)
     def on_report(self, peer: int, report: DiskRoom | MemoryRoom) -> None:
         self._rooms.setdefault(peer, _FreeSpace()).update(report, self._clock())
+        self._update_refusals()
 
     def _voters(self) -> list[tuple[int, _FreeSpace]]:
         """The id and free space of this server, and of each voter that has reported lately."""

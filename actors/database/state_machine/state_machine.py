@@ -180,9 +180,8 @@ class StateMachine:
         """Have SHOW SERVERS show what needs attention here, but leaves the server fit to serve."""
         before = self._findings
         self._findings = about_indexes + self.executor.binder.function_notes()
-        is_follower = self.replica.soft_state.leader != self.host.server_id
         # A leader of release 0.9.0 would show this report in place of the damage.
-        if (before or self._findings) and is_follower and not self.damage:
+        if (before or self._findings) and not self.damage:
             notes = tuple(_stuck_notes(self._findings.copy()))
             self._tell_leader(DamageReport(notes, are_findings=True))
 
@@ -326,6 +325,7 @@ class StateMachine:
             self.commands.migration = None
         if state.leader != before.leader:
             self.reading.leader_changed()
+            self._look_at_room_for_new_leader()
 
     @confined_to(MACHINE)
     def proposal_refused(self, token: int, reason: RefusalReason) -> None:
@@ -340,6 +340,7 @@ class StateMachine:
         if replica.soft_state.role is Role.LEADER and not replica.leading_term:
             replica.lead(term)
             log.info("elected leader", term=term, applied=replica.applied_index)
+            self._look_at_room_for_new_leader()
             if replica.cluster_id:
                 self._raise_format()  # in the log of an earlier release, writes wait for this
             self._name_cluster()
@@ -457,8 +458,7 @@ class StateMachine:
     def want_views(self, wanted: ViewsWanted) -> None:
         """Ask this server and the leader to retain the snapshots that reader processes need."""
         self.on_peer_note(self.host.server_id, wanted)
-        if self.replica.soft_state.leader != self.host.server_id:
-            self._tell_leader(wanted)
+        self._tell_leader(wanted)
 
     @confined_to(MACHINE)
     def ask_for_entry(self, index: int) -> None:
@@ -477,9 +477,17 @@ class StateMachine:
             log.warning("another server, whose disk has room, is to lead", servers=successors)
             self.host.post(TransferLeadership(NOBODYS_TOKEN, among=successors))
 
+    def _look_at_room_for_new_leader(self) -> None:
+        """A new leader has no reports, so it would accept any write until the next sweep."""
+        # A server alone waits for that sweep. Short programs rely on it where a disk is small.
+        if len(self.host.voters()) > 1:
+            self._look_at_room()
+
     def _tell_leader(self, note: Note) -> None:
-        if self.replica.soft_state.leader:
-            self.host.post(SendNote(self.replica.soft_state.leader, note))
+        """Send a note to the leader, if that is another server."""
+        leader = self.replica.soft_state.leader
+        if leader not in (0, self.host.server_id):
+            self.host.post(SendNote(leader, note))
 
     def _compare_digests(self) -> None:
         """Report this server's digest, or as the leader drive the comparison forward."""

@@ -110,6 +110,11 @@ class Operator:
         wanted = [["online"], [status], ["online"]]
         eventually(lambda: self.run("SHOW GROUPS YIELD status") == wanted, status, START_SECONDS)
 
+    def full_disks(self):
+        """The servers of group 1 whose disks its leader knows to be full."""
+        notes = self.until_it_works("SHOW SERVERS YIELD id, note", "system@1")
+        return [server for server, note in notes if "disk is nearly full" in (note or "")]
+
     def problems(self):
         """The groups of which `rayft status` reports problems."""
         with redirect_stdout(io.StringIO()) as output:
@@ -260,6 +265,8 @@ def test_a_group_is_paused_cut_off_filled_and_destroyed(tmp_path):
 
         for host in others:
             fill_disk(host)
+        # Until both disks are known to be full, a full leader may hand over to accept writes.
+        eventually(lambda: operator.full_disks() == [2, 3], "both report", START_SECONDS)
         operator.check("filled", "full")
         for host in others:
             host.free_disk()

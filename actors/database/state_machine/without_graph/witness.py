@@ -84,6 +84,7 @@ class WitnessMachine(LogOnlyMachine):
         if state.role is Role.LEADER and self.replica.soft_state.role is not Role.LEADER:
             log.info("leads to bring another server up to date", term=state.term)
         super().role_changed(state)
+        self._report_room()  # a new leader has no reports yet
 
     def apply(self, entries: Sequence[Entry]) -> None:
         for entry in entries:
@@ -107,11 +108,14 @@ class WitnessMachine(LogOnlyMachine):
             self.room.on_report(peer, note)
 
     def sweep(self, now: float) -> None:
+        self._report_room()
+        if self._leader and self._fetch is not None:
+            self._fetch.sweep(self._leader, now)
+
+    def _report_room(self) -> None:
         (report,) = self.room.look(has_graph=False)
         if self._leader:
             self.host.post(SendNote(self._leader, report))
-            if self._fetch is not None:
-                self._fetch.sweep(self._leader, now)
 
     # ----------------------------------------------------------------- snapshots
 

@@ -13,8 +13,9 @@ from rayft.actors.base.errors import DiskFailure
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Begin, Commit, Outcome, Run, Settle
 from rayft.actors.database.server.mailbox import Mailbox
+from rayft.actors.database.state_machine.events import NOBODYS_TOKEN
 from rayft.actors.database.storage.disk import FileDisk
-from rayft.actors.raft.messages import Tick
+from rayft.actors.raft.messages import Tick, TransferLeadership
 from rayft.actors.raft.ready import Role
 from rayft.bolt.status import MEMORY_POOL_OUT_OF_MEMORY
 from rayft.graph.storage.digest import digest
@@ -206,6 +207,21 @@ def test_full_disks_of_others_count_when_they_are_a_majority(full: int, refused:
         server.disk.free = 1 << 40
     cluster.pass_time(2.0)  # less than an old word would count
     assert cluster.write("CREATE (:N)").status is Status.DONE
+
+
+@pytest.mark.parametrize("is_own_disk_full", [False, True])
+def test_a_new_leader_refuses_writes_before_the_next_periodic_reports(is_own_disk_full) -> None:
+    cluster = LittleCluster()
+    cluster.write("CREATE (:N)")
+    old, (new, other) = cluster.leader(), followers(cluster)
+    for server in [old, other, new] if is_own_disk_full else [old, other]:
+        server.disk.free = FULL
+    old.machine.host.post(TransferLeadership(NOBODYS_TOKEN, among=(new.id,)))
+    cluster.settle()
+    assert new.leads
+    reply = cluster.write("CREATE (:N)")
+    assert reply.status is Status.FAILED
+    assert b"is nearly full" in reply.body
 
 
 def test_a_log_that_cannot_be_written_ends_the_process_and_loses_nothing() -> None:
