@@ -151,14 +151,14 @@ class RoomWatch:
     # ----------------------------------------------------------------- reports
 
     @confined_to(MACHINE)
-    def look(self, has_graph: bool) -> list[DiskRoom | MemoryRoom]:
+    def look(self, *, with_memory: bool) -> list[DiskRoom | MemoryRoom]:
         """Measure this server's free disk and memory, and return its reports for the leader."""
         own, now, measured = self._own, self._clock(), self._pool.measured
         was_full = own.disk_full
         disk = DiskRoom(self._host.free_bytes())
         memory = MemoryRoom(measured.data_bytes, measured.limit_bytes, measured.index)
         own.update(disk, now)
-        if has_graph:
+        if with_memory:
             own.update(memory, now)
         self._rooms = {
             s: room for s, room in self._rooms.items() if now - room.when < HEARD_SECONDS
@@ -171,7 +171,7 @@ class RoomWatch:
             log.info("the disk has room again", free_bytes=own.disk_free)
         self._log_memory(now)
         self._update_refusals()
-        return [disk, memory] if has_graph else [disk]
+        return [disk, memory] if with_memory else [disk]
 
     def _update_refusals(self) -> None:
         leads = bool(self._progress.leading_term)
@@ -349,7 +349,8 @@ class RoomWatch:
         """The servers that may take over from this leader, if its disk is nearly full.
 
         A majority must have room, and a successor must have reported room since this disk became
-        full, because both may use the same disk.
+        full, because both may use the same disk. It needs the room at which writes resume, or else
+        it may count itself as full, and hand the leadership back.
         """
         if not self._own.disk_full:
             return ()
@@ -363,6 +364,7 @@ class RoomWatch:
             if peer not in self._host.witnesses()
             and peer in self._rooms
             and self._rooms[peer].when > self._disk_full_since
+            and self._rooms[peer].disk_free >= limits.DISK_FREE_BYTES_MIN * ROOM_PART
         )
 
 

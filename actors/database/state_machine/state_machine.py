@@ -325,7 +325,7 @@ class StateMachine:
             self.commands.migration = None
         if state.leader != before.leader:
             self.reading.leader_changed()
-            self._look_at_room_for_new_leader()
+            self._report_room_to_new_leader()
 
     @confined_to(MACHINE)
     def proposal_refused(self, token: int, reason: RefusalReason) -> None:
@@ -340,7 +340,7 @@ class StateMachine:
         if replica.soft_state.role is Role.LEADER and not replica.leading_term:
             replica.lead(term)
             log.info("elected leader", term=term, applied=replica.applied_index)
-            self._look_at_room_for_new_leader()
+            self._report_room_to_new_leader()
             if replica.cluster_id:
                 self._raise_format()  # in the log of an earlier release, writes wait for this
             self._name_cluster()
@@ -397,7 +397,8 @@ class StateMachine:
         self.expiry.sweep(now)
         self.writer.firer.sweep(now)
         self._compare_digests()
-        self._look_at_room()
+        self._report_room()
+        self._hand_over_if_full()
         self._transactions.sweep(now)
         self.executor.sweep(now, self.writer.waits_since)
         self.executor.renew_views(self._newest_view)
@@ -468,20 +469,21 @@ class StateMachine:
         else:
             self._tell_leader(EmptyEntryWanted(index))
 
-    def _look_at_room(self) -> None:
-        reports = self.room.look(has_graph=True)
-        if not self.replica.leading_term:
-            for report in reports:
-                self._tell_leader(report)
-        elif successors := self.room.successors():
-            log.warning("another server, whose disk has room, is to lead", servers=successors)
-            self.host.post(TransferLeadership(NOBODYS_TOKEN, among=successors))
+    def _report_room(self, *, with_memory: bool = True) -> None:
+        for report in self.room.look(with_memory=with_memory):
+            self._tell_leader(report)
 
-    def _look_at_room_for_new_leader(self) -> None:
+    def _report_room_to_new_leader(self) -> None:
         """A new leader has no reports, so it would accept any write until the next sweep."""
         # A server alone waits for that sweep. Short programs rely on it where a disk is small.
         if len(self.host.voters()) > 1:
-            self._look_at_room()
+            is_measured = self._memory.measured.data_bytes > 0
+            self._report_room(with_memory=is_measured)
+
+    def _hand_over_if_full(self) -> None:
+        if self.replica.leading_term and (successors := self.room.successors()):
+            log.warning("another server, whose disk has room, is to lead", servers=successors)
+            self.host.post(TransferLeadership(NOBODYS_TOKEN, among=successors))
 
     def _tell_leader(self, note: Note) -> None:
         """Send a note to the leader, if that is another server."""

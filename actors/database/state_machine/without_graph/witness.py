@@ -113,7 +113,7 @@ class WitnessMachine(LogOnlyMachine):
             self._fetch.sweep(self._leader, now)
 
     def _report_room(self) -> None:
-        (report,) = self.room.look(has_graph=False)
+        (report,) = self.room.look(with_memory=False)
         if self._leader:
             self.host.post(SendNote(self._leader, report))
 

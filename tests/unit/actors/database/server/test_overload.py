@@ -179,6 +179,19 @@ def test_servers_that_share_a_full_disk_hand_over_to_nobody() -> None:
     assert cluster.leader().core.term == term
 
 
+def test_servers_whose_disks_have_barely_recovered_do_not_hand_over_in_a_circle() -> None:
+    cluster = LittleCluster()
+    cluster.write("CREATE (:N)")
+    for free in (FULL, limits.DISK_FREE_BYTES_MIN + 1):
+        for server in cluster.servers.values():
+            server.disk.free = free
+        cluster.pass_time(1.0)
+    cluster.leader().die()
+    term = cluster.leader().core.term
+    cluster.pass_time(5.0)
+    assert cluster.leader().core.term == term
+
+
 def test_a_transaction_that_finds_the_disk_full_is_gone_and_its_outcome_can_be_asked() -> None:
     cluster = LittleCluster()
     begun = cluster.submit(Begin, idempotency_key=b"t")

@@ -83,7 +83,7 @@ def recipe(ending, folder, site):
 def set_free(site, group, free_bytes):
     server = site.groups[group].servers[1]
     server.disk.free_bytes = lambda: limits.DISK_FREE_BYTES_MIN + free_bytes
-    site.do(lambda: server.machine.room.look(True))
+    site.do(lambda: server.machine.room.look(with_memory=True))
 
 
 def group_of(site, name):
