@@ -173,6 +173,15 @@ class RoomWatch:
         self._update_refusals()
         return [disk, memory] if with_memory else [disk]
 
+    @confined_to(MACHINE)
+    def begin_leading(self) -> None:
+        """Judge this server's disk without hysteresis, as a new leader judges those of its peers.
+
+        Otherwise each could see room only at the others, and hand the leadership on in a circle.
+        """
+        own = self._own
+        own.disk_full = own.disk_full and own.disk_free < limits.DISK_FREE_BYTES_MIN
+
     def _update_refusals(self) -> None:
         leads = bool(self._progress.leading_term)
         self.disk_refusal = self._disk_refusal() if leads else None
@@ -349,8 +358,7 @@ class RoomWatch:
         """The servers that may take over from this leader, if its disk is nearly full.
 
         A majority must have room, and a successor must have reported room since this disk became
-        full, because both may use the same disk. It needs the room at which writes resume, or else
-        it may count itself as full, and hand the leadership back.
+        full, because both may use the same disk.
         """
         if not self._own.disk_full:
             return ()
@@ -364,7 +372,6 @@ class RoomWatch:
             if peer not in self._host.witnesses()
             and peer in self._rooms
             and self._rooms[peer].when > self._disk_full_since
-            and self._rooms[peer].disk_free >= limits.DISK_FREE_BYTES_MIN * ROOM_PART
         )
 
 

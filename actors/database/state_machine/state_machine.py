@@ -340,6 +340,7 @@ class StateMachine:
         if replica.soft_state.role is Role.LEADER and not replica.leading_term:
             replica.lead(term)
             log.info("elected leader", term=term, applied=replica.applied_index)
+            self.room.begin_leading()
             self._report_room_to_new_leader()
             if replica.cluster_id:
                 self._raise_format()  # in the log of an earlier release, writes wait for this

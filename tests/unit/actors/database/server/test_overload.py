@@ -155,10 +155,13 @@ def test_a_nearly_full_disk_refuses_writes_and_serves_reads() -> None:
     assert leader.machine.health == ""
 
 
-def test_a_leader_whose_disk_is_nearly_full_hands_over() -> None:
+@pytest.mark.parametrize("free_at_others", [1 << 40, limits.DISK_FREE_BYTES_MIN + 1])
+def test_a_leader_whose_disk_is_nearly_full_hands_over(free_at_others) -> None:
     """One full disk must not stop the writes of all."""
     cluster = LittleCluster()
     cluster.write("CREATE (:N)")
+    for server in followers(cluster):
+        server.disk.free = free_at_others
     leader = cluster.leader()
     leader.disk.free = FULL
     cluster.pass_time(1.2)  # two looks at disks: a client tries again after a second
@@ -190,6 +193,7 @@ def test_servers_whose_disks_have_barely_recovered_do_not_hand_over_in_a_circle(
     term = cluster.leader().core.term
     cluster.pass_time(5.0)
     assert cluster.leader().core.term == term
+    assert cluster.write("CREATE (:N)").status is Status.DONE
 
 
 def test_a_transaction_that_finds_the_disk_full_is_gone_and_its_outcome_can_be_asked() -> None:
@@ -363,7 +367,7 @@ def test_a_snapshot_that_would_not_fit_is_put_off_and_the_process_lives() -> Non
     leader = cluster.leader()
     leader.disk.free = limits.DISK_FREE_BYTES_MIN // 2 - 1
     leader.machine.room.look = (
-        lambda has_graph: []
+        lambda with_memory: []
     )  # writes go on all the same, to have something to save
     for _ in range(30):
         cluster.write("CREATE (:N)")
