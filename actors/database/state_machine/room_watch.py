@@ -180,7 +180,9 @@ class RoomWatch:
         Otherwise each could see room only at the others, and hand the leadership on in a circle.
         """
         own = self._own
-        own.disk_full = own.disk_full and own.disk_free < limits.DISK_FREE_BYTES_MIN
+        if own.disk_full and own.disk_free >= limits.DISK_FREE_BYTES_MIN:
+            own.disk_full = False
+            log.info("the disk has room again", free_bytes=own.disk_free)
 
     def _update_refusals(self) -> None:
         leads = bool(self._progress.leading_term)
