@@ -14,7 +14,9 @@ from neo4j.exceptions import ClientError, Forbidden, TransientError
 
 import rayft
 from rayft.actors.base import limits
+from rayft.actors.database.execution.rights import _Admitted
 from rayft.actors.database.gateway.connections.metrics import Metrics
+from rayft.actors.database.state_machine.commit.triggers import Firer
 from rayft.actors.database.state_machine.trigger_backlogs import TriggerBacklogs
 from rayft.actors.tools.backup.standby import cluster as standby_cluster
 from rayft.actors.tools.backup.standby.cluster import StandbyCluster
@@ -142,6 +144,31 @@ def test_a_trigger_without_its_owner_refuses_only_what_would_fire_it(db: Tenant)
     with pytest.raises(ClientError, match="suspended"):
         db.run("MATCH (n) DELETE n")
     db.run("DROP TRIGGER t")
+
+
+@pytest.mark.undrawn
+def test_a_trigger_cannot_use_a_right_that_is_revoked_just_before_it_runs(
+    db: Tenant, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The triggers of a long write run beside the writer, so the users can change meanwhile."""
+    owner = db.user(MAY)
+    db.run(BEFORE, user=owner)
+    guard = db.site.servers[0].machine.executor.binder.guard
+    db.site.run(f"DENY WRITE ON GRAPH * TO {owner}_role")
+    denying_users = guard.users
+    db.site.run(f"REVOKE DENY WRITE ON GRAPH * FROM {owner}_role")
+    db.run("CREATE ({id: 1})")
+    run = Firer._run
+
+    def deny_and_run(*arguments, **options):
+        with monkeypatch.context() as patch:
+            patch.setattr(guard, "_admitted", _Admitted(denying_users, None, {}))
+            return run(*arguments, **options)
+
+    monkeypatch.setattr(Firer, "_run", deny_and_run)
+    with pytest.raises(ClientError, match="trigger `before`"):
+        db.run("CREATE ({id: 2})")
+    assert db.run(AUDITED) == [1]
 
 
 @pytest.mark.undrawn
