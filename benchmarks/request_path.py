@@ -87,6 +87,9 @@ class _Machine:
     def round_trip(self) -> QuorumRoundTrip:
         return QuorumRoundTrip()
 
+    def voters(self) -> tuple[int, ...]:
+        return (self.server_id,)
+
     def new_id(self) -> str:
         return "0" * 32
 
