@@ -13,13 +13,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from rayft.actors.base.logs import log
-from rayft.actors.database.rpc.peer_messages import (
-    DiskRoom,
-    ImageChunk,
-    ImageWanted,
-    Note,
-    SendNote,
-)
+from rayft.actors.database.rpc.peer_messages import DiskRoom, ImageChunk, ImageWanted, Note
 from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.log_commands import ClusterNamed, FormatRaised
 from rayft.actors.database.state_machine.replica import Speculation
@@ -84,7 +78,7 @@ class WitnessMachine(LogOnlyMachine):
         if state.role is Role.LEADER and self.replica.soft_state.role is not Role.LEADER:
             log.info("leads to bring another server up to date", term=state.term)
         super().role_changed(state)
-        self._report_room()  # a new leader has no reports yet
+        self._report_room(with_memory=False)  # a new leader has no reports yet
 
     def apply(self, entries: Sequence[Entry]) -> None:
         for entry in entries:
@@ -108,14 +102,9 @@ class WitnessMachine(LogOnlyMachine):
             self.room.on_report(peer, note)
 
     def sweep(self, now: float) -> None:
-        self._report_room()
+        self._report_room(with_memory=False)
         if self._leader and self._fetch is not None:
             self._fetch.sweep(self._leader, now)
-
-    def _report_room(self) -> None:
-        (report,) = self.room.look(with_memory=False)
-        if self._leader:
-            self.host.post(SendNote(self._leader, report))
 
     # ----------------------------------------------------------------- snapshots
 

@@ -13,7 +13,9 @@ from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Administer
 from rayft.actors.database.server import threads
+from rayft.actors.database.state_machine.events import NOBODYS_TOKEN
 from rayft.actors.database.state_machine.without_graph.log_only import SnapshotFetch
+from rayft.actors.raft.messages import TransferLeadership
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.messages import Record
 from rayft.bolt.packstream import unpack
@@ -93,6 +95,18 @@ def test_it_votes_and_has_no_graph() -> None:
     request = make_request(Autocommit, id=1 << 20, query="RETURN 1", read_only=True)
     witness.assembly.dispatcher.submit(GATEWAY, [request])
     assert cluster.answer(request.id).status is Status.NOT_LEADER
+
+
+def test_a_new_leader_learns_at_once_that_the_witness_has_no_room() -> None:
+    cluster = two_and_a_witness()
+    old = cluster.leader()
+    new = cluster.servers[3 - old.id]
+    for server in old, cluster.servers[3]:
+        server.disk.free = 1 << 20
+    old.machine.host.post(TransferLeadership(NOBODYS_TOKEN, among=(new.id,)))
+    cluster.settle()
+    assert new.leads
+    assert b"is nearly full" in cluster.write("CREATE (:N)").body
 
 
 def test_each_server_is_lost_in_turn() -> None:
