@@ -166,7 +166,7 @@ def test_a_trigger_cannot_use_a_right_that_is_revoked_just_before_it_runs(
             return run(*arguments, **options)
 
     monkeypatch.setattr(Firer, "_run", deny_and_run)
-    with pytest.raises(ClientError, match="trigger `before`"):
+    with pytest.raises(ClientError, match=r"trigger `before`.*Writing to the graph .* denied"):
         db.run("CREATE ({id: 2})")
     assert db.run(AUDITED) == [1]
 
