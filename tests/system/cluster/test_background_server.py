@@ -5,7 +5,6 @@ from __future__ import annotations
 import itertools
 import os
 import random
-import shutil
 import signal
 import subprocess
 import sys
@@ -20,6 +19,7 @@ from running import eventually, frozen
 import rayft
 from rayft.actors.cli.stop_command import stop
 from rayft.actors.launch.in_process.sharing import announcement
+from tests.support.live_directory import remove_live_directory
 
 pytestmark = pytest.mark.extended(needs="subprocesses")
 
@@ -73,7 +73,7 @@ def test_no_program_depends_on_the_first_one(root, capsys):
             assert stop([str(root)]) == 1 and "End that program" in capsys.readouterr().err
         assert len(db.query("MATCH (n) RETURN n").all()) == 1
         assert announcement(root).settings == {"seconds_max": 77}
-        shutil.rmtree(root)
+        remove_live_directory(root)
         eventually(lambda: not servers(root), "the end of the server")
         with pytest.raises(rayft.NotReachable, match="removed or replaced"):
             db.query("RETURN 1")

@@ -31,6 +31,7 @@ from rayft.actors.cli.transfer.import_command import import_files
 from rayft.actors.launch.in_process import sharing
 from rayft.actors.launch.in_process.sharing import announcement
 from rayft.actors.tools.client import bolt_connection, shared
+from tests.support.live_directory import copy_live_directory
 
 pytestmark = pytest.mark.extended(needs="subprocesses")
 
@@ -111,7 +112,7 @@ def test_where_different_ways_to_open_meet(root, other):
 def test_a_guest_never_reaches_or_makes_another_database(root, other, tmp_path):
     other.open()
     with rayft.open(root, shared=True) as db:
-        shutil.copytree(root, tmp_path / "copy")
+        copy_live_directory(root, tmp_path / "copy")
         assert announcement(tmp_path / "copy") is None
         with rayft.open(tmp_path / "copy", shared=True) as copy:
             copy.query("CREATE ()")

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import json
-import shutil
 
 import pytest
 
 import rayft
 from rayft.actors.cli.recovery_command import recover
 from rayft.actors.database.storage.wal import WriteAheadLog
+from tests.support.live_directory import copy_live_directory
 
 pytestmark = pytest.mark.extended(needs="whole servers")
 
@@ -37,7 +37,7 @@ def test_a_damaged_last_write_of_zeros_is_named(tmp_path):
     with rayft.open(tmp_path / "open") as db:
         db.query("CREATE (:Earlier)")
         db.query("CREATE ({data: $data})", data=b"needle" + bytes(3_000))
-        shutil.copytree(tmp_path / "open", tmp_path / "killed")
+        copy_live_directory(tmp_path / "open", tmp_path / "killed")
     flip(tmp_path / "killed", b"needle", 1_000)
     with pytest.raises(rayft.RayftError, match=r"damaged at byte.*rayft recover"):
         rayft.open(tmp_path / "killed")

@@ -9,7 +9,6 @@ import json
 import os
 import pickle
 import re
-import shutil
 import socket
 import sys
 import threading
@@ -31,6 +30,7 @@ from rayft.actors.launch.in_process.database import InProcessDatabase, OpenMode
 from rayft.actors.launch.in_process.server import InProcessServer
 from rayft.actors.launch.options import parse, plan_launch
 from rayft.actors.platform.process_memory import MeasuredMemory
+from tests.support.live_directory import remove_live_directory
 from tests.system.cluster.running import eventually
 
 
@@ -137,7 +137,7 @@ def test_a_notebooks_old_outputs_do_not_keep_the_directory(tmp_path, monkeypatch
 def test_a_directory_that_was_removed_is_opened_anew(tmp_path: Path) -> None:
     with rayft.open(tmp_path / "graph") as old:
         old.query("CREATE ()")
-        shutil.rmtree(tmp_path / "graph")
+        remove_live_directory(tmp_path / "graph")
         with rayft.open(tmp_path / "graph") as new:
             assert count(new) == 0
             with pytest.raises(rayft.NotReachable):

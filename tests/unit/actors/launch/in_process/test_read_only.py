@@ -15,6 +15,7 @@ from rayft.actors.database.storage.backup_file import load_backup
 from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
+from tests.support.live_directory import copy_live_directory
 
 pytestmark = pytest.mark.extended(needs="whole servers")
 
@@ -42,7 +43,7 @@ def killed(tmp_path_factory):
         db.query("ERASE DELETED DATA")  # it takes a checkpoint
         db.query("CREATE DATABASE other")
         db.query("CREATE (:Late)")
-        shutil.copytree(live, root)
+        copy_live_directory(live, root)
     assert list(root.rglob("*.snapshot"))
     with max(root.rglob("*.wal")).open("ab") as log:
         log.write(b"RFT1")
