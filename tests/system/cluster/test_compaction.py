@@ -12,6 +12,8 @@ import neo4j
 import pytest
 from running import SERVERS, Cluster, Place, eventually, frozen, values, write_configuration
 
+from tests.support.live_directory import read_live_files
+
 pytestmark = [pytest.mark.slow, pytest.mark.cluster]
 
 THRESHOLD = 50
@@ -98,8 +100,8 @@ def test_a_server_that_fell_far_behind_is_filled_by_a_snapshot(cluster: Cluster)
         return "snapshot installed" in server_log(cluster, asleep)
 
     eventually(installed, "the snapshot has arrived and is installed")
-    blocks = snapshots(cluster, asleep)[-1].parent.glob("*.blocks")
-    assert sum(path.stat().st_size for path in blocks) > 3 * CHUNK_BYTES
+    blocks = read_live_files(snapshots(cluster, asleep)[-1].parent, "*.blocks")
+    assert sum(map(len, blocks.values())) > 3 * CHUNK_BYTES
     assert digest(cluster, asleep, bookmarks) == digest(cluster, other, bookmarks)
     assert cluster.pid(asleep) == process
 

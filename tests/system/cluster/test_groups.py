@@ -13,6 +13,7 @@ from running import RAY_WORKER_PORTS, Command, connect, eventually, free_ports, 
 
 from rayft.actors.cli.backup_commands import backup, restore
 from rayft.actors.database.storage.catalog_file import stored_catalog
+from tests.support.live_directory import read_live_files
 
 pytestmark = [pytest.mark.slow, pytest.mark.cluster]
 
@@ -25,8 +26,8 @@ def test_a_group_is_started_kept_running_and_dropped() -> None:
         cluster.run("CREATE (:Order {text: 'only in group 1'})", "sales")
         assert cluster.run("SHOW GROUPS") == [[0, [1], 1, 1, "online"], [1, [1], 1, 1, "online"]]
         data = cluster.place.data
-        logs = (file for file in data.glob("**/raft/**/*") if file.is_file())
-        holders = {f.relative_to(data).parts[0] for f in logs if b"only in" in f.read_bytes()}
+        logs = read_live_files(data, "**/raft/**/*")
+        holders = {path.relative_to(data).parts[0] for path in logs if b"only in" in logs[path]}
         assert holders == {"group_1"}
 
         assert cluster.kill_in(1, 1)
@@ -61,8 +62,8 @@ def test_hosts_outside_the_first_group_are_replaced_and_restart_without_it() -> 
         run("CREATE DATABASE sales")
         run("CREATE ()", "sales")
         run("CREATE (:Note {text: 'only in group 0'})", "neo4j")
-        files = (one for one in place.path.glob("data_*/**/raft/**/*") if one.is_file())
-        found = (one.relative_to(place.path) for one in files if b"only in" in one.read_bytes())
+        logs = read_live_files(place.path, "data_*/**/raft/**/*")
+        found = (path.relative_to(place.path) for path in logs if b"only in" in logs[path])
         assert {one.parts[0] for one in found} == {"data_1", "data_2"}
 
         run(f"REPLACE SERVER 3 BY 4 AT '127.0.0.1:{rpc + 4}'", "system@1")

@@ -30,6 +30,7 @@ from running import (
     write_configuration,
 )
 
+from tests.support.live_directory import remove_live_directory
 from tests.system.cluster.writers import GRAPH, Writers, check
 
 pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
@@ -168,7 +169,7 @@ def test_a_server_whose_directory_was_deleted_stays_out(one: OneCommand) -> None
         writers.add(1, "bolt", "Deleted", managed=False)
         advance(writers)
         pid = _server_process(one.place, victim)
-        shutil.rmtree(one.place.data / f"server_{victim}")
+        remove_live_directory(one.place.data / f"server_{victim}")
         # Its process still holds the deleted files; the next one finds nothing.
         os.kill(pid, signal.SIGKILL)
         said = one.command.wait_for(f"^server {victim} has ended: ")

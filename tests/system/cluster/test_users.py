@@ -9,13 +9,13 @@ import urllib.error
 import urllib.request
 from base64 import b64encode
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Any
 
 import pytest
 from neo4j.exceptions import AuthError, Forbidden
 from running import SERVERS, Cluster, Place, eventually, values, write_configuration
 
+from tests.support.live_directory import read_live_files
 from tests.unit.actors.database.gateway.security.token_issuer import AUDIENCE, Issuer
 
 pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
@@ -197,13 +197,9 @@ def test_no_password_stands_anywhere(cluster: Cluster) -> None:
     """Not in a log, the Raft log, a snapshot, or what Ray keeps of its processes."""
     ours = {cluster.place.path / name for name in ("administrator", "password")}
     secrets = [text.encode() for text in (FIRST, SECOND, LOST, READER[1])]
-    files = [path for path in cluster.place.path.rglob("*") if _is_file(path) and path not in ours]
-    found: list[Any] = [p for p in files if any(secret in p.read_bytes() for secret in secrets)]
-    assert any("raft" in path.parts for path in files) and not found
-    audited = "".join(path.read_text() for path in files if path.name == "audit.log")
+    files = read_live_files(cluster.place.path)
+    found = {path for path, data in files.items() if any(secret in data for secret in secrets)}
+    assert any("raft" in path.parts for path in files) and not found - ours
+    audited = "".join(data.decode() for path, data in files.items() if path.name == "audit.log")
     for event in ("first administrator", "CREATE USER", "log on"):
         assert f'"event": "{event}", "outcome": "done"' in audited
-
-
-def _is_file(path: Path) -> bool:
-    return path.is_file() and not path.is_symlink()

@@ -23,6 +23,7 @@ from typing import Any
 import pytest
 from running import SERVERS, Cluster, eventually, values
 
+from tests.support.live_directory import read_live_files
 from tests.system.cluster.gateways import gateway_pids
 from tests.system.conformance.columns import COLUMNS, Missing, command_of
 from tests.system.conformance.scenario import Step
@@ -293,4 +294,4 @@ def signal_all(cluster: Cluster, servers: Sequence[int], number: signal.Signals)
 def logged(cluster: Cluster, server: int, text: str) -> bool:
     """Whether a text stands in a server's log on the disk."""
     folder = cluster.place.data / f"server_{server}"
-    return any(text.encode() in path.read_bytes() for path in folder.rglob("*.wal"))
+    return any(text.encode() in data for data in read_live_files(folder, "**/*.wal").values())
