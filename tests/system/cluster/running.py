@@ -56,6 +56,7 @@ __all__ = [
     "new_place",
     "server_pid",
     "started_cluster",
+    "suspend",
     "values",
     "write_configuration",
 ]
@@ -86,12 +87,26 @@ def eventually(probe: Callable[[], T], what: str, seconds: float = PATIENCE_SECO
         time.sleep(min(max(0.05, 4 * (now - begun)), 1.0))
 
 
+def suspend(process: int) -> None:
+    """Stop a process with SIGSTOP, and wait until it has stopped.
+
+    The signal takes effect when one thread is scheduled to handle it. Until then, the other threads
+    run on, and on a busy machine they may answer whole requests.
+    """
+    target = psutil.Process(process)
+    target.suspend()
+    deadline = time.monotonic() + PATIENCE_SECONDS
+    while target.status() not in (psutil.STATUS_STOPPED, psutil.STATUS_ZOMBIE):
+        assert time.monotonic() < deadline, f"process {process} does not stop"
+        time.sleep(0.001)  # the pauses of ``eventually`` would use up an election time-out
+
+
 @contextmanager
 def frozen(process: int | None) -> Iterator[None]:
-    """Stop a process with SIGSTOP, and let it go on at the end."""
+    """Keep a process suspended, and let it go on at the end."""
     assert process is not None
-    os.kill(process, signal.SIGSTOP)
     try:
+        suspend(process)
         yield
     finally:
         os.kill(process, signal.SIGCONT)

@@ -346,7 +346,6 @@ def test_a_suspended_server_is_named(root, other, monkeypatch):
         begun.query("BEGIN")
         db.query("CALL apoc.util.sleep(200)")  # a silent server is not a suspended one
         with frozen(other.process.pid):
-            eventually(lambda: sharing.is_suspended(other.process.pid), "the signal")
             with pytest.raises(rayft.NotReachable, match=f"{named}.*Nothing was done"):
                 db.query("CREATE ()")
             with pytest.raises(rayft.NotReachable, match=named):

@@ -16,12 +16,13 @@ import signal
 import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import ExitStack
 from itertools import count
 from pathlib import Path
 from typing import Any
 
 import pytest
-from running import SERVERS, Cluster, eventually, values
+from running import SERVERS, Cluster, eventually, frozen, suspend, values
 
 from tests.support.live_directory import read_live_files
 from tests.system.cluster.gateways import gateway_pids
@@ -263,16 +264,17 @@ def hold(
     followers = [server for server in SERVERS if server != leader]
     playing = client.play(steps_of(action, str(file), file.name))
     eventually(file.with_name(f"{file.name}.here").exists, "the driver is ready")
-    signal_all(cluster, followers, signal.SIGSTOP)
-    try:
+    with ExitStack() as stack:
+        for follower in followers:
+            stack.enter_context(frozen(cluster.pid(follower)))
         file.with_name(f"{file.name}.go").touch()
         eventually(lambda: logged(cluster, leader, file.name), "the leader has it in its log")
         if fault == "gateway":
             os.kill(gateway, signal.SIGKILL)
         else:
-            signal_all(cluster, [leader], signal.SIGSTOP)
-    finally:
-        signal_all(cluster, followers, signal.SIGCONT)
+            process = cluster.pid(leader)
+            assert process is not None
+            suspend(process)
     deadline = time.monotonic() + REPLICATION_SECONDS
     replicated = False
     while not replicated and time.monotonic() < deadline:
@@ -282,13 +284,6 @@ def hold(
         cluster.kill(leader)
     answer: dict[str, Any] = playing.result()[-1]
     return answer if replicated else None
-
-
-def signal_all(cluster: Cluster, servers: Sequence[int], number: signal.Signals) -> None:
-    for server in servers:
-        process = cluster.pid(server)
-        assert process is not None
-        os.kill(process, number)
 
 
 def logged(cluster: Cluster, server: int, text: str) -> bool:
