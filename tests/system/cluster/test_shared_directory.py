@@ -303,10 +303,12 @@ def test_a_timeout_holds_while_the_serving_process_hangs(root, other, monkeypatc
         small, large, begins, commits = (
             stack.enter_context(rayft.open(root, shared=True)) for _ in range(4)
         )
+        monkeypatch.setattr(bolt_connection, "PROBE_SECONDS_MAX", 60)  # slow is not hanging
         with pytest.raises(rayft.QueryError) as caught:
             small.query("CALL apoc.util.sleep(9000)", timeout=0.1)
         assert caught.value.code.endswith("TransactionTimedOut")
-        monkeypatch.setattr(bolt_connection, "PROBE_SECONDS_MAX", 0.1, raising=False)
+        commits.query("CREATE (n) DELETE n")  # a server's first write is slow
+        monkeypatch.setattr(bolt_connection, "PROBE_SECONDS_MAX", 0.1)
         commits.query("BEGIN", timeout=3)
         commits.query("CREATE ()")
         with frozen(other.process.pid):
