@@ -95,10 +95,8 @@ def suspend(process: int) -> None:
     """
     target = psutil.Process(process)
     target.suspend()
-    deadline = time.monotonic() + PATIENCE_SECONDS
-    while target.status() not in (psutil.STATUS_STOPPED, psutil.STATUS_ZOMBIE):
-        assert time.monotonic() < deadline, f"process {process} does not stop"
-        time.sleep(0.001)  # the pauses of ``eventually`` would use up an election time-out
+    stopped = (psutil.STATUS_STOPPED, psutil.STATUS_ZOMBIE)
+    eventually(lambda: target.status() in stopped, f"process {process} has stopped")
 
 
 @contextmanager
