@@ -24,7 +24,7 @@ spec:
             seccompProfile: {type: RuntimeDefault}
           containers:
             - name: backup
-              image: rayft:0.10.0  # as in kubernetes.yaml
+              image: rayft:0.11.0  # as in kubernetes.yaml
               imagePullPolicy: Never
               args: [backup, "s3://bucket/rayft", --keep=14, "--address=rayft-bolt:7687"]
               envFrom: [{secretRef: {name: rayft-backup}}]

@@ -103,7 +103,7 @@ spec:
         - name: rayft
           # The image that you built and loaded into the nodes. If you pushed it to a registry instead, write its
           # full name here, and remove the policy: without it, this name would be looked up at Docker Hub.
-          image: rayft:0.10.0
+          image: rayft:0.11.0
           imagePullPolicy: Never
           args:
             - --server_id=$(SERVER_ID)

@@ -33,7 +33,8 @@ format  release  what it added
 8       0.7.0    packed chunks; graph types; privileges by a property's value; 32-bit matrices
 9       0.8.0    health figures; diagnostics in replies; bulk calls; joined parts of a restore
 10      0.9.0    steps of the clock; reports of jobs
-11               what the constants below name
+11      0.10.0   offsets of date-times; sightings; code for each Python; the analyzer "code"
+12               what the constants below name
 ======  =======  ===================================================================================
 
 A message that travels as a Python object, because it holds handles of actors, is a dataclass whose
@@ -82,10 +83,10 @@ __all__ = [
 _Class = TypeVar("_Class", bound=type)
 
 OLDEST = 1
-NEWEST = 11
+NEWEST = 12
 # The last release and its format. Servers and gateways talk to no older one.
-OLDEST_PEER = 10
-OLDEST_PEER_RELEASE = "0.9.0"
+OLDEST_PEER = 11
+OLDEST_PEER_RELEASE = "0.10.0"
 
 # These formats changed how entries are applied, so the replay of an old log needs them.
 

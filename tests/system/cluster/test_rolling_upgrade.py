@@ -26,7 +26,7 @@ from running import ROOT, SERVERS, Command, Commands, connect, eventually, value
 
 pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
 
-LAST_RELEASE = "b885375a"
+LAST_RELEASE = "826dc19a3"
 EARLIER_RELEASES = (
     "ee5872e",
     "f5bc10c",
@@ -36,6 +36,7 @@ EARLIER_RELEASES = (
     "3904d421",
     "781a9bc9",
     "cc1a9225",
+    "b885375a",
 )
 VERSION = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]
 WRITERS = 3
@@ -182,7 +183,7 @@ def test_an_earlier_release_is_upgraded_by_a_stop(place: Installation, tmp_path:
     pip_install(place.python, wheel)
     assert commands.running.pop(3).stop() == 0
     newer = commands.start(3)
-    newer.wait_for("runs a release before 0.9.0")
+    newer.wait_for("runs a release before 0.10.0")
     assert commands.running.pop(3).wait() != 0
     assert "ready: " not in newer.output
     commands.stop_all()
