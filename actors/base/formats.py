@@ -59,8 +59,6 @@ from rayft.graph.errors import GraphError
 
 __all__ = [
     "BACKUP_MANIFESTS",
-    "CODE_ANALYZER",
-    "CODE_FOR_EACH_PYTHON",
     "DATABASES",
     "ELEMENT_IDS",
     "GROUPS",
@@ -108,11 +106,6 @@ BACKUP_MANIFESTS = 5
 GROUPS = 7
 # From this format on, one request of a restore may hold several parts.
 JOINED_PARTS = 9
-
-# From this format on, a registered function may have code for several versions of Python.
-CODE_FOR_EACH_PYTHON = 11
-# From this format on, a full-text index may have the analyzer "code".
-CODE_ANALYZER = 11
 
 # From this format on, a leader tells its followers its sightings (``server/rollbacks.py``).
 SIGHTINGS = 11

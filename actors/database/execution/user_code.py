@@ -236,7 +236,6 @@ def joined_registration(stored: bytes, new: bytes) -> bytes:
     outer.pop("newest_source", None)
     newest = _unpacked(new)
     by_python = outer.pop("others", {}) | {outer["python"]: outer, newest["python"]: newest}
-    # A group that still runs release 0.9.0 reads only the outer one.
     outer = by_python.pop(PYTHON if PYTHON in by_python else newest["python"])
     if not by_python:
         return new

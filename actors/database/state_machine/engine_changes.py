@@ -11,8 +11,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from rayft._lazy_modules import LazyModule
-from rayft.actors.base import formats, limits
-from rayft.actors.database.execution import user_code
+from rayft.actors.base import limits
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.engine_factory import FORBIDDEN
 from rayft.actors.database.execution.query_settings import QuerySettings
@@ -58,11 +57,6 @@ def engine_change(context: RequestContext, replica: Replica, settings: QuerySett
 def _with_stored_code(name: str, registration: bytes, replica: Replica) -> bytes:
     """The record to store, which keeps the function's code for other versions of Python."""
     if not registration or name not in replica.functions:
-        return registration
-    if read_registration(registration).python != user_code.PYTHON:
-        what = "A function's code for a second version of Python"
-        formats.require(formats.CODE_FOR_EACH_PYTHON, replica.format, what)
-    elif replica.format < formats.CODE_FOR_EACH_PYTHON:
         return registration
     return joined_registration(replica.functions[name], registration)
 

@@ -34,7 +34,6 @@ from rayft.actors.database.state_machine.commit.entry import DraftEntry
 from rayft.actors.database.state_machine.commit.long_writes import LongWrites
 from rayft.actors.database.state_machine.commit.write import Write, WritePart
 from rayft.actors.database.state_machine.gathered import apply_logged, is_small_capture
-from rayft.actors.database.state_machine.index_formats import check_index_formats
 from rayft.actors.database.state_machine.room_watch import RoomWatch
 from rayft.graph.authorization.restricted.view import restricted
 from rayft.graph.errors import ErrorText, GraphError, LimitError
@@ -43,7 +42,7 @@ from rayft.graph.storage.base.zone_codec import may_mislead_release, writing_for
 from rayft.graph.storage.capture.change_capture import changes_ends, shows_ends
 from rayft.graph.storage.cdc.change_log import OFF
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.write_set import CreateIndex, Step, WriteSet
+from rayft.graph.storage.write_set import Step, WriteSet
 from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.storage.writes.conflict_keys import hashed
 from rayft.graph.storage.writes.constraints import Claims
@@ -237,9 +236,6 @@ class CommitPipeline:
                 part.write_set = write_set = write_set.copy()
                 self._capture(fork or self._graph_before(write), write_set, author)
                 part.encoded = b""
-            if self._log_format < formats.NEWEST and write_set.has_schema:
-                indexes = (step.spec for step in write_set.steps if isinstance(step, CreateIndex))
-                check_index_formats(indexes, self._log_format)
             if not part.encoded:
                 part.encoded = pack(write_set) or encode(write_set, matrices=True)
             if self._log_format < formats.ZONE_OFFSETS and may_mislead_release(part.encoded):

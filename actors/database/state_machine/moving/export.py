@@ -20,7 +20,6 @@ from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.moves.manifest import MoveManifest
 from rayft.actors.database.moves.protocol import Fetch, MoveAnswer, MoveStage
 from rayft.actors.database.past.space import used_bytes
-from rayft.actors.database.state_machine.index_formats import check_index_formats
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.storage.checkpoint import StoredGraph
 from rayft.actors.database.storage.damage import DamageError
@@ -110,7 +109,6 @@ class Export:
         for number, root in roots.items():
             if self._target_format < formats.NEWEST:
                 graph = opened(root, unfilled_index)
-                check_index_formats(graph.indexes(), self._target_format)
                 if graph.changes.zone_rules:
                     what = "Captured changes with rules for time zones"
                     formats.require(formats.ZONE_OFFSETS, self._target_format, what)

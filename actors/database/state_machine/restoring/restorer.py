@@ -43,7 +43,6 @@ from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.commit.entry import done, transaction_id
 from rayft.actors.database.state_machine.commit.writer import Writer
 from rayft.actors.database.state_machine.host import Host
-from rayft.actors.database.state_machine.index_formats import check_index_formats
 from rayft.actors.database.state_machine.log_commands import (
     RestoredBranches,
     RestoreDropped,
@@ -282,8 +281,7 @@ class Restorer:
 
             try:
                 for top in upload.tops:  # every server must be able to open the branches, too
-                    branch = gathered.branch(top, unfilled_index)
-                    check_index_formats(branch.indexes(), self._progress.format)
+                    gathered.branch(top, unfilled_index)
                 found: Root | Exception = gathered.graph(check)
             except Exception as error:
                 found = error
@@ -304,7 +302,6 @@ class Restorer:
                 raise _damaged(found.message)
             if isinstance(found, Exception):
                 raise found
-            check_index_formats(found.indexes(), self._progress.format)
             _check_target(upload.database, upload.asked)
             change = self._branches(upload.database, upload.asked, found.database)
             is_lost = _is_lost(upload.database)

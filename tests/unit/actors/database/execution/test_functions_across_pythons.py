@@ -92,13 +92,6 @@ def test_no_python_keeps_a_weaker_right(monkeypatch):
     assert cluster.stored().python != "3.99"
 
 
-def test_a_second_python_waits_until_all_servers_are_upgraded():
-    cluster = Cluster(newest_format=10)
-    cluster.register(double)
-    assert b"older version" in cluster.register(double, "3.99").body
-    assert cluster.register(treble).status is Status.DONE
-
-
 def test_each_server_reports_a_function_before_anybody_calls_it(monkeypatch):
     cluster = Cluster(3)
     cluster.register(double)
