@@ -97,6 +97,9 @@ DATABASES = 4
 IDENTITIES = 5
 # From this format on, the retained history keeps the pending runs of triggers.
 KEPT_TRIGGER_RUNS = 6
+# From this format on, all servers store date-times with their offsets, and those of earlier
+# releases are migrated (``state_machine/zone_migration.py``).
+ZONE_OFFSETS = 11
 
 # Tools need these formats, because they work with the backups and clusters of any release.
 
@@ -109,10 +112,6 @@ JOINED_PARTS = 9
 
 # From this format on, a leader tells its followers its sightings (``server/rollbacks.py``).
 SIGHTINGS = 11
-
-# From this format on, all servers store date-times with their offsets, and those of earlier
-# releases are migrated (``state_machine/zone_migration.py``).
-ZONE_OFFSETS = 11
 
 
 def require(needed: int, in_force: int, what: str) -> None:

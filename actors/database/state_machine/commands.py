@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING
 from uuid import UUID
 
 from rayft._lazy_modules import LazyModule
-from rayft.actors.base import formats
 from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.database.auth.restored_access import AccessRequest
 from rayft.actors.database.auth.users import Users
@@ -208,8 +207,7 @@ class CommandQueue:
             self._restated_users = users
 
     def _may_migrate(self) -> bool:
-        is_readable = self._replica.format >= formats.ZONE_OFFSETS
-        return is_readable and self._may_propose() and self._writer.room.has_disk_reserve()
+        return self._may_propose() and self._writer.room.has_disk_reserve()
 
     def _may_propose(self) -> bool:
         """Whether the log has room, and no earlier command is pending.

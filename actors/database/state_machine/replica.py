@@ -863,7 +863,7 @@ class Replica:
         first: dict[str, Any] = {"ids": self.databases.branch_ids()}
         if self.databases.suspended:
             first["suspended"] = sorted(self.databases.suspended)
-        if self.databases.unmigrated and self.format >= formats.ZONE_OFFSETS:
+        if self.databases.unmigrated:
             first["unmigrated"] = sorted(self.databases.unmigrated)
         if self.pasts.lost:
             first["lost_pasts"] = sorted(self.pasts.lost)

@@ -28,10 +28,8 @@ from enum import Enum, auto
 from functools import lru_cache
 from io import BytesIO
 from typing import Any
-from zoneinfo import ZoneInfo
 
 import pytz  # type: ignore[import-untyped]
-from neo4j.time import DateTime
 
 from rayft.graph.errors import CorruptionError
 from rayft.graph.values.temporal.values import (
@@ -54,14 +52,11 @@ __all__ = [
     "Verbatim",
     "ZoneRules",
     "installed_rules",
-    "is_writing_for_release",
-    "may_mislead_release",
     "may_name_zones",
     "old_zone_names",
     "read_zone",
     "reading_by",
     "write_zone",
-    "writing_for_release",
 ]
 
 # The rules of some zones, each as a TZif file (RFC 9636), by name.
@@ -78,8 +73,6 @@ _NAME = struct.Struct("<BH")
 _DATE_TIME = rb"(?s)\x0c...\0......\0\0"
 _OLD_VALUE = re.compile(_DATE_TIME + rb"\x02(.)\0(?=([!-~]{2,64}))")
 _NAMED_VALUE = re.compile(_DATE_TIME + rb"[\x02\x03].\0(?!UTC)[!-~]{2}")
-_DAY_AND_ZONE = re.compile(rb"(?s)\x0c(?=(...\0)......\0\0\x03(.)\0(?!UTC)([!-~]{2,255}.{4}))")
-_PYTZ_FIRST_DAY = datetime(1902, 1, 1).toordinal()
 
 
 class Verbatim(Enum):
@@ -99,7 +92,6 @@ class UnknownZone(OldZone):
 
 
 _reading: ContextVar[ZoneRules | Verbatim | None] = ContextVar("zone_reading", default=None)
-_for_release: ContextVar[bool] = ContextVar("zone_writing", default=False)
 _verbatim_zone = lru_cache(maxsize=1024)(OldZone)
 _unknown_zone = lru_cache(maxsize=64)(UnknownZone)
 
@@ -112,48 +104,12 @@ def write_zone(out: bytearray, value: Any) -> None:
     elif (name := zone_name(zone)) is None:
         tag = _PYTZ_FIXED if isinstance(zone, _PYTZ_FIXED_TYPE) else _FIXED
         out += _OFFSET.pack(tag, offset_seconds(value))
-    elif (
-        isinstance(zone, OldZone)
-        or (name in RULELESS and zone is not pytz.utc)
-        or (_for_release.get() and _needs_old_form(value))
-    ):
+    elif isinstance(zone, OldZone) or (name in RULELESS and zone is not pytz.utc):
         out += _NAME.pack(NAME_ALONE, len(name)) + name.encode()
     else:
         encoded = name.encode()
         out += _NAME.pack(NAME_AND_OFFSET, len(encoded)) + encoded
         out += _I32.pack(offset_seconds(value))
-
-
-def _needs_old_form(value: Any) -> bool:
-    is_by_rules = isinstance(value, DateTime) and isinstance(value.tzinfo, ZoneInfo)
-    return is_by_rules and _is_beyond_pytz(value.to_ordinal(), offset_seconds(value) or 0)
-
-
-def _is_beyond_pytz(ordinal: int, seconds: int) -> bool:
-    return ordinal < _PYTZ_FIRST_DAY or seconds % 60 != 0
-
-
-def may_mislead_release(data: bytes) -> bool:
-    """Whether encoded values may have an offset that release 0.9.0 replaces by that of ``pytz``."""
-    for day, length, rest in set(_DAY_AND_ZONE.findall(data)):
-        seconds = int.from_bytes(rest[length[0] : length[0] + _I32.size], "little", signed=True)
-        if _is_beyond_pytz(int.from_bytes(day, "little"), seconds):
-            return True
-    return False
-
-
-@contextmanager
-def writing_for_release() -> Iterator[None]:
-    """Encode the date-times whose offsets release 0.9.0 would replace as old values."""
-    token = _for_release.set(True)
-    try:
-        yield
-    finally:
-        _for_release.reset(token)
-
-
-def is_writing_for_release() -> bool:
-    return _for_release.get()
 
 
 def read_zone(

@@ -26,7 +26,6 @@ from rayft.graph.storage.base.zone_codec import (
     NAME_AND_OFFSET,
     RULELESS,
     OldZone,
-    is_writing_for_release,
 )
 from rayft.graph.storage.cells.heap import Heap, ObjectArray
 from rayft.graph.values.arrays import stable_order
@@ -140,8 +139,6 @@ def _encoded(vector: TemporalVector) -> Bytes | None:
     is_named = len(names) == 1 and names.isdisjoint((None, *RULELESS))
     is_constant = not others and (zone is None or isinstance(zone, timezone) or names <= RULELESS)
     if not (is_named or is_constant) or vector.type is TemporalType.DURATION:
-        return None
-    if is_named and is_writing_for_release():
         return None
     if any(isinstance(one, OldZone) for one in vector.zones):
         return None

@@ -14,7 +14,7 @@ parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument("installations", nargs=3, metavar="PYTHON[:FOLDER]")
 parser.add_argument("--seed", type=int, default=1)
 parser.add_argument("--rounds", type=int, default=1, help="leaders for each placement")
-parser.add_argument("--upgrade", metavar="PYTHON[:FOLDER]", help="begin with this released version")
+parser.add_argument("--upgrade", metavar="PYTHON[:FOLDER]", help="begin with release 0.9.0 here")
 options = parser.parse_args()
 with TemporaryDirectory() as folder, closing(Cluster(Path(folder))) as cluster:
     if options.upgrade:

@@ -81,6 +81,7 @@ class Cluster:
     def close(self) -> None:
         for process in self.running.values():
             process.kill()
+        self.running.clear()
 
     def _tick(self) -> None:
         self._now += STEP_SECONDS

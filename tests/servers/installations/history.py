@@ -82,11 +82,11 @@ def prepare(cluster: Cluster) -> None:
         cluster.ask("write", statement)
 
 
-def write(cluster: Cluster, random: Random, *, beside_release: bool = False) -> None:
+def write(cluster: Cluster, random: Random, *, is_release: bool = False) -> None:
     """Write each type of value, singly or in bulk, and change earlier ones."""
     # Release 0.9.0 fails on a zone that it lacks, and on updates of local mean time.
-    days = DAYS[:-1] if beside_release else DAYS
-    knows_zone = not beside_release and cluster.running[cluster.leader()].call("knows", NEW_ZONE)
+    days = DAYS[:-1] if is_release else DAYS
+    knows_zone = not is_release and cluster.running[cluster.leader()].call("knows", NEW_ZONE)
     zones = (*ZONES, NEW_ZONE) if knows_zone else ZONES
     for value in VALUES:
         for statement in (CREATE, random.choice(CHANGES)):
@@ -134,15 +134,17 @@ def run(cluster: Cluster, installations: list[str], seed: int, rounds: int) -> N
 
 
 def upgrade(cluster: Cluster, released: str, installations: list[str], seed: int) -> None:
-    """Replace the last release server by server, while old and new servers take turns to lead."""
+    """Stop all servers of release 0.9.0, and open their directories under other installations."""
     random = Random(seed)
     for server in SERVERS:
         cluster.start(server, released)
     prepare(cluster)
+    for leader in SERVERS:
+        cluster.lead(leader)
+        write(cluster, random, is_release=True)
+    cluster.pass_time(1)
+    cluster.close()
     for server in SERVERS:
-        for leader in (3, 1):
-            cluster.lead(leader)
-            write(cluster, random, beside_release=True)
         cluster.start(server, installations[server - 1])
     write(cluster, random)
     before = agreed_state(cluster, may_rebuild=True)

@@ -1,6 +1,6 @@
 """One whole server in a process of its own, which ``cluster.py`` drives through its pipes.
 
-It runs under any installation, and under the last release. Only built-in types are exchanged.
+It runs under any installation, and under release 0.9.0. Only built-in types are exchanged.
 """
 
 from __future__ import annotations

@@ -20,7 +20,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from itertools import chain
 
-from rayft.actors.base import formats, limits
+from rayft.actors.base import limits
 from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.database.databases.quota import check_names
 from rayft.actors.database.execution.context import RequestContext
@@ -38,7 +38,6 @@ from rayft.actors.database.state_machine.room_watch import RoomWatch
 from rayft.graph.authorization.restricted.view import restricted
 from rayft.graph.errors import ErrorText, GraphError, LimitError
 from rayft.graph.gds.writing import is_blind
-from rayft.graph.storage.base.zone_codec import may_mislead_release, writing_for_release
 from rayft.graph.storage.capture.change_capture import changes_ends, shows_ends
 from rayft.graph.storage.cdc.change_log import OFF
 from rayft.graph.storage.store import Root
@@ -80,7 +79,6 @@ class CommitPipeline:
         room: RoomWatch,
         long_writes: LongWrites,
         would_stage: Callable[[ServerDatabase, int], bool],
-        log_format: int,
     ) -> None:
         self.database = database
         self.entered = entry.written.setdefault(database, [])  # the write sets for the log
@@ -98,7 +96,6 @@ class CommitPipeline:
         self._room = room
         self.long_writes = long_writes
         self._would_stage = would_stage
-        self._log_format = log_format
 
     def newest(self) -> Root:
         """The graph with all accepted writes. It is read-only, and valid until the next write."""
@@ -238,9 +235,6 @@ class CommitPipeline:
                 part.encoded = b""
             if not part.encoded:
                 part.encoded = pack(write_set) or encode(write_set, matrices=True)
-            if self._log_format < formats.ZONE_OFFSETS and may_mislead_release(part.encoded):
-                with writing_for_release():
-                    part.encoded = pack(write_set) or encode(write_set, matrices=True)
             check_size(size := size + len(part.encoded))
             is_large = size > limits.LONG_WRITE_BYTES_MIN and write.may_become_long
             if is_large and self._would_stage(self.database, size):

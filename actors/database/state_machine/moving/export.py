@@ -14,7 +14,6 @@ from typing import Final
 
 from msgspec import msgpack, structs
 
-from rayft.actors.base import formats
 from rayft.actors.base.confinement import MACHINE, any_thread, confined_to
 from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.moves.manifest import MoveManifest
@@ -66,7 +65,6 @@ class Export:
         self.piece = -1  # the number of the newest piece
         self.answer: MoveAnswer | None = None  # the current piece; None while it is being built
         self.round_bytes = 0  # the size of the database's graph when the newest round began
-        self._target_format = first.target_format
         self._known = set(split_names(first.known))
         self._walked: set[bytes] = set()  # the blocks of stored graphs that were already visited
         self._round: Iterator[None] | None = None
@@ -107,11 +105,6 @@ class Export:
     def _write(self, roots: Roots, manifest: MoveManifest | None) -> Iterator[None]:
         tops = {}
         for number, root in roots.items():
-            if self._target_format < formats.NEWEST:
-                graph = opened(root, unfilled_index)
-                if graph.changes.zone_rules:
-                    what = "Captured changes with rules for time zones"
-                    formats.require(formats.ZONE_OFFSETS, self._target_format, what)
             tops[number] = yield from self._write_root(root)
         if manifest is not None:
             listing = DirectoryWriter()
