@@ -77,6 +77,10 @@ class Job(Generic[Work]):
     def blocks_others(self) -> bool:
         return self.owner is not None and self.owner.blocks_others
 
+    @property
+    def memory_part(self) -> float:
+        return 0.0 if self.owner is None else self.owner.memory_part
+
     def is_abandoned(self, now: float) -> bool:
         """Whether the job's client has gone, or its timeout has passed."""
         return self.deadline < now or (self.owner is not None and self.owner.aborted is not None)

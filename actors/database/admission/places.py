@@ -11,24 +11,34 @@ position in the line meanwhile. This rule uses no prediction, and so bounds the 
 Passing is in vain if all jobs are alike: it costs memory, and in a surge the time of jobs whose
 clients will leave. So while jobs do end as predicted, only much shorter ones pass. While clients
 give up, passing gets little time. Both limits lapse by themselves.
+
+Jobs that advance together also reach the step that needs memory together. So during a
+``MemoryShortage``, only jobs pass that are much shorter than those which hold the memory.
 """
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from itertools import chain
 from math import inf
 from operator import attrgetter
-from typing import Generic, TypeVar, cast
+from typing import Any, Generic, NamedTuple, TypeVar, cast
 
 from rayft.actors.database.admission.job import Job
 from rayft.actors.database.admission.levels import SLICE_SECONDS, History, Run, level_of
 from rayft.actors.database.admission.line import Line
 from rayft.actors.database.admission.shares import Share
 
-__all__ = ["PLACES", "LongJob", "Places"]
+__all__ = [
+    "PASSING_LEVEL_MIN",
+    "PLACES",
+    "LongJob",
+    "MemoryShortage",
+    "Places",
+    "find_memory_shortage",
+]
 
 Work = TypeVar("Work")
 
@@ -48,11 +58,15 @@ SURGE_SECONDS = 1.0
 SURGE_SECONDS_MAX = 4.0
 # All memory for queries weighs as much as this many threads.
 MEMORY_WEIGHT = 1_000
+# Memory is short once jobs hold this part of the memory for queries. The rest is left for the jobs
+# that have places, whose needs are not known yet.
+SHORTAGE_MEMORY_PART = 1 / 8
 # Neither rule gets further ahead of the other than this, even by a call that cannot be interrupted.
 LEAD_SECONDS_MAX = 4 * SLICE_SECONDS
 
 _USED = attrgetter("used")
 _QUEUED_AT = attrgetter("queued_at")
+_MEMORY_PART = attrgetter("memory_part")
 
 
 @dataclass(slots=True, eq=False)
@@ -67,6 +81,28 @@ class LongJob(Job[Work]):
     share: Share[Places[Work]] | None = None  # set while it waits in a line, or has a place
     run: Run = field(default_factory=Run)
     trial: History | None = None  # set during a trial: the history that has allowed it
+
+
+class MemoryShortage(NamedTuple):
+    """The jobs that have used no more time than ``holder`` hold much memory together."""
+
+    holder: LongJob[Any]
+    largest: LongJob[Any]  # the job that holds the most; its end helps the most
+
+    def holds_back(self, job: LongJob[Any]) -> bool:
+        """Whether a job resembles the holders of the memory, and so must wait for a place."""
+        return job is not self.largest and job.used >= SHORTER_PART * self.holder.used
+
+
+def find_memory_shortage(jobs: Iterable[LongJob[Any]]) -> MemoryShortage | None:
+    """The shortage that the jobs which have begun cause, if any."""
+    holders = sorted([job for job in jobs if job.memory_part], key=_USED)
+    part = 0.0
+    for holder in holders:
+        part += holder.memory_part
+        if part >= SHORTAGE_MEMORY_PART:
+            return MemoryShortage(holder, max(holders, key=_MEMORY_PART))
+    return None
 
 
 class Places(Generic[Work]):
@@ -94,7 +130,7 @@ class Places(Generic[Work]):
     @property
     def weight(self) -> float:
         """A measure of the threads and the memory that the jobs in the line hold."""
-        part = sum([job.owner.memory_part for job in self._begun if job.owner is not None])
+        part = sum([job.memory_part for job in self._begun])
         return len(self._begun) + MEMORY_WEIGHT * part
 
     def put(self, job: LongJob[Work]) -> None:
@@ -119,19 +155,24 @@ class Places(Generic[Work]):
         self._forget(job)
         return job
 
-    def next(self, *, may_begin: bool) -> LongJob[Work]:
+    def next(
+        self, find_shortage: Callable[[], MemoryShortage | None], *, may_begin: bool
+    ) -> LongJob[Work]:
         """The job that gets the next slice. Unless ``may_begin``, it is one that has begun."""
         first = self.placed[0]
         if self._passing is None and self._passing_seconds > 0 and first.level >= PASSING_LEVEL_MIN:
-            self._passing = self._choose_passing(may_begin) or first
+            self._passing = self._choose_passing(may_begin, find_shortage()) or first
         return self._passing or first
 
-    def _choose_passing(self, may_begin: bool) -> LongJob[Work] | None:
+    def _choose_passing(
+        self, may_begin: bool, shortage: MemoryShortage | None
+    ) -> LongJob[Work] | None:
         self._passing_turns += 1
-        if self._passing_turns % ROUND_TURNS or not self._begun:
-            job = min([*self.placed, *self._begun], key=_USED)
+        candidates = [job for job in self._begun if not (shortage and shortage.holds_back(job))]
+        if self._passing_turns % ROUND_TURNS or not candidates:
+            job = min([*self.placed, *candidates], key=_USED)
         else:
-            job = next(iter(self._begun))
+            job = candidates[0]
             self._begun[job] = self._begun.pop(job)
         # The more the waiting jobs hold, the further all must have come before another one begins.
         may_begin = may_begin and len(self._begun) < len(self.line)

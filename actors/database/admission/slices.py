@@ -26,7 +26,13 @@ from typing import Generic, TypeVar
 
 from rayft.actors.database.admission.job import FINISHING, NOBODY, Tenant, rank_under_way
 from rayft.actors.database.admission.levels import TRIAL_PAUSE_SECONDS, Predictions, level_of
-from rayft.actors.database.admission.places import LongJob, Places
+from rayft.actors.database.admission.places import (
+    PASSING_LEVEL_MIN,
+    LongJob,
+    MemoryShortage,
+    Places,
+    find_memory_shortage,
+)
 from rayft.actors.database.admission.shares import FairQueue, Share, Shares
 
 __all__ = ["THREADS_MAX", "Slices"]
@@ -55,7 +61,7 @@ class Slices(Generic[Work]):
         self._shares: Shares[Places[Work]] = Shares(Places)
         self._predictions = Predictions()
         self._threads: Counter[Tenant] = Counter()
-        self._thread_count = 0
+        self._begun: dict[LongJob[Work], None] = {}  # the jobs that have a thread
         self._threadless: FairQueue[Work] = FairQueue()  # jobs that wait for a thread
         # Abandoned jobs. They go first, because they only report an error and free what they hold.
         self._abandoned: dict[LongJob[Work], None] = {}
@@ -94,7 +100,7 @@ class Slices(Generic[Work]):
                 continue
             tenant = share.leaf.placed[0].tenant
             may_begin = self._threads[tenant] < PASSING_THREADS_MAX and self._has_thread(tenant)
-            job = share.leaf.next(may_begin=may_begin)
+            job = share.leaf.next(self._memory_shortage, may_begin=may_begin)
             if not job.has_begun:
                 job.run.level = job.level
                 self._begin(job)
@@ -149,7 +155,7 @@ class Slices(Generic[Work]):
                 self._share_of(job, lower).leaf.note_end(job.used, lower)
         if job.trial is not None:
             job.trial.trial_at = -inf
-        self._thread_count -= 1
+        del self._begun[job]
         self._threads[job.tenant] -= 1
         if not self._threads[job.tenant]:
             del self._threads[job.tenant]
@@ -189,11 +195,27 @@ class Slices(Generic[Work]):
         job.share = None
         if job.is_abandoned(now):
             self._abandoned[job] = None
+        elif (level := self._level_for_memory(job)) > job.level:
+            self._queue(job, level)
         elif job.has_begun or job.is_urgent or self._may_begin(job, now):
             job.share = share
             share.leaf.placed.append(job)
             self._begin(job)
         _deactivate_if_idle(share)
+
+    def _memory_shortage(self) -> MemoryShortage | None:
+        return find_memory_shortage(self._begun)
+
+    def _level_for_memory(self, job: LongJob[Work]) -> int:
+        """The lowest level on which a job may have a place, as far as memory is concerned.
+
+        A job that a shortage holds back waits on the level of the jobs that hold the memory.
+        Otherwise it would take memory on its own level, and then keep it while it waits on theirs.
+        """
+        if job.is_urgent or job.level < PASSING_LEVEL_MIN:
+            return 0
+        shortage = self._memory_shortage()
+        return level_of(shortage.holder.used) if shortage and shortage.holds_back(job) else 0
 
     def _may_begin(self, job: LongJob[Work], now: float) -> bool:
         """Whether a job may begin on its level. If not, it is put where it has to wait."""
@@ -216,12 +238,12 @@ class Slices(Generic[Work]):
         return has_few_threads or self._share_of(job, level).leaf.weight < TRIAL_WEIGHT_MAX
 
     def _has_thread(self, tenant: Tenant) -> bool:
-        return self._threads[tenant] < THREADS_PER_FREE_THREAD * (THREADS_MAX - self._thread_count)
+        return self._threads[tenant] < THREADS_PER_FREE_THREAD * (THREADS_MAX - len(self._begun))
 
     def _begin(self, job: LongJob[Work]) -> None:
         if not job.has_begun:
             job.has_begun = True
-            self._thread_count += 1
+            self._begun[job] = None
             self._threads[job.tenant] += 1
 
     def _promote(self, job: LongJob[Work], now: float) -> None:

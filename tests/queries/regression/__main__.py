@@ -5,6 +5,7 @@ time, and each mix of long and short work in which a short statement waits three
 """
 
 import argparse
+import math
 import sys
 import time
 from collections import Counter
@@ -41,6 +42,9 @@ def compare_waits(sources):
                 stack.callback(processes[-1].kill)
             new, old = (float(each.communicate(timeout=_MIX_SECONDS_MAX)[0]) for each in processes)
         description = f"the longest wait is {new:.1f} s; before: {old:.1f} s"
+        if new == math.inf:
+            yield mix.__name__, Verdict("FAILS", "a statement has failed")
+            continue
         is_unanswered = new >= PATIENCE_SECONDS > old  # its true wait is unknown
         is_longer = is_unanswered or new > max(_WAIT_SECONDS_MIN, SLOWDOWN_MAX * old)
         yield mix.__name__, Verdict("WAITS" if is_longer else "same", description)

@@ -1,6 +1,7 @@
 """Runs one mix of long and short work: ``python -P waits.py SOURCE MIX DIRECTORY``.
 
-It prints the longest time in seconds that a short statement took, or had waited for at the end.
+It prints the longest time in seconds that a short statement took, or had waited for at the end,
+or ``inf`` if a statement has failed.
 This file uses only public names, so it runs on every release.
 """
 
@@ -9,8 +10,15 @@ import sys
 import threading
 import time
 import traceback
+from concurrent.futures import ThreadPoolExecutor
 
 WORK = "UNWIND range(1, $n) AS a UNWIND range(1, 1000) AS b RETURN sum(size(toString(a * b) + 'x'))"
+# It computes, builds a list of 20 MiB, and keeps that while it computes again.
+LATE_LIST = (
+    f"CALL () {{ {WORK} AS before }} "
+    "WITH [i IN range(1, 300000) | 'name ' + toString(before + i)] AS names "
+    f"CALL () {{ {WORK} AS after }} RETURN names[after % 1000]"
+)
 SHORT = 200
 ENDLESS = 1_000_000
 HEAD_START_SECONDS = 6
@@ -79,16 +87,32 @@ def transactions_beside_single_statements(clients):
         clients.run_short(lambda: clients.db.query(WORK, n=SHORT).all(), times=1_000)
 
 
+def burst_that_needs_memory_late(clients):
+    """The burst's statements are not timed, but the mix fails if one of them does."""
+    db = clients.db
+    began = time.process_time()
+    db.query(WORK, n=5 * SHORT).all()
+    size = round(0.3 * 5 * SHORT / (time.process_time() - began))
+    with ThreadPoolExecutor(24) as pool:
+        burst = [pool.submit(lambda: db.query(LATE_LIST, n=size).all()) for _ in range(24)]
+        clients.run_short(lambda: db.query(WORK, n=SHORT // 10).all(), times=20)
+        for statement in burst:
+            statement.result()
+
+
+OPTIONS = {burst_that_needs_memory_late: {"memory_limit_mib": 400}}
 MIXES = (
     same_text_with_small_parameters,
     new_statement_beside_reports,
     writes_beside_reports,
     transactions_beside_single_statements,
+    burst_that_needs_memory_late,
 )
 
 
 def fail(error):
     traceback.print_exception(error)
+    print("inf", flush=True)
     os._exit(1)
 
 
@@ -99,7 +123,11 @@ if __name__ == "__main__":
 
     assert rayft.__file__.startswith(source)
     threading.excepthook = lambda raised: fail(raised.exc_value)
-    clients = Clients(rayft.open(directory))
-    MIXES[int(number)](clients)
+    mix = MIXES[int(number)]
+    clients = Clients(rayft.open(directory, **OPTIONS.get(mix, {})))
+    try:
+        mix(clients)
+    except rayft.QueryError as error:
+        fail(error)
     print(clients.longest_wait(), flush=True)
     os._exit(0)  # the long statements are still running

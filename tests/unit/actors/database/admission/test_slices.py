@@ -23,6 +23,7 @@ class Processor:
     def __init__(self):
         self.slices, self.now, self.most_begun = Slices(), 0.0, 0
         self.took, self._added, self._begun = {}, {}, set()
+        self.most_memory = 0.0
 
     def add(self, seconds, statement="slow", tenant=LOUD, patience=inf, rank=0, owner=None):
         job = LongJob(seconds, tenant, rank, owner, self.now + patience, statement)
@@ -35,6 +36,8 @@ class Processor:
         while self.now < end and (job := self.slices.next(self.now)) is not None:
             self._begun.add(job)
             self.most_begun = max(self.most_begun, len(self._begun))
+            memory = sum(one.owner.memory_part for one in self._begun if one.owner)
+            self.most_memory = max(self.most_memory, memory)
             left = 0.0 if job.is_abandoned(self.now) else job.work - job.used
             self.now += min(left, SLICE_SECONDS)
             if left > SLICE_SECONDS + 1e-9:
@@ -243,6 +246,49 @@ def test_few_jobs_begin_without_a_place_if_they_hold_much_memory(cost):
     jobs = [processor.add(cost, owner=transaction(0.05)) for _ in range(30)]
     assert processor.finishes(jobs, 30.1)
     assert processor.most_begun <= 16
+
+
+class Allocation:
+    """A transaction whose job takes a part of the memory once it has used ``seconds``."""
+
+    aborted = None
+    blocks_others = False
+
+    def __init__(self, part, seconds):
+        self.part = part
+        self.seconds = seconds
+        self.job = None
+
+    @property
+    def memory_part(self):
+        return self.part if self.job.used >= self.seconds else 0
+
+
+def add_allocating(processor, before, part, after, statement="slow"):
+    owner = Allocation(part, before)
+    owner.job = processor.add(before + after, statement, owner=owner)
+    return owner.job
+
+
+@pytest.mark.parametrize("before", [0.1, 0.3, 0.5, 1.2])
+@pytest.mark.parametrize("after", [0.05, 0.3, 2.0])
+@pytest.mark.parametrize("texts", [1, 24])
+def test_a_burst_that_takes_its_memory_late_stays_within_the_memory(before, after, texts):
+    processor = Processor()
+    jobs = [add_allocating(processor, before, 0.07, after, str(n % texts)) for n in range(24)]
+    assert processor.finishes(jobs, 24 * (before + after) + 1)
+    assert processor.most_memory < 1
+
+
+@pytest.mark.parametrize("reports", [1, 4, 8])
+@pytest.mark.parametrize("cost", [0.05, 0.2, 1.0])
+@pytest.mark.parametrize("statement", ["slow", "new"])
+def test_a_short_job_passes_reports_that_make_memory_short(reports, cost, statement):
+    processor = Processor()
+    for _ in range(reports):
+        add_allocating(processor, 0.3, 0.6 / reports, 1e6)
+    processor.run(20)
+    assert processor.finishes([processor.add(cost, statement)], 1 + 8 * (1 + reports) * cost)
 
 
 def test_short_jobs_do_not_pay_for_a_long_call_in_the_first_slice_of_another():
