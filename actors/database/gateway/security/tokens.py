@@ -119,7 +119,7 @@ class TokenVerifier:
             if key_id not in (None, key.get("kid")) or key.get("alg", algorithm) != algorithm:
                 continue
             try:
-                public_key = jwt.PyJWK(dict(key), algorithm).key
+                public_key = jwt.PyJWK(dict(key), algorithm)
             except (jwt.PyJWTError, ValueError, TypeError):
                 # The key is of another kind, or damaged.
                 continue

@@ -85,7 +85,7 @@ def test_tokens_that_are_not_valid(issuer: Issuer) -> None:
         "not a token": "not a JSON Web Token",
         None: "not a JSON Web Token",
         jwt.encode(claims, None, "none"): "algorithm",
-        jwt.encode(claims, "a shared secret of sufficient length", "HS256"): "algorithm",
+        jwt.encode(claims, jwt.PyJWK({"kty": "oct", "k": "s" * 44}), "HS256"): "algorithm",
         f"{head}.{issuer.token(sub='ada').split('.')[1]}.{signature}": "any key",
         issuer.token(iss="https://example.org"): "its issuer differs",
         issuer.token(aud="other"): "its audience",

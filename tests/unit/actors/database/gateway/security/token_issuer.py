@@ -74,4 +74,5 @@ class Issuer:
         usual = {"iss": self.url, "aud": AUDIENCE, "sub": "kay", "exp": time.time() + 3600}
         payload = {name: value for name, value in (usual | claims).items() if value is not None}
         algorithm, private_key = self.keys[key]
-        return jwt.encode(payload, private_key, algorithm, {"kid": key} if with_id else None)
+        signing_key = jwt.PyJWK(jwt.get_algorithm_by_name(algorithm).to_jwk(private_key, True))
+        return jwt.encode(payload, signing_key, algorithm, {"kid": key} if with_id else None)
