@@ -66,6 +66,7 @@ class BoltCertificate(NamedTuple):
 
     context: ssl.SSLContext
     validity: Validity
+    leaf: bytes  # the gateway's own certificate in DER, without its issuers
 
 
 class HostCertificate(NamedTuple):
@@ -160,9 +161,12 @@ def host_certificate(paths: Sequence[str], address: str) -> CertificateFiles[Hos
 
 
 def _load_for_bolt(certificate: _File, key: _File) -> BoltCertificate:
+    from cryptography.hazmat.primitives.serialization import Encoding
+
     chain = _current_chain(certificate)
     validity = min([_validity(chain[0]), *_issuers(chain[0], chain)])
-    return BoltCertificate(_context(ssl.PROTOCOL_TLS_SERVER, certificate, key), validity)
+    context = _context(ssl.PROTOCOL_TLS_SERVER, certificate, key)
+    return BoltCertificate(context, validity, chain[0].public_bytes(Encoding.DER))
 
 
 def _load_for_host(

@@ -10,6 +10,7 @@ import asyncio
 import itertools
 import os
 import secrets
+import ssl
 import time
 from collections.abc import Callable
 from contextlib import suppress
@@ -29,6 +30,7 @@ from rayft.actors.base.addresses import parse_address, write_host_port
 from rayft.actors.base.clock import server_clock
 from rayft.actors.base.config import ConfigurationError, is_loopback
 from rayft.actors.base.logs import configure_logs, log
+from rayft.actors.base.peer_certificates import certificate_proof
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.gateway.bolt_settings import BoltSettings
 from rayft.actors.database.gateway.cluster.caller import Caller
@@ -72,6 +74,8 @@ __all__ = ["Gateway"]
 
 
 DRAIN_POLL_SECONDS = 0.02
+# The pause after Ray's head has failed to store the gateway's entry.
+PUBLISH_RETRY_SECONDS = 10.0
 # The number of cores from which reads are spread to followers on the same machine. With fewer
 # cores, a client, its gateway and the leader leave none for a follower.
 SPREAD_READS_PROCESSORS_MIN = 4
@@ -179,10 +183,9 @@ class Gateway:
             self._background(authenticator.serve_siblings(place))
         self._handles = HandleListener(admission, self._frontend.greet_handle)
         self._handles.open_local(Path(self._directory).parent, port)
-        certificate = ""
+        self._router.access = advertised, self._frontend.secret, ""
         if not self._bolt.plain:
-            certificate = Path(self._bolt.certificate_file).read_text("ascii")
-        self._router.access = advertised, self._frontend.secret, certificate
+            self._note_certificate()
         self._background(self._housekeeping())
         self._note_groups()
         self._router.locator.first_new_group = self._router.locator.catalog.next_group
@@ -282,18 +285,22 @@ class Gateway:
         """Record the leader's verdict on the members."""
         self._router.in_group(group).view.on_health(msgpack.decode(data, type=GroupHealth))
 
-    def entry(self, ray_host: str) -> Entry:
-        """The address and secret with which Python handles in the Ray cluster connect.
+    async def publish(self, ray_host: str, store: Callable[[Entry], None]) -> None:
+        """Store the entry by which Python handles connect, now and whenever it changes.
 
-        ``ray_host`` is the IP address of this Ray node.
+        ``ray_host`` is the IP address of this Ray node. ``store`` may block and fail.
         """
         assert self._handles is not None
-        address, secret, certificate = self._router.access
+        address, secret, _ = self._router.access
         host, _ = parse_address(address)
         if is_loopback(host) and not is_loopback(ray_host) and not uses_tls():
-            address = write_host_port(ray_host, self._handles.open_remote(ray_host))
-            self._router.access = address, secret, certificate = address, secret, ""
-        return Entry(address, secret, certificate)
+            try:
+                port = self._handles.open_remote(ray_host)
+            except OSError as error:
+                log.warning("not published in the Ray cluster", error=repr(error))
+                return
+            self._router.access = write_host_port(ray_host, port), secret, ""
+        self._background(self._keep_entry_stored(store, await self._store_entry(store)))
 
     async def ask(self, what: str, arguments: dict[str, Any]) -> dict[str, Any]:
         """Answer a request of the first release's Python handle (``FirstHandleEndpoint``)."""
@@ -460,6 +467,34 @@ class Gateway:
                 await self.stop(drain=False)
                 os._exit(0)
 
+    def _note_certificate(self) -> None:
+        """Tell handles to expect the certificate that the listener presents now."""
+        assert self._listener is not None
+        assert self._listener.certificates is not None
+        leaf = self._listener.certificates.loaded.leaf
+        address, secret, _ = self._router.access
+        self._router.access = address, secret, ssl.DER_cert_to_PEM_cert(leaf)
+        self._view.certificate_proof = certificate_proof(secret, leaf)
+
+    async def _store_entry(self, store: Callable[[Entry], None]) -> Entry | None:
+        """Store the current entry, and return it; None if that has failed."""
+        entry = Entry(*self._router.access)
+        try:
+            await asyncio.to_thread(store, entry)
+        except Exception as error:
+            # Ray's head node is unreachable. Clients can still find this gateway in other ways.
+            log.warning("not published in the Ray cluster", error=repr(error))
+            return None
+        return entry
+
+    async def _keep_entry_stored(
+        self, store: Callable[[Entry], None], stored: Entry | None
+    ) -> None:
+        while True:
+            await asyncio.sleep(seconds_to_round(1.0) if stored else PUBLISH_RETRY_SECONDS)
+            if stored != Entry(*self._router.access):
+                stored = await self._store_entry(store)
+
     def _note_groups(self) -> None:
         """Make a router for each group of the host's catalog, even if none of its servers runs."""
         self._router.on_catalog(stored_catalog(Path(self._directory)))
@@ -469,6 +504,9 @@ class Gateway:
         while True:
             await asyncio.sleep(seconds_to_round(1.0))
             self._frontend.sweep(self._listener)
+            _, _, certificate = self._router.access
+            if certificate:  # the sweep may have loaded a new one
+                self._note_certificate()
             self._note_groups()
             try:
                 os.kill(self._supervisor_pid, 0)

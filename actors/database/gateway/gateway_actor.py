@@ -12,16 +12,16 @@ import asyncio
 import sys
 import threading
 from collections.abc import Coroutine
+from functools import partial
 from typing import Any
 
 import ray
 from ray.util import get_node_ip_address
 
-from rayft.actors.base.logs import log
 from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES, QuerySettings
 from rayft.actors.database.gateway.bolt_settings import DEFAULT_BOLT, BoltSettings
 from rayft.actors.database.rpc.introduction import Introduction
-from rayft.actors.database.rpc.ray_registry import Entry, publish
+from rayft.actors.database.rpc.ray_registry import publish
 
 __all__ = ["GatewayActor"]
 
@@ -65,7 +65,9 @@ class GatewayActor:
             self._gateway.start(host, port, advertised, process, first)
         )
         if "refused" not in answer:
-            self._publish(f"{answer['server_id']}-{process}")
+            ray_host = str(get_node_ip_address())  # type: ignore[no-untyped-call]
+            store = partial(publish, f"{answer['server_id']}-{process}")
+            self._wait(self._gateway.publish(ray_host, store))
         return answer
 
     @ray.method(concurrency_group="control")
@@ -172,18 +174,6 @@ class GatewayActor:
         """Answer a request of the first release's Python handle (``FirstHandleEndpoint``)."""
         answer: dict[str, Any] = self._wait(self._gateway.ask(what, arguments))
         return answer
-
-    def _publish(self, name: str) -> None:
-        """Publish this gateway's address and secret for programs in the Ray cluster."""
-
-        async def entry() -> Entry:
-            return self._gateway.entry(str(get_node_ip_address()))  # type: ignore[no-untyped-call]
-
-        try:
-            publish(name, self._wait(entry()))
-        except Exception as error:
-            # Ray's head node is unreachable. Clients can still find this gateway in other ways.
-            log.warning("not published in the Ray cluster", error=repr(error))
 
     def _wait(self, work: Coroutine[Any, Any, Any]) -> Any:
         return asyncio.run_coroutine_threadsafe(work, self._loop).result()

@@ -1,9 +1,10 @@
 """The entries in Ray's key-value store by which programs find a database's gateways.
 
-Each gateway writes an ``Entry`` to the key-value table of Ray's head when it starts. A program
-reads the entries through its own Ray connection. Given the head's address, it can also query the
-head directly, without joining the cluster. Whoever can read the table can run code on every host of
-the cluster, so the secret in an entry grants no additional access.
+Each gateway writes an ``Entry`` to the key-value table of Ray's head when it starts, and again
+when its certificate changes. A program reads the entries through its own Ray connection. Given the
+head's address, it can also query the head directly, without joining the cluster. Whoever can read
+the table can run code on every host of the cluster, so the secret in an entry grants no additional
+access.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ SECONDS_MAX = 2.0
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """A gateway's address and secret, and its certificate in PEM if it requires TLS."""
+    """A gateway's address and secret, and its own certificate in PEM if it requires TLS."""
 
     address: str
     secret: str

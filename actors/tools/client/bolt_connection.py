@@ -10,6 +10,7 @@ It is false only if nothing of the request has left this process.
 
 from __future__ import annotations
 
+import hmac
 import os
 import socket
 import ssl
@@ -23,6 +24,12 @@ from math import inf
 from typing import Any, TypeVar
 
 from rayft.actors.base.errors import RayftError
+from rayft.actors.base.peer_certificates import (
+    PROOF_FIELD,
+    certificate_proof,
+    is_pinned,
+    verifying_context,
+)
 from rayft.actors.tools.client.bearer_tokens import RenewedToken, token_to_send
 from rayft.bolt import status as codes
 from rayft.bolt.columns import COLUMNS_TAG
@@ -59,15 +66,17 @@ _PACKER = Packer()
 _pack = _PACKER.pack
 _AGENT = f"rayft-python/1 Python/{sys.version_info.major}.{sys.version_info.minor}"
 
-_HELLO = encode_request(
-    RequestTag.HELLO,
-    _pack(
-        {
-            "user_agent": _AGENT,
-            "bolt_agent": {"product": _AGENT},
-            "patch_bolt": [COLUMNS_PATCH],  # older gateways, and Neo4j, ignore it
-        }
-    ),
+_GREETING = {
+    "user_agent": _AGENT,
+    "bolt_agent": {"product": _AGENT},
+    "patch_bolt": [COLUMNS_PATCH],  # older gateways, and Neo4j, ignore it
+}
+_HELLO = encode_request(RequestTag.HELLO, _pack(_GREETING))
+_HELLO_ASKING_PROOF = encode_request(RequestTag.HELLO, _pack({**_GREETING, PROOF_FIELD: True}))
+_UNKNOWN_CERTIFICATE = (
+    "the server's certificate is not the one that this handle knows, and the server cannot prove "
+    "that it is the same gateway. If it has restarted, connect again. If it runs Rayft 0.10.0 or "
+    "older and its certificate was renewed, restart it"
 )
 _RESET = encode_request(RequestTag.RESET)
 _GOODBYE = encode_request(RequestTag.GOODBYE)
@@ -109,7 +118,7 @@ class Endpoint:
         default_factory=lambda: {"scheme": "none"}, repr=False, hash=False
     )
     # "" means no encryption, "verified" needs a valid certificate, and "trusted" accepts any.
-    # Another value is the one certificate to expect, in PEM format.
+    # Another value is the gateway's certificate in PEM. ``BoltConnection`` checks it, not ``open``.
     encryption: str = ""
 
     def __str__(self) -> str:
@@ -135,17 +144,11 @@ class Endpoint:
         return self._context().wrap_socket(connected, server_hostname=self.host)
 
     def _context(self) -> ssl.SSLContext:
-        context = ssl.create_default_context()
         if self.encryption == "verified":
-            return context
+            return verifying_context()
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.check_hostname = False
-        if self.encryption == "trusted":
-            context.verify_mode = ssl.CERT_NONE
-        else:
-            context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-            context.check_hostname = False
-            context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
-            context.load_verify_locations(cadata=self.encryption)
+        context.verify_mode = ssl.CERT_NONE
         return context
 
 
@@ -185,7 +188,9 @@ class BoltConnection:
         logon = encode_request(RequestTag.LOGON, _pack(token))
         self._socket.settimeout(seconds)
         try:
-            self._socket.sendall(MAGIC + _OFFERED + _HELLO + logon)
+            expected_proof = self._expected_proof()
+            greeting = _HELLO_ASKING_PROOF if expected_proof else _HELLO + logon
+            self._socket.sendall(MAGIC + _OFFERED + greeting)
             version = b""
             while len(version) < 4 and (data := self._socket.recv(4 - len(version))):
                 version += data
@@ -198,11 +203,26 @@ class BoltConnection:
         if token.get("scheme") == "basic":  # a busy server can take seconds to hash a password
             self._socket.settimeout(max(seconds, GREETING_SECONDS_MAX))
         hello = self.succeeded()
+        if expected_proof:
+            proof = hello.get(PROOF_FIELD)
+            if not isinstance(proof, bytes) or not hmac.compare_digest(proof, expected_proof):
+                raise ConnectionLost(_UNKNOWN_CERTIFICATE, sent=False)
+            self._send(logon)
         hints = hello.get("hints", {})
         self.is_rayft: bool = COLUMNS_PATCH in hello.get("patch_bolt", ())
         self.succeeded()
         self._renews = isinstance(self.endpoint.token, RenewedToken)
         self._socket.settimeout(hints.get("connection.recv_timeout_seconds", ANSWER_SECONDS_MAX))
+
+    def _expected_proof(self) -> bytes:
+        """What the server must show before it gets the secret; empty if it is trusted already."""
+        encryption = self.endpoint.encryption
+        if encryption in ("verified", "trusted") or not isinstance(self._socket, ssl.SSLSocket):
+            return b""
+        presented = self._socket.getpeercert(binary_form=True) or b""
+        if is_pinned(presented, encryption):
+            return b""
+        return certificate_proof(self.endpoint.token["credentials"], presented)
 
     # ----------------------------------------------------------------- requests
 

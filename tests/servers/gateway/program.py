@@ -7,10 +7,13 @@ servers instead, and ``administrator=[name, password]`` switches users on.
 from __future__ import annotations
 
 import asyncio
+import json
 import os
 import socket
 import tempfile
+from dataclasses import asdict
 from multiprocessing.connection import Connection
+from pathlib import Path
 from typing import Any
 
 import uvloop
@@ -50,9 +53,17 @@ async def _serve(parent: Connection, directory: str, settings: dict[str, Any]) -
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
     description = await gateway.start("127.0.0.1", port, f"127.0.0.1:{port}")
-    parent.send(description)
     if "refused" in description:
+        parent.send(description)
         return
+
+    def store(entry) -> None:
+        draft = Path(directory, "entry.draft")
+        draft.write_text(json.dumps(asdict(entry)))
+        draft.replace(Path(directory, "entry.json"))
+
+    await gateway.publish("127.0.0.1", store)
+    parent.send(description)
     if real:
         servers = RealServers(gateway)
         handle = servers.introductions()[0].handle

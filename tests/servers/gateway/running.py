@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import multiprocessing.util
 import os
 import time
@@ -12,6 +13,7 @@ from typing import Any, TypeVar
 import neo4j
 import psutil
 
+from rayft.actors.database.rpc.ray_registry import Entry
 from tests.servers.gateway import program
 
 __all__ = ["ROOT", "GatewayProcess", "eventually"]
@@ -62,6 +64,10 @@ class GatewayProcess:
 
     def driver(self, scheme: str = "bolt", **options: Any) -> neo4j.Driver:
         return neo4j.GraphDatabase.driver(f"{scheme}://127.0.0.1:{self.port}", **options)
+
+    def entry(self) -> Entry:
+        """What the gateway has last published for Python handles."""
+        return Entry(**json.loads((self.directory / "entry.json").read_text()))
 
     def log(self) -> str:
         return (self.directory / "log" / "gateway.log").read_text()

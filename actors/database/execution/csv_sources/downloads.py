@@ -13,7 +13,6 @@ however slowly the host answers.
 from __future__ import annotations
 
 import socket
-import ssl
 import tempfile
 import threading
 import time
@@ -24,6 +23,7 @@ from urllib.parse import quote, urljoin, urlsplit
 
 from rayft._lazy_modules import LazyModule
 from rayft.actors.base.addresses import write_host_port
+from rayft.actors.base.peer_certificates import verifying_context
 
 if TYPE_CHECKING:
     from http import client as http_client
@@ -144,7 +144,7 @@ class _Download:
     def _get(self, url: str) -> str:
         """Write the URL's body to the file and return "", or return a redirect's location."""
         host, port, target = _allowed(url, self._hosts)
-        context = ssl.create_default_context()
+        context = verifying_context()
         with closing(
             http_client.HTTPSConnection(host, port, timeout=_SILENCE_SECONDS_MAX, context=context)
         ) as connection:

@@ -20,6 +20,7 @@ from urllib.parse import urlsplit
 
 from rayft.actors.base.errors import NotDone
 from rayft.actors.base.logs import log
+from rayft.actors.base.peer_certificates import verifying_context
 from rayft.actors.database.auth.authentication_settings import OidcSettings, url_problem
 
 __all__ = ["IssuerKeys", "Key"]
@@ -141,7 +142,7 @@ def _document(url: str, deadline: float) -> dict[str, Any]:
     opener = urllib.request.OpenerDirector()
     if url.startswith("https:"):
         opener.add_handler(urllib.request.ProxyHandler())
-    opener.add_handler(urllib.request.HTTPSHandler())
+    opener.add_handler(urllib.request.HTTPSHandler(context=verifying_context()))
     opener.add_handler(urllib.request.HTTPHandler())
     headers = {"User-Agent": "Rayft", "Accept": "application/json"}
     request = urllib.request.Request(url, headers=headers)  # noqa: S310

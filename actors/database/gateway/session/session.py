@@ -23,6 +23,7 @@ from typing import Any
 from rayft.actors.base import limits
 from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.base.logs import log
+from rayft.actors.base.peer_certificates import PROOF_FIELD
 from rayft.actors.database.databases.directory import SYSTEM_DATABASE
 from rayft.actors.database.gateway.cluster import error_texts
 from rayft.actors.database.gateway.cluster.client import NOBODY, READ_ONLY_BIT, Client
@@ -289,6 +290,8 @@ class Session:
             hints["connection.recv_timeout_seconds"] = limits.SILENCE_SECONDS_MAX
         name = connection_name(self._delivery.view.key, self.client.number)
         metadata = {"server": AGENT, "connection_id": name, "hints": hints}
+        if PROOF_FIELD in request.extra:
+            metadata[PROOF_FIELD] = self._delivery.view.certificate_proof
         if connection.dialect.gql_failures:  # from 5.7 on, as in Neo4j
             metadata["protocol_version"] = "{}.{}".format(*connection.version or ())
         if request.auth is not None:  # before Bolt 5.1 there is no LOGON

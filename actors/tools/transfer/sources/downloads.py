@@ -19,6 +19,7 @@ from pathlib import Path, PurePosixPath
 from typing import Any, Final
 from urllib.parse import quote, unquote
 
+from rayft.actors.base.peer_certificates import verifying_context
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.sources.address import SourceAddress, library, reading
 from rayft.actors.tools.transfer.tables.lake_folders import METADATA_FOLDERS
@@ -113,7 +114,8 @@ class Downloads:
         if address.user or address.password:
             login = base64.b64encode(f"{address.user}:{address.password}".encode()).decode()
             request.add_unredirected_header("Authorization", f"Basic {login}")
-        opener = urllib.request.build_opener(_EncryptedRedirects)
+        https = urllib.request.HTTPSHandler(context=verifying_context())
+        opener = urllib.request.build_opener(_EncryptedRedirects, https)
         with opener.open(request, timeout=_SILENCE_SECONDS_MAX) as response:
             path = self._folder / str(len(self._addresses)) / _file_name(address, response.headers)
             path.parent.mkdir()

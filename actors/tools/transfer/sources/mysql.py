@@ -14,6 +14,7 @@ from itertools import groupby
 from typing import Any, Final
 from urllib.parse import unquote, urlsplit
 
+from rayft.actors.base.peer_certificates import verifying_context
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.sources.address import (
     CONNECT_TIMEOUT_SECONDS,
@@ -212,7 +213,7 @@ def _encryption(parameters: dict[str, str]) -> dict[str, Any]:
         raise FileProblem(f"ssl_mode must be one of {', '.join(_SSL_MODES)}")
     if mode == "DISABLED" or (mode == "PREFERRED" and "ssl_cert" not in parameters):
         return {"ssl_disabled": mode == "DISABLED"}
-    context = ssl.create_default_context(cafile=parameters.get("ssl_ca"))
+    context = verifying_context(parameters.get("ssl_ca"))
     context.check_hostname = mode == "VERIFY_IDENTITY"
     context.verify_mode = ssl.CERT_REQUIRED if mode.startswith("VERIFY") else ssl.CERT_NONE
     if "ssl_cert" in parameters:
