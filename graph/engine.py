@@ -268,7 +268,8 @@ class Engine:
         ``call`` holds the name of the procedure and its arguments.
         """
         check = partial(analyse, functions=self._functions, procedures=self._signatures)
-        unfolded = unfold(call, StatementReader(lambda query: check(query).columns, self.memgraph))
+        reader = StatementReader(lambda query: check(query).columns, self.memgraph, context)
+        unfolded = unfold(call, reader)
         analysed = check(replace(unfolded.query, is_optimized=is_optimized))
         # Check the rights up front, so that no batch is committed before a refusal.
         for name in analysed.calls:

@@ -17,9 +17,9 @@ from typing import TYPE_CHECKING, Any, Final
 from rayft._lazy_modules import LazyModule
 from rayft.actors.database.databases.directory import DEFAULT_DATABASE
 from rayft.actors.database.statements.rules import PROCEDURE_RULES, RULES, StatementRule
-from rayft.actors.database.statements.use_clauses import UseClauses, find_use_clauses, without_use
 from rayft.graph.cypher.parser.commands.grammar import opening
 from rayft.graph.cypher.parser.lexer import tokenize
+from rayft.graph.cypher.parser.use_clauses import UseClauses, find_use_clauses, without_use
 from rayft.graph.cypher.syntax import (
     CallProcedure,
     CallSubquery,

@@ -24,7 +24,6 @@ from neo4j.exceptions import Neo4jError
 
 from rayft.actors.database.databases.directory import FIRST
 from rayft.actors.database.statements.classification import TransactionUse, transaction_use
-from rayft.actors.database.statements.use_clauses import without_use
 from rayft.actors.tools.transfer.cluster import ImportStopped, ScriptDatabase
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.older_scripts import modernized
@@ -32,6 +31,7 @@ from rayft.actors.tools.transfer.text_files import TextFile
 from rayft.actors.tools.transfer.unfinished import forget
 from rayft.graph.cypher.parser.parser import parse
 from rayft.graph.cypher.parser.scripts import ScriptStatement, split_script
+from rayft.graph.cypher.parser.use_clauses import without_use
 from rayft.graph.cypher.syntax.commands import Command, UseDatabase
 from rayft.graph.errors import GraphError
 

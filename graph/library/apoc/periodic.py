@@ -25,6 +25,7 @@ from msgspec import Struct
 
 from rayft._lazy_modules import LazyModule
 from rayft.graph.cypher.parser.parser import parse
+from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.cypher.runtime.value_arithmetic import LIST_ELEMENTS_MAX
 from rayft.graph.cypher.syntax import (
@@ -50,6 +51,7 @@ from rayft.graph.cypher.syntax.dataclass_fields import field_names
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.errors import CypherError
 from rayft.graph.library.apoc.support.definition import Namespace, failure
+from rayft.graph.library.apoc.support.statements import check_same_database
 
 if TYPE_CHECKING:
     from rayft.graph.library.apoc import texts
@@ -96,6 +98,13 @@ class StatementReader(NamedTuple):
 
     columns_of: Callable[[Query], tuple[str, ...]]  # returns the column names of a query
     memgraph: bool  # whether the statements have Memgraph's semantics
+    context: Context  # of the statement that makes the call
+
+    def query(self, text: Any) -> Query:
+        """Parse a statement that the call was given."""
+        query = _query(text, self.memgraph)
+        check_same_database(self.context, text)
+        return query
 
 
 def _is_periodic(clause: Clause) -> TypeGuard[CallProcedure]:
@@ -206,9 +215,9 @@ def _iterate(reader: StatementReader, outer: Any, action: Any, config: Any = Non
     size = given.get("batchSize", given.get("batch_size", _SIZE))  # Memgraph says batch_size
     if type(size) is not int or size < 1:
         raise failure("batchSize parameter must be > 0")
-    source = _query(outer, reader.memgraph)
+    source = reader.query(outer)
     names = reader.columns_of(source)
-    body = _with_variables(_without_rows(_query(action, reader.memgraph)), frozenset(names))
+    body = _with_variables(_without_rows(reader.query(action)), frozenset(names))
     batches = InTransactions(Literal(size), None, "continue", "@s")
     imports = tuple(Variable(name) for name in names)
     gathered = _clauses(
@@ -238,7 +247,7 @@ def _delete(reader: StatementReader, config: Any) -> _Made:
 def _commit(reader: StatementReader, text: Any, parameters: Any = None) -> _Made:
     if "limit" not in str(text).lower():
         raise failure("the statement sent to apoc.periodic.commit must contain a `limit`")
-    body = _query(text, reader.memgraph)
+    body = reader.query(text)
     last = body.parts[0].clauses[-1]
     if not isinstance(last, Return) or last.projection.star:
         raise failure("the statement sent to apoc.periodic.commit must return a number")

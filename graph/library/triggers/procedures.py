@@ -24,6 +24,7 @@ from rayft.graph.cypher.runtime.procedure import Call, Procedure
 from rayft.graph.cypher.syntax.literals import cypher_name, literal
 from rayft.graph.errors import ConflictError, CypherArgumentError, ErrorText, GraphError, too_large
 from rayft.graph.library.apoc.support.definition import Namespace
+from rayft.graph.library.apoc.support.statements import check_same_database
 from rayft.graph.library.triggers.statements import body_of, check_definition
 from rayft.graph.limits import TRIGGER_CHARS_MAX, TRIGGERS_MAX
 from rayft.graph.storage.base.value_codec import encode_value
@@ -90,6 +91,7 @@ def _owned(call: Call, name: str, definition: TriggerDefinition) -> TriggerDefin
             "A trigger needs a printable name, and a statement that is valid Unicode."
         )
     check_definition(definition, call.execution.context.prepare)
+    check_same_database(call.execution.context, definition.statement)
     return replace(definition, owner=_new_owner(call, definition))
 
 

@@ -63,7 +63,6 @@ from rayft.actors.database.statements.classification import (
     use_clauses,
 )
 from rayft.actors.database.statements.transaction_rows import connection_name
-from rayft.actors.database.statements.use_clauses import UseClauses
 from rayft.bolt import messages as bolt
 from rayft.bolt import status as codes
 from rayft.bolt.connection import ServerConnection
@@ -74,6 +73,7 @@ from rayft.bolt.packer import pack
 from rayft.bolt.records import decode_parameters, encode_message, success_prefix
 from rayft.bolt.states import INTERRUPTIBLE
 from rayft.graph import gql
+from rayft.graph.cypher.parser.use_clauses import UseClauses
 from rayft.graph.cypher.syntax.commands import (
     BackupDatabase,
     Command,

@@ -13,9 +13,9 @@ from rayft.graph.cypher.parser.lexer import ANY_NAMES
 if TYPE_CHECKING:
     from rayft.graph.cypher.parser.parser import Parser
 
-__all__ = ["read_use"]
+__all__ = ["DEFAULT_NAMES", "read_use"]
 
-_DEFAULT_NAMES: Final = ("neo4j", "memgraph")
+DEFAULT_NAMES: Final = ("neo4j", "memgraph")
 
 
 def read_use(parser: Parser) -> None:
@@ -40,7 +40,7 @@ def read_use(parser: Parser) -> None:
     elif parser.uses is not None and (following == "{" or following in ANY_NAMES):
         parser.uses[parser.starts[begin], parser.ends[parser.at - 1]] = name.lower()
         parser.after_use = True
-    elif name.lower() not in _DEFAULT_NAMES:
+    elif name.lower() not in DEFAULT_NAMES:
         parser.error(
             f"The database '{name}' cannot be reached from here. USE can select another database "
             "only at the start of a query that a client sends",

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
-from itertools import pairwise
 from typing import Any
 
 from rayft.graph.authorization.rights import FUNCTION_SUFFIX, Right
 from rayft.graph.cypher.operators.base import ONE_ROW, Execution
-from rayft.graph.cypher.parser.lexer import tokenize
+from rayft.graph.cypher.parser.clauses.use import DEFAULT_NAMES
+from rayft.graph.cypher.parser.use_clauses import find_use_clauses
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.statements.measurements import RunValues
@@ -22,7 +22,7 @@ from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.errors import CypherArgumentError, LimitError
 from rayft.graph.values.references import boxed
 
-__all__ = ["prepare_statement", "rows_of", "run_statement", "with_variables"]
+__all__ = ["check_same_database", "prepare_statement", "rows_of", "run_statement", "with_variables"]
 
 FORBIDDEN = "Neo.ClientError.Security.Forbidden"
 # Limits recursion, so that a statement that runs itself fails before the stack overflows.
@@ -54,15 +54,7 @@ def prepare_statement(context: Context, text: str, *, writes: bool) -> Any:
         raise LimitError(f"Statements are nested more than {_NESTING_MAX} levels deep.")
     if context.prepare is None:
         raise CypherArgumentError("A nested statement cannot be run in this context.")
-    budget = context.budget
-    if (
-        isinstance(budget, Budget)
-        and _names_default_database(text)
-        and budget.caller.database != "neo4j"
-    ):
-        raise CypherArgumentError(
-            "A statement within another one runs in the same database, so it cannot USE neo4j."
-        )
+    check_same_database(context, text)
     prepared = context.prepare(text, not writes)
     plain = prepared.mode is Mode.RUN and not prepared.in_transactions
     if prepared.kind == "schema" or not plain:
@@ -79,12 +71,22 @@ def prepare_statement(context: Context, text: str, *, writes: bool) -> Any:
     return prepared
 
 
-def _names_default_database(text: str) -> bool:
-    """Whether a statement has ``USE neo4j`` or ``USE memgraph``. The parser refuses others."""
-    if "use" not in text.lower():
-        return False
-    words = pairwise(value.lower() for value in tokenize(text).values)
-    return any(word == "use" and name in ("neo4j", "memgraph") for word, name in words)
+def check_same_database(context: Context, text: str) -> None:
+    """Refuse a nested statement that has ``USE neo4j`` while its caller is in another database.
+
+    The engine would skip that clause, and run the statement on the caller's graph. The parser
+    refuses all other names.
+    """
+    budget = context.budget
+    found = find_use_clauses(text)
+    if found is None or not isinstance(budget, Budget) or budget.caller.database == "neo4j":
+        return
+    for name in found.names:
+        if name in DEFAULT_NAMES:
+            raise CypherArgumentError(
+                f"A statement within another one runs in the same database, so it cannot USE {name}"
+                ". Leave USE out there, and send the outer statement to that database."
+            )
 
 
 def rows_of(

@@ -105,6 +105,35 @@ def test_what_is_refused(driver: neo4j.Driver, database: str, query: str, messag
 
 
 @pytest.mark.parametrize(
+    "statement",
+    [
+        "CALL apoc.periodic.iterate($use + 'MATCH (n) RETURN n', 'DETACH DELETE n', {})",
+        "CALL apoc.periodic.iterate('RETURN 1 AS x', $use + 'MATCH (n) DELETE n', {})",
+        "CALL periodic.iterate('CALL { ' + $use + 'MATCH (n) RETURN n } RETURN n', 'DELETE n', {})",
+        "CALL apoc.periodic.commit($use + 'MATCH (n) WITH n LIMIT 1 DELETE n RETURN count(*)')",
+        "CALL apoc.cypher.doIt($use + 'MATCH (n) DELETE n', {})",
+        "CALL apoc.cypher.runMany('RETURN 1; ' + $use + 'MATCH (n) DELETE n;', {})",
+        "CALL apoc.do.when(true, $use + 'MATCH (n) DELETE n')",
+        "CALL apoc.export.csv.query($use + 'MATCH (n) RETURN n', null, {stream: true})",
+        "RETURN apoc.cypher.runFirstColumnSingle($use + 'SHOW INDEXES', {})",
+        "CALL apoc.trigger.add('t', $use + 'MATCH (n) DELETE n', {phase: 'before'})",
+    ],
+)
+@pytest.mark.parametrize("use", ["USE neo4j ", "use `MEMGRAPH` ", r"\u0055SE neo4j "])
+def test_a_nested_statement_for_another_database_is_refused(cluster, statement, use) -> None:
+    with cluster.driver(auth=ADMIN) as driver, driver.session(database="sales") as session:
+        with pytest.raises(ClientError, match="cannot USE"):
+            session.run(statement, use=use).consume()
+        assert where(session) == "sales"
+
+
+def test_a_periodic_statement_may_name_the_default_database_there(cluster) -> None:
+    call = "CALL apoc.periodic.iterate('USE neo4j MATCH (n:Here) RETURN n', 'SET n.seen = 1', {})"
+    with cluster.driver(auth=ADMIN) as driver, driver.session(database="neo4j") as session:
+        assert session.run(call).single()["committedOperations"] == 1
+
+
+@pytest.mark.parametrize(
     ("query", "home"),
     [(WHERE, "neo4j"), (f"USE sales {WHERE}", None), ("USE system SHOW DATABASES", None)],
 )

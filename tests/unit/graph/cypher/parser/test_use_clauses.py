@@ -6,8 +6,8 @@ import re
 
 import pytest
 
-from rayft.actors.database.statements.use_clauses import find_use_clauses
 from rayft.graph.cypher.parser.parser import parse
+from rayft.graph.cypher.parser.use_clauses import find_use_clauses
 
 
 # Each clause stands between « and ».
