@@ -106,6 +106,10 @@ def campaign(state: State) -> None:
     if not _may_campaign(state) or _abstains(state):
         state.become_follower(state.term, 0)
         return
+    if state.persistence.durable != state.hard_state:
+        # The election that this vote belongs to cannot have ended: its messages wait for the disk.
+        state.reset_election_deadline()
+        return
     if lease.is_promised(state):
         state.election_deadline_ms = state.promised_until_ms + _moment_ms(state)
         return
@@ -132,6 +136,7 @@ def _stand(state: State, *, transfer: bool = False) -> None:
     state.become_follower(state.term + 1, 0)
     state.role = Role.CANDIDATE
     state.vote = state.id
+    state.reset_election_deadline(may_hurry=False)
     log = state.log
     for peer in state.other_voters:
         state.after_persist.append(
@@ -144,10 +149,13 @@ def _result(state: State) -> VoteResult:
 
 
 def own_vote_persisted(state: State) -> None:
-    """Count this candidate's vote for itself, once a completed write has made it durable."""
-    if state.role is Role.CANDIDATE and state.persistence.durable == HardState(
-        state.term, state.id
-    ):
+    """Count this candidate's vote for itself, once a completed write has made it durable.
+
+    Its requests leave only now, so the time that it gives the voters begins now, too.
+    """
+    is_durable = state.persistence.durable == HardState(state.term, state.id)
+    if state.role is Role.CANDIDATE and is_durable and state.id not in state.votes:
+        state.reset_election_deadline(may_hurry=False)
         _count_vote(state, state.id, granted=True)
 
 
@@ -184,7 +192,7 @@ def in_lease(state: State) -> bool:
 
 # The number of shortened election timeouts after a leader is known to have died. The first
 # candidate may ask before its peers have heard the news, and votes may split; pre-votes cost
-# nothing, so asking again soon is cheap.
+# nothing, so asking again soon is cheap. A real vote waits for disks, and gets the usual timeout.
 _HURRIED_CAMPAIGNS = 8
 
 
@@ -281,10 +289,13 @@ def handle_vote_request(state: State, message: VoteRequest) -> None:
     if granted:
         state.become_follower(state.term, 0)
         state.vote = message.sender
+        state.reset_election_deadline(may_hurry=False)
     state.after_persist.append(VoteReply(state.term, state.id, message.sender, granted))
 
 
 def handle_vote_reply(state: State, message: VoteReply) -> None:
-    """Count a vote of this term."""
+    """Count a vote of this term. After a refusal the vote may be split, so a retry may hurry."""
     if state.role is Role.CANDIDATE:
+        if not message.granted and state.hurried_campaigns and message.sender not in state.votes:
+            state.reset_election_deadline()
         _count_vote(state, message.sender, granted=message.granted)

@@ -290,11 +290,11 @@ class State:
         """Term and vote as of now."""
         return HardState(self.term, self.vote)
 
-    def reset_election_deadline(self) -> None:
+    def reset_election_deadline(self, *, may_hurry: bool = True) -> None:
         """Draw a new time-out (paper, 5.2: randomised again, so that split votes do not repeat)."""
         shortest = self.config.election_timeout_min_ms
         longest = self.config.election_timeout_max_ms
-        if self.hurried_campaigns or self.now_ms < self.hurried_until_ms:
+        if may_hurry and (self.hurried_campaigns or self.now_ms < self.hurried_until_ms):
             self.hurried_campaigns = max(self.hurried_campaigns - 1, 0)
             shortest = self.config.heartbeat_interval_ms
             longest = 2 * shortest

@@ -368,8 +368,13 @@ class FileDisk:
 
     def replace(self, path: str, data: bytes) -> None:
         temporary = path + ".tmp"
-        self.remove(temporary)
-        file = self.append(temporary)
+        try:
+            # The temporary name need not be durable, and a vote waits for each sync here.
+            self.root.remove(temporary)
+            descriptor = self.root.descriptor(temporary, os.O_WRONLY | os.O_CREAT | os.O_APPEND)
+        except OSError as error:
+            raise DiskFailure(f"cannot open {self.root.path / temporary}: {error}") from error
+        file = _DiskFile(descriptor, 0, self)
         try:
             file.write(data)
             file.sync()

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from itertools import pairwise
 
 import pytest
-from bench import append, candidate, elect, entries, leader, make, step
+from bench import append, candidate, elect, entries, leader, make, readies, step
 
 from rayft.actors.raft.messages import (
     AppendReply,
     Heartbeat,
     HeartbeatReply,
     PeerDown,
+    Persisted,
     PreVoteReply,
     PreVoteRequest,
     Tick,
@@ -129,6 +131,50 @@ def test_when_the_leaders_process_ends_a_follower_campaigns_soon() -> None:
     assert (core.leader, core.deadline_ms) == (0, 51)
     # And no lease keeps it from voting for a quicker one.
     assert step(core, PreVoteRequest(2, 3, 1, 9, 1)).messages == [PreVoteReply(2, 1, 3, True)]
+
+
+def fail_over(write_ms):
+    """Let the leader die, and return the time until the next one is elected, and its term."""
+    cores = {server: make(server_id=server, term=1, voters=range(1, 6)) for server in write_ms}
+    due = defaultdict(list)
+    busy_until = dict.fromkeys(cores, 0)
+    for server, core in cores.items():
+        step(core, Heartbeat(1, 5, server, 0, 0, True), PeerDown(5))
+    for now in range(1, 2000):
+        for server, core in cores.items():
+            for message in (Tick(now), *due.pop((now, server), ())):
+                core.step(message)
+            if core.role is Role.LEADER:
+                return now, core.term
+            for ready in readies(core):
+                for message in ready.messages:
+                    due[now + 1, message.receiver].append(message)
+                if ready.sequence:
+                    done = busy_until[server] = max(busy_until[server], now) + write_ms[server]
+                    due[done, server].append(Persisted(ready.sequence))
+                    for message in ready.messages_after_persist:
+                        due[done + 1, message.receiver].append(message)
+    return None
+
+
+@pytest.mark.parametrize("others_ms", [1, 6, 9, 30])
+def test_a_failover_takes_one_term_if_only_the_voters_have_slow_disks(others_ms) -> None:
+    assert fail_over({1: 1, 2: others_ms, 3: others_ms, 4: others_ms})[1] == 2
+
+
+@pytest.mark.parametrize("write_ms", [1, 6, 9, 30, 45])
+@pytest.mark.parametrize("survivors", [3, 4])
+def test_a_failover_takes_one_term_on_slow_disks(write_ms, survivors) -> None:
+    elapsed_ms, term = fail_over(dict.fromkeys(range(1, survivors + 1), write_ms))
+    assert term == 2 and elapsed_ms < 10 + 3 * write_ms
+
+
+def test_a_split_vote_after_the_leaders_death_is_retried_soon() -> None:
+    core = make(term=1)
+    step(core, Heartbeat(1, 2, 1, 0, 0, True), PeerDown(2), Tick(1), PreVoteReply(2, 3, 1, True))
+    assert (core.role, core.deadline_ms) == (Role.CANDIDATE, 101)
+    step(core, VoteReply(2, 3, 1, False))
+    assert core.deadline_ms == 11
 
 
 def test_when_a_followers_process_ends_the_leader_stops_pipelining() -> None:

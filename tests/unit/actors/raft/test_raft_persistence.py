@@ -13,6 +13,7 @@ from rayft.actors.raft.messages import (
     Persisted,
     Propose,
     Tick,
+    TimeoutNow,
     VoteReply,
     VoteRequest,
 )
@@ -161,7 +162,7 @@ def test_a_durable_vote_of_an_earlier_campaign_does_not_count_for_the_next() -> 
     core = make(pre_vote=False, voters=(1, 2))
     core.step(Tick(100))
     (first,) = readies(core)
-    core.step(Tick(core.deadline_ms))
+    core.step(TimeoutNow(1, 2, 1, 0))
     (second,) = readies(core)
     core.step(VoteReply(2, 2, 1, True))
     core.step(Persisted(first.sequence))

@@ -150,7 +150,8 @@ def test_every_new_name_is_made_durable(tmp_path: Path, monkeypatch: pytest.Monk
     disk = FileDisk(tmp_path)
     synced: list[int] = []
     monkeypatch.setattr(
-        "rayft.actors.database.storage.disk.sync", lambda one: synced.append(os.fstat(one).st_ino)
+        "rayft.actors.database.storage.disk.sync",
+        lambda one, **_: synced.append(os.fstat(one).st_ino),
     )
     disk.make_directory("d")
     disk.append("d/f").close()
@@ -161,6 +162,10 @@ def test_every_new_name_is_made_durable(tmp_path: Path, monkeypatch: pytest.Monk
     del synced[:]
     disk.append("f").close()
     assert synced == []
+    (tmp_path / "f.tmp").write_bytes(b"left by a crash")
+    disk.replace("f", b"vote")
+    assert synced == [(tmp_path / name).stat().st_ino for name in ("f", "")]
+    assert disk.read("f") == b"vote"
 
 
 def test_each_new_directory_is_durable(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
