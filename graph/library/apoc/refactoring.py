@@ -207,10 +207,10 @@ def merge_relationships(
     call: Call, rels: Sequence[Any] | None, config: Map | None
 ) -> Iterator[Any]:
     ids = list(dict.fromkeys(rel.id for rel in rels or () if rel is not None))
-    if not ids:
-        return
     by_id = {link.id: link for link in _links(call.changes.root, ids)}
     links = [by_id[id] for id in ids if id in by_id]
+    if not links:
+        return
     if len({(link.source, link.target) for link in links}) > 1:
         raise ValueError("All Relationships must have the same start and end nodes.")
     yield (_merge_links(call, links, MergeOptions.of(config)),)
@@ -227,7 +227,11 @@ def _moved(
     def run(call: Call, rel: Any, *rest: Any) -> Iterator[Any]:
         if rel is None or (rest and rest[0] is None):
             return
-        (link,) = _links(call.changes.root, [rel.id])
+        found = _links(call.changes.root, [rel.id])
+        if not found:
+            yield rel.id, None, f"Relationship {rel.id} has been deleted in this transaction."
+            return
+        (link,) = found
         source, target, type = place(link, *rest)
         call.changes.delete(relationships=[rel])
         yield rel.id, _put(call, link, source, target, type), None
@@ -396,6 +400,8 @@ def delete_and_reconnect(
         raise ValueError(f"`{strategy}` is not a valid strategy: use incoming, outgoing or merge.")
     options = MergeOptions.of({"properties": "combine", **given})
     by_id = {link.id: link for link in _links(call.changes.root, path.relationships)}
+    if not by_id.keys() >= set(path.relationships):
+        raise ValueError("a relationship of the path has been deleted in this transaction.")
     links = [by_id[id] for id in path.relationships]
     places = list(path.nodes)
     for node in dict.fromkeys(nodes):

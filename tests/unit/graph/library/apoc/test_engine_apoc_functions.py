@@ -126,3 +126,11 @@ def test_a_string_may_change_the_schema() -> None:
     inner = "CALL apoc.schema.assert({A: ['x']}, {}) YIELD label RETURN label"
     graph.run("CALL apoc.cypher.doIt($inner, {})", inner=inner)
     assert graph.value("SHOW RANGE INDEXES YIELD labelsOrTypes") == ["A"]
+
+
+def test_a_path_that_an_earlier_row_has_changed_is_not_reconnected() -> None:
+    error = Graph("CREATE ()-[:R]->()-[:R]->()").error(
+        "MATCH p = ()-->(b)-->() UNWIND [1, 2] AS i "
+        "CALL apoc.refactor.deleteAndReconnect(p, [b]) YIELD nodes RETURN count(*)"
+    )
+    assert "has been deleted in this transaction" in error.message
