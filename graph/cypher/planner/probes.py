@@ -16,6 +16,7 @@ from rayft.graph.cypher.syntax.variables import descendants, free_variables, rew
 
 __all__ = [
     "SAMPLED_VALUE",
+    "SKEWED_VALUES_MAX",
     "IndexProbe",
     "ListProbe",
     "Measure",
@@ -26,6 +27,9 @@ __all__ = [
 ]
 
 SAMPLED_VALUE = f"{HIDDEN}sampled"
+# An equality is measured if its property has at most this many distinct values. More values are
+# taken to be equally frequent, which saves a measurement in each run of a lookup.
+SKEWED_VALUES_MAX = 32
 
 
 class IndexProbe(Struct, frozen=True):

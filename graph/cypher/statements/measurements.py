@@ -38,6 +38,7 @@ _CHEAP_PARTS = (
     s.Arithmetic,
     s.Comparison,
     s.IsNull,
+    s.ListLiteral,
     s.MapLiteral,
     s.Parameter,
     s.Property,

@@ -35,8 +35,10 @@ from rayft.graph.cypher.planner.access_paths.conditions import (
 from rayft.graph.cypher.planner.access_paths.predicates import members_of
 from rayft.graph.cypher.planner.context import IndexUse, Statistics
 from rayft.graph.cypher.planner.probes import (
+    SKEWED_VALUES_MAX,
     IndexProbe,
     ListProbe,
+    Probe,
     sample_probe,
 )
 from rayft.graph.cypher.syntax.dataclass_fields import with_fields
@@ -174,7 +176,11 @@ class _IndexCandidate(NamedTuple):
             share = (
                 self.statistics.observed.get(seek.predicate) if self.statistics.observed else None
             )
-            rows = max(share * index.size, 1.0) if share and not index.unique else index.rows_of()
+            if share and not index.unique:
+                rows = max(share * index.size, 1.0)
+            else:
+                probe = IndexProbe(wanted.entity, self.label, keys, part)
+                rows = self._skewed_rows(probe) or index.rows_of()
             yield self._path(seek, rows, *tests)
             return
         bounds = tuple(each.test for each in wanted.bounds(keys[length]))
@@ -190,6 +196,15 @@ class _IndexCandidate(NamedTuple):
             yield path
         for listed in wanted.on(keys[length], "IN")[:1]:
             yield from self._by_list(keys[length], listed)
+
+    def _skewed_rows(self, probe: Probe | None) -> float | None:
+        """The measured rows of a lookup of a flag or a status; None for other indexes."""
+        index = self.used
+        is_large = min(index.size, self.statistics.relationships) >= _COUNTED_ENTRIES_MIN
+        if probe is None or index.unique or not is_large or index.distinct > SKEWED_VALUES_MAX:
+            return None
+        rows = self.statistics.measure(probe)
+        return None if rows is None else max(rows, _RANGE_ROWS_MIN)
 
     def _range_rows(self, part: p.KeyRange) -> float:
         """Estimate the index entries in a range, using the values of its bounds if known."""
@@ -214,9 +229,9 @@ class _IndexCandidate(NamedTuple):
         """Yield the path for ``key IN list``. A composite index does one lookup for each member."""
         if len(self.used.keys) == 1:
             step = p.IndexIn(*self._head, key, listed.value, self.wanted.entity)
-            yield self._path(
-                step, self._list_rows(listed, max(self.used.rows_of(), 1.0)), listed.test
-            )
+            rows = self._skewed_rows(sample_probe(self.wanted.entity, self.label, listed.test))
+            rows = rows or self._list_rows(listed, max(self.used.rows_of(), 1.0))
+            yield self._path(step, rows, listed.test)
             return
         name, wanted = f"{p.HIDDEN}{self.wanted.variable}.{key}", copy(self.wanted)
         wanted.equal = {**wanted.equal, key: listed._replace(value=s.Variable(name))}

@@ -21,6 +21,7 @@ from rayft.graph.cypher.planner.context import Statistics, Way
 from rayft.graph.cypher.planner.labels import label_share, labels_in
 from rayft.graph.cypher.planner.matching.pattern_graph import Edge, flipped
 from rayft.graph.cypher.planner.probes import (
+    SKEWED_VALUES_MAX,
     sample_probe,
 )
 from rayft.graph.cypher.syntax.trees import conjuncts
@@ -151,7 +152,7 @@ class Estimates(Struct):
             case s.HasLabels(s.Variable(name), labels) if name in reached:
                 return prod(self.statistics.share(*reached[name], label) for label in labels)
             case s.Binary("=") if distinct := self._distinct(predicate):
-                return 1.0 / distinct
+                return self._skewed_share(predicate, reached, distinct) or 1.0 / distinct
             case s.Binary("AND", left, right):
                 return self.share(left, reached) * self.share(right, reached)
             case s.Binary("OR", left, right) if free_variables(left) and free_variables(right):
@@ -196,14 +197,30 @@ class Estimates(Struct):
         match predicate:
             case s.Binary("=", left, right):
                 if known := [found for x in (left, right) if (found := self._values(x, reached))]:
-                    return min(present / distinct for present, distinct in known)
+                    even = min(present / distinct for present, distinct in known)
+                    return self._skewed_share(predicate, reached, known[0][1]) or even
             case s.Binary("IN", left, listed) if not free_variables(listed):
                 if found := self._values(left, reached):
-                    return found[0] * min(list_length(listed, self.statistics) / found[1], 1.0)
+                    even = found[0] * min(list_length(listed, self.statistics) / found[1], 1.0)
+                    return self._skewed_share(predicate, reached, found[1]) or even
             case s.IsNull(value, negated) if found := self._values(value, reached):
                 return found[0] if negated else max(1 - found[0], _SHARE_MIN)
             case s.HasLabels() | s.MatchesLabels():
                 return None
+        return self._cached_measured_share(predicate, reached)
+
+    def _skewed_share(
+        self, predicate: s.Expression, reached: Reached, distinct: float
+    ) -> float | None:
+        """The measured selectivity of an equality on a flag or a status; None for other properties.
+
+        One of few values may be far rarer than the others.
+        """
+        if not self.types or distinct > SKEWED_VALUES_MAX:
+            return None
+        return self._cached_measured_share(predicate, reached)
+
+    def _cached_measured_share(self, predicate: s.Expression, reached: Reached) -> float | None:
         if len(names := free_variables(predicate)) != 1:
             return None
         asked = predicate, min(names), min(names) in reached

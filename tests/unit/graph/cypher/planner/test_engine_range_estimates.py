@@ -199,3 +199,31 @@ def test_a_correction_is_withdrawn_if_its_plan_does_more_work(graph):
     text = "MATCH (a:P)-[:KNOWS*1..4]-(b:P {age: 3}) WHERE a.name =~ 'i.*' RETURN a.id, b.id"
     graph.engine.code_generation = NEVER
     assert [start_of(graph, text) for _ in range(4)] == [*"babb"]
+
+
+@pytest.mark.parametrize("is_indexed", [False, True])
+@pytest.mark.parametrize(
+    ("test", "rare", "common"),
+    [
+        ("m.open = $x", True, False),
+        ("m.state = $x", "open", "closed"),
+        ("m.state IN [$x]", "open", "closed"),
+        ("m.state IN $x", ["open"], ["closed"]),
+    ],
+)
+def test_a_rare_one_of_few_values_is_estimated_by_its_frequency(is_indexed, test, rare, common):
+    keys = ("open", "state") if is_indexed else ()
+    graph = Graph(
+        *(f"CREATE INDEX FOR (n:Host) ON (n.{key})" for key in keys),
+        "UNWIND range(1, 900) AS i WITH i % 300 = 7 AS open CREATE (:Host {open: open,"
+        " state: CASE WHEN open THEN 'open' ELSE 'closed' END})",
+        "MATCH (m:Host) WITH m LIMIT 300 CREATE (:User)-[:USES]->(m)",
+    )
+    text = f"MATCH p = shortestPath((n:User)-[*1..]->(m:Host)) WHERE {test} RETURN count(p)"
+    estimates = []
+    for value in (rare, common):
+        graph.engine = Engine()
+        graph.run(text, x=value)
+        plan = graph.engine.prepare(text).shape.executable(graph.root).plan
+        estimates.append(max(step.rows for step in chain_of(plan)))
+    assert 20 * estimates[0] < estimates[1]
