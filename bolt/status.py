@@ -31,6 +31,7 @@ from rayft.graph import gql
 __all__ = [
     "AUTHENTICATION_RATE_LIMIT",
     "AUTHORIZATION_EXPIRED",
+    "BRANCH_CHANGED",
     "COMMIT_OUTCOME_UNKNOWN",
     "CONSTRAINT_VALIDATION_FAILED",
     "CREDENTIALS_EXPIRED",
@@ -96,6 +97,7 @@ DATABASE_NOT_FOUND = "Neo.ClientError.Database.DatabaseNotFound"
 DATABASE_LIMIT_REACHED = "Neo.DatabaseError.Database.DatabaseLimitReached"
 EXISTING_ALIAS = "Neo.ClientError.Database.ExistingAliasFound"
 EXISTING_DATABASE = "Neo.ClientError.Database.ExistingDatabaseFound"
+BRANCH_CHANGED = "Neo.ClientError.Database.BranchChanged"
 MERGE_CONFLICT = "Neo.ClientError.Database.MergeConflict"
 PAST_UNAVAILABLE = "Neo.ClientError.Database.PastUnavailable"
 
@@ -175,6 +177,7 @@ GQL_STATUSES: dict[str, tuple[str, str]] = {
     DATABASE_UNAVAILABLE: ("08N09", "database unavailable"),
     DATABASE_NOT_FOUND: ("22N51", "graph reference not found"),
     EXISTING_ALIAS: ("42N87", "database or alias with similar name exists"),
+    BRANCH_CHANGED: ("25N11", "conflicting transaction state"),
     MERGE_CONFLICT: ("25N11", "conflicting transaction state"),
     PAST_UNAVAILABLE: ("22N51", "graph reference not found"),
     EXISTING_DATABASE: ("42N87", "database or alias with similar name exists"),

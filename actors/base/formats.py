@@ -59,6 +59,7 @@ from rayft.graph.errors import GraphError
 
 __all__ = [
     "BACKUP_MANIFESTS",
+    "BRANCH_REVIEWS",
     "DATABASES",
     "ELEMENT_IDS",
     "GROUPS",
@@ -112,6 +113,9 @@ JOINED_PARTS = 9
 
 # From this format on, a leader tells its followers its sightings (``server/rollbacks.py``).
 SIGHTINGS = 11
+
+# From this format on, a branch can be updated, and a merge can name the state that was reviewed.
+BRANCH_REVIEWS = 12
 
 
 def require(needed: int, in_force: int, what: str) -> None:

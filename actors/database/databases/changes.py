@@ -31,6 +31,7 @@ __all__ = [
     "AlterDatabase",
     "BranchChange",
     "BranchConflicts",
+    "BranchStatus",
     "Change",
     "Circumstances",
     "CreateAlias",
@@ -43,9 +44,11 @@ __all__ = [
     "ErasePast",
     "IfTaken",
     "MergeBranch",
+    "MergeReviewed",
     "RenameDatabase",
     "ResetBranch",
     "ResetDatabase",
+    "UpdateBranch",
     "check_room",
     "decide",
     "decode_change",
@@ -184,8 +187,28 @@ class MergeBranch(BranchChange, frozen=True):
     keeps_writes: ClassVar[bool] = True
 
 
+class MergeReviewed(MergeBranch, frozen=True):
+    """Merge a branch only if its diff has the state ``state`` (``graph/branches/review.py``).
+
+    This is a kind of its own, because an earlier release would skip an unknown field, and merge.
+    """
+
+    state: str = ""
+
+
+class UpdateBranch(BranchChange, frozen=True):
+    """Begin a branch anew from its parent's present state, and apply its changes to it again."""
+
+    keep: str = ""  # as for a merge
+    keeps_writes: ClassVar[bool] = True
+
+
 class BranchConflicts(BranchChange, frozen=True):
     """List the conflicts that prevent a merge, and change nothing."""
+
+
+class BranchStatus(BranchChange, frozen=True):
+    """Count the changes of a branch and of its parent, and change nothing."""
 
 
 DatabaseChange: TypeAlias = (
@@ -205,7 +228,10 @@ Change: TypeAlias = (
     | ResetBranch
     | DropBranch
     | MergeBranch
+    | MergeReviewed
+    | UpdateBranch
     | BranchConflicts
+    | BranchStatus
 )
 _DECODER: Final = json.Decoder(Change)
 

@@ -60,6 +60,8 @@ def databases_of(command: log_commands.Command) -> tuple[int, ...]:
             return (command.database,)
         case log_commands.BranchMerged():
             return (command.parent,)
+        case log_commands.BranchUpdated():
+            return databases_of(command.renewal)
         case log_commands.MoveAdvanced():
             return (command.transit.move.database,)
         case log_commands.DatabasesChanged():

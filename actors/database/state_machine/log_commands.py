@@ -57,6 +57,7 @@ __all__ = [
     "NOBODY",
     "BlocksArrived",
     "BranchMerged",
+    "BranchUpdated",
     "ClusterNamed",
     "Command",
     "DatabasesChanged",
@@ -115,7 +116,9 @@ _TRANSACTIONS = tuple(
     for kind in (_KIND_TRANSACTIONS, _KIND_NAMED, _KIND_IN_DATABASES, _KIND_STAGED)
 )
 # The format that introduced each kind of entry, if it is newer than ``formats.OLDEST_PEER``.
-FIRST_FORMATS: dict[int, int] = {}
+FIRST_FORMATS: dict[int, int] = {
+    50: formats.BRANCH_REVIEWS,
+}
 _HEAD = struct.Struct("<BB")
 _COUNT = struct.Struct("<I")
 _COUNTED = struct.Struct("<BBI")
@@ -298,6 +301,13 @@ class BranchMerged(Struct, frozen=True):
         return number
 
 
+class BranchUpdated(Struct, frozen=True):
+    """The log command that resets a branch, and then applies write sets to it."""
+
+    renewal: DatabasesChanged
+    write_sets: tuple[bytes, ...]
+
+
 class PastChange(Struct, frozen=True, omit_defaults=True):
     """A change to the retained history of databases, which are identified by number."""
 
@@ -358,6 +368,7 @@ Command = (
     | BlocksArrived
     | MoveAdvanced
     | BranchMerged
+    | BranchUpdated
     | PastChanged
     | FormatRaised
     | LogArchived
@@ -461,6 +472,7 @@ _LAYOUTS: dict[int, tuple[Any, dict[str, _PayloadField]]] = {
     43: (JobsChanged, {"transaction": _WHO, "change": _json(JobsChange)}),
     44: (ZonesRestated, {"graph": _packed(int), "write_set": _BYTES}),
     45: (ZonesMigrated, {"rules": _packed(dict[str, bytes]), "graphs": _packed(tuple[int, ...])}),
+    50: (BranchUpdated, {"renewal": _RENEWAL, "write_sets": _WRITE_SETS}),
 }
 
 

@@ -55,6 +55,7 @@ from rayft.actors.database.state_machine.log_commands import (
     NOBODY,
     BlocksArrived,
     BranchMerged,
+    BranchUpdated,
     ClusterNamed,
     Command,
     DatabasesChanged,
@@ -439,6 +440,8 @@ class Replica:
                 self._apply_write_sets(self._numbered(command.parent), command.write_sets)
             self._record(command.write_sets, repeat(command.parent), ours=ours)
             self._change_databases(command.renewal.change)
+        elif isinstance(command, BranchUpdated):
+            self._update_branch(command)
         elif isinstance(command, PastChanged):
             self._change_pasts(command, index, ours=ours)
         elif isinstance(command, RestoreDropped):
@@ -452,10 +455,25 @@ class Replica:
             self.raise_format(command.format)
         elif isinstance(command, (DigestAsked, DigestAgreed)):
             self.check = command
-        asked = command.renewal if isinstance(command, BranchMerged) else command
+        asked = command.renewal if isinstance(command, BranchMerged | BranchUpdated) else command
         if (who := getattr(asked, "transaction", NOBODY)) != NOBODY:
             self.outcomes.record([who], index)
         self._stamp(before, index)
+
+    def _update_branch(self, command: BranchUpdated) -> None:
+        """Apply an update. The leader does so, too, since the new branch begins with this entry."""
+        change = command.renewal.change
+        old = self.databases.get(change.dropped[0])
+        has_old_zones = change.dropped[0] in self.databases.unmigrated
+        self._change_databases(change)
+        if old is None or (branch := self.databases.get(change.stored[0].number)) is None:
+            return  # the log is replayed without branches
+        with self._unless_damaged(branch):
+            branch.head.projections = old.recent_root().projections
+        self._apply_write_sets(branch, command.write_sets)
+        if has_old_zones:
+            self.databases.note_unmigrated([branch])
+        self._begin_past(branch.record.number)
 
     def _migrate_zones(self, command: ZonesRestated | ZonesMigrated, *, ours: bool) -> None:
         self.databases.restated_count += isinstance(command, ZonesRestated)

@@ -158,6 +158,8 @@ RULES: Final[Mapping[type[c.Action], StatementRule]] = {
     c.DropBranch: replace(_DEFERRED, need=_P.BRANCH),
     # A merge also needs the privileges for the changes that it makes.
     c.MergeBranch: replace(_DEFERRED, need=_P.BRANCH),
+    c.UpdateBranch: replace(_DEFERRED, need=_P.BRANCH),
+    c.ShowBranchStatus: StatementRule(ExecutedBy.LEADER, Right.READ),
     c.ShowBranchConflicts: StatementRule(ExecutedBy.LEADER, Right.READ),
     c.ShowBranches: StatementRule(ExecutedBy.LEADER, OpenTo.USER),
     c.ShowPast: StatementRule(ExecutedBy.LEADER, OpenTo.USER),

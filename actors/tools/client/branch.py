@@ -6,6 +6,7 @@ import secrets
 import time
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Any, Literal, Self, TypeVar, cast
 
@@ -19,13 +20,32 @@ from rayft.actors.tools.client.handle_result import Record, Result
 from rayft.actors.tools.client.query_runner import retry_pauses
 from rayft.bolt import status as codes
 
-__all__ = ["BranchMethods", "create_branch", "open_branch"]
+__all__ = ["BranchMethods", "Review", "create_branch", "open_branch"]
 
 # The limit on the merge conflicts that are fetched. ``MergeConflictError`` holds them in memory,
 # and two bulk loads can cause millions.
 CONFLICTS_MAX = 10_000
 _NAMED_MAX = 10  # the most branch names that an error message lists
 _EXPIRIES = "SHOW BRANCHES FROM $parent YIELD branch, expiresAt"
+_DIFF = "CALL rayft.branch.diff() YIELD change, entity, id, elementId, before, after"
+_UNCHANGED = "unchanged"  # the state of a diff without rows
+
+
+@dataclass(frozen=True, slots=True)
+class Review:
+    """The changes of a branch at one moment, as ``Branch.review`` returns them.
+
+    Attributes:
+        state: names these changes. With it, ``Branch.merge`` merges them, or nothing.
+        changes: the rows of ``Branch.diff``, with the further column ``state``.
+        behind: the number of the parent's changes that the branch does not have.
+        warnings: sentences that say if triggers or time to live differ from the parent's.
+    """
+
+    state: str
+    changes: list[Record]
+    behind: int
+    warnings: list[str]
 
 
 B = TypeVar("B", bound="BranchMethods")
@@ -56,7 +76,14 @@ class BranchMethods:
         The columns are ``change`` ("created", "changed" or "deleted"), ``entity``, ``id``,
         ``elementId``, ``before`` and ``after``. The last two are dictionaries, or None.
         """
-        return self._handle.query("CALL rayft.branch.diff()", read=True)
+        return self._handle.query(_DIFF, read=True)
+
+    def review(self) -> Review:
+        """Return all changes of the branch, with the state that ``merge`` takes."""
+        changes = self._handle.query(f"{_DIFF}, state", read=True).all()
+        (status,) = self._command("SHOW BRANCH STATUS $branch FROM $parent")
+        state = changes[0]["state"] if changes else _UNCHANGED
+        return Review(state, changes, status["behind"], status["warnings"])
 
     def conflicts(self) -> list[Record]:
         """Return the conflicts that prevent a merge: up to 10,000 SHOW BRANCH CONFLICTS rows.
@@ -68,7 +95,9 @@ class BranchMethods:
             f"SHOW BRANCH CONFLICTS $branch FROM $parent YIELD * LIMIT {CONFLICTS_MAX}"
         )
 
-    def merge(self, *, keep: Literal["branch", "parent"] | None = None) -> None:
+    def merge(
+        self, *, keep: Literal["branch", "parent"] | None = None, state: str | None = None
+    ) -> None:
         """Apply the branch's changes to its parent, in one transaction.
 
         The branch then restarts from the merged parent.
@@ -76,17 +105,30 @@ class BranchMethods:
         Args:
             keep: the side that wins where both have changed the same thing. All other changes of
                 both sides are merged.
+            state: the ``state`` of a ``review``. Without it, all that the branch has now is merged.
 
         Raises:
             MergeConflictError: the parent has changed the same things. Nothing was done.
-            QueryError: the merge was refused for another reason, such as a missing privilege.
+            QueryError: the merge was refused for another reason, such as a missing privilege. Its
+                ``code`` ends in ``BranchChanged`` if the branch is not in ``state``.
             ValueError: ``keep`` is not "branch", "parent" or None.
         """
+        at_state = "" if state is None else " AT STATE $state"
+        self._combine(f"MERGE BRANCH $branch INTO $parent{at_state}", keep, state=state)
+
+    def update(self, *, keep: Literal["branch", "parent"] | None = None) -> None:
+        """Bring the parent's changes into the branch, which keeps its own.
+
+        The parent is not changed. ``keep`` and the errors are those of ``merge``.
+        """
+        self._combine("UPDATE BRANCH $branch FROM $parent", keep)
+
+    def _combine(self, statement: str, keep: str | None, **more: Any) -> None:
         if keep not in (None, "branch", "parent"):
             raise ValueError(f"keep must be 'branch', 'parent' or None, not {keep!r}")
         on_conflict = f" ON CONFLICT KEEP {keep.upper()}" if keep else ""
         try:
-            self._command(f"MERGE BRANCH $branch INTO $parent{on_conflict}")
+            self._command(statement + on_conflict, **more)
         except QueryError as error:
             if error.code != codes.MERGE_CONFLICT:
                 raise
@@ -105,13 +147,23 @@ class BranchMethods:
         """Return the rows of ``diff`` without blocking the event loop."""
         return await self._aside.aside(self.diff)
 
+    async def areview(self) -> Review:
+        """Return what ``review`` does, without blocking the event loop."""
+        return await self._aside.aside(self.review)
+
     async def aconflicts(self) -> list[Record]:
         """Return the rows of ``conflicts`` without blocking the event loop."""
         return await self._aside.aside(self.conflicts)
 
-    async def amerge(self, *, keep: Literal["branch", "parent"] | None = None) -> None:
+    async def amerge(
+        self, *, keep: Literal["branch", "parent"] | None = None, state: str | None = None
+    ) -> None:
         """Merge the branch as ``merge`` does, without blocking the event loop."""
-        await self._aside.aside(lambda: self.merge(keep=keep))
+        await self._aside.aside(lambda: self.merge(keep=keep, state=state))
+
+    async def aupdate(self, *, keep: Literal["branch", "parent"] | None = None) -> None:
+        """Update the branch as ``update`` does, without blocking the event loop."""
+        await self._aside.aside(lambda: self.update(keep=keep))
 
     async def areset(self) -> None:
         """Reset the branch as ``reset`` does, without blocking the event loop."""

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from rayft.actors.base.config import ConfigurationError
 from rayft.actors.base.errors import DirectoryRefused, RayftError
+from rayft.actors.tools.client.branch import Review
 from rayft.actors.tools.client.bulk.import_summary import FileImportSummary, ImportSummary
 from rayft.actors.tools.client.bulk.write_summary import WriteSummary
 from rayft.actors.tools.client.connecting import connect, open
@@ -53,6 +54,7 @@ __all__ = [
     "Relationship",
     "Result",
     "ResultError",
+    "Review",
     "Sampler",
     "Schema",
     "Subgraph",

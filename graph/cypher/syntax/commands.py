@@ -483,9 +483,18 @@ class DropBranch(BranchAction, frozen=True):
 
 class MergeBranch(BranchAction, frozen=True):
     keep: str = ""  # "parent" or "branch", if that side is to win conflicts
+    state: Text | None = None  # the state that the branch must have
+
+
+class UpdateBranch(BranchAction, frozen=True):
+    keep: str = ""  # as for a merge
 
 
 class ShowBranchConflicts(BranchAction, frozen=True):
+    pass
+
+
+class ShowBranchStatus(BranchAction, frozen=True):
     pass
 
 

@@ -12,6 +12,7 @@ from typing import Any, Final
 from rayft.graph.authorization.restricted.view import stored_root
 from rayft.graph.branches.conflicts import definition
 from rayft.graph.branches.diff import DiffRow, Rule, diff
+from rayft.graph.branches.review import Reviewer
 from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.schema import IndexInfo
@@ -32,6 +33,7 @@ _OUTPUTS: Final = (
     ("before", "map"),
     ("after", "map"),
 )
+_BRANCH_OUTPUTS: Final = (*_OUTPUTS, ("state", "string"))
 _STATE_OUTPUTS: Final = (
     ("time", "any"),
     ("bookmark", "string"),
@@ -68,10 +70,14 @@ def _diff_since(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
 
 
 def _changes(call: Call, old: Root, new: Root) -> Iterator[Chunk]:
-    sees_schema = call.budget.caller.sees_schema
-    changes = diff(old, new, call.budget.check).changes(call.root.restrictions)
-    rows = (_row(each, new.database) for each in changes if sees_schema or not _is_schema(each))
-    yield from _chunks(call, _OUTPUTS, rows)
+    reviewer = Reviewer(call.root.restrictions, call.budget.caller.sees_schema, call.budget.check)
+    changed = diff(old, new, call.budget.check)
+    rows = (_row(each, new.database) for each in reviewer.rows(changed))
+    if "state" in call.wanted:  # it takes a pass over all rows
+        state = reviewer.state(changed)
+        yield from _chunks(call, _BRANCH_OUTPUTS, ((*row, state) for row in rows))
+    else:
+        yield from _chunks(call, _OUTPUTS, rows)
 
 
 def _states(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
@@ -95,10 +101,6 @@ def _chunks(
         call.budget.check()
         columns = zip(outputs, zip(*page, strict=True), strict=True)
         yield Chunk({name: objects(list(values)) for (name, _), values in columns}, len(page))
-
-
-def _is_schema(change: DiffRow) -> bool:
-    return isinstance(change.before or change.after, Rule)
 
 
 def _row(change: DiffRow, database: str) -> tuple[Any, ...]:
@@ -130,7 +132,7 @@ BRANCH_PROCEDURES: Final[Procedures] = {
     "rayft.branch.diff": Procedure(
         "rayft.branch.diff",
         (),
-        _OUTPUTS,
+        _BRANCH_OUTPUTS,
         compute=_diff,
         description="What this branch has changed since it was created, reset or merged.",
     ),

@@ -12,6 +12,7 @@ from typing import Any, Final
 from msgspec import structs
 from neo4j.time import DateTime, Duration
 
+from rayft.actors.base import formats
 from rayft.actors.base.errors import NotLeader
 from rayft.actors.database.databases import changes
 from rayft.actors.database.databases.directory import SEPARATOR, SYSTEM_DATABASE, decode_records
@@ -37,7 +38,9 @@ __all__ = ["FUNCTIONS"]
 _POLL_SECONDS: Final = 0.1
 
 _COLUMNS: Final = ["name", "branch", "parent", "owner", "createdAt", "expiresAt", "memory"]
+_STATUS_COLUMNS: Final = ["changes", "behind", "warnings"]
 _PAST_COLUMNS: Final = ["name", "retention", "oldest", "bytes", "limit"]
+_STATE_CHARS_MAX: Final = 100
 _LIFETIME_SECONDS_MAX: Final = 100 * 365 * 86_400
 
 
@@ -110,9 +113,24 @@ def _lifetime_ms(context: CommandContext, action: c.CreateBranch) -> int:
     return ceil(seconds * 1000)
 
 
+def _state(context: CommandContext, given: c.Text) -> str:
+    state = context.value(given) if isinstance(given, Parameter) else given
+    if not (isinstance(state, str) and state.isascii() and 0 < len(state) <= _STATE_CHARS_MAX):
+        raise changes.refused(
+            f"AT STATE needs the column `state` of rayft.branch.diff(), not {state!r:.100}"
+        )
+    return state
+
+
+def _require_reviews(context: CommandContext, what: str) -> None:
+    """Raise a retryable error if the leader may be of a release that lacks a statement."""
+    known = [one.format for one in context.caller.view.introductions()]
+    formats.require(formats.BRANCH_REVIEWS, min(known, default=formats.NEWEST), what)
+
+
 async def _change(context: CommandContext, action: c.BranchAction) -> Table | None:
     names = _names(context, action)
-    change: changes.CreateBranch | changes.DropBranch | changes.MergeBranch | changes.ResetBranch
+    change: changes.Change
     match action:
         case c.CreateBranch():
             as_of = "" if action.as_of is None else position_of(context.value(action.as_of)).text
@@ -120,6 +138,12 @@ async def _change(context: CommandContext, action: c.BranchAction) -> Table | No
             change = changes.CreateBranch(*names, if_taken(action), lifetime_ms, as_of)
         case c.DropBranch():
             change = changes.DropBranch(*names, action.if_exists)
+        case c.MergeBranch() if action.state is not None:
+            _require_reviews(context, "A merge that names a state")
+            change = changes.MergeReviewed(*names, action.keep, _state(context, action.state))
+        case c.UpdateBranch():
+            _require_reviews(context, "An update of a branch")
+            change = changes.UpdateBranch(*names, action.keep)
         case c.MergeBranch():
             change = changes.MergeBranch(*names, action.keep)
         case _:
@@ -131,6 +155,13 @@ async def _show_conflicts(context: CommandContext, action: c.ShowBranchConflicts
     change = changes.BranchConflicts(*_names(context, action))
     rows = value_of(await context.caller.write_about(_about(change), request_for(change)))
     return list(conflicts.COLUMNS), await asyncio.to_thread(lambda: list(map(decode_row, rows)))
+
+
+async def _show_status(context: CommandContext, action: c.ShowBranchStatus) -> Table:
+    _require_reviews(context, "The status of a branch")
+    change = changes.BranchStatus(*_names(context, action))
+    row = value_of(await context.caller.write_about(_about(change), request_for(change)))
+    return _STATUS_COLUMNS, [row]
 
 
 def _time(time_ms: int) -> DateTime | None:
@@ -178,7 +209,9 @@ FUNCTIONS: Final[dict[type, Any]] = {
     c.ResetBranch: _change,
     c.DropBranch: _change,
     c.MergeBranch: _change,
+    c.UpdateBranch: _change,
     c.ShowBranchConflicts: _show_conflicts,
+    c.ShowBranchStatus: _show_status,
     c.ShowBranches: _show,
     c.ShowPast: _show_past,
     c.ResetDatabase: _reset,

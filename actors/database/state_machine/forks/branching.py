@@ -4,6 +4,8 @@ A merge of large graphs is computed, and applied to a fork of the parent, in a q
 state machine's thread then checks that it is still valid (``graph/branches/prepared_merge.py``). If
 concurrent writes have invalidated it twice, or the graphs are small, that thread computes the merge
 itself. One log entry holds the merge's write sets and resets the branch.
+
+An update is the same merge, but its entry applies the write sets to the branch, after the reset.
 """
 
 from __future__ import annotations
@@ -17,17 +19,20 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from msgspec import structs
 
 from rayft._lazy_modules import LazyModule
-from rayft.actors.base import limits
+from rayft.actors.base import formats, limits
 from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.database.databases.branches import decide_branch, expired, find_branch
 from rayft.actors.database.databases.changes import (
     BranchChange,
     BranchConflicts,
+    BranchStatus,
     Circumstances,
     CreateBranch,
     DropBranch,
     IfTaken,
     MergeBranch,
+    MergeReviewed,
+    UpdateBranch,
     refused,
 )
 from rayft.actors.database.databases.directory import DatabaseRecord, DirectoryChange
@@ -48,7 +53,12 @@ from rayft.actors.database.state_machine.commit.write import Write, WritePart
 from rayft.actors.database.state_machine.commit.writer import Writer
 from rayft.actors.database.state_machine.forks.past_states import PastStates
 from rayft.actors.database.state_machine.forks.side_work import SideWork
-from rayft.actors.database.state_machine.log_commands import NOBODY, BranchMerged, DatabasesChanged
+from rayft.actors.database.state_machine.log_commands import (
+    NOBODY,
+    BranchMerged,
+    BranchUpdated,
+    DatabasesChanged,
+)
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.bolt import status as codes
 from rayft.bolt.packer import Packer
@@ -65,16 +75,27 @@ from rayft.graph.storage.writes.conflict_keys import conflict_keys
 
 if TYPE_CHECKING:
     from rayft.actors.database.rpc import conflict_rows
-    from rayft.graph.branches import conflicts, merged_constraints, prepared_merge
+    from rayft.graph.branches import (
+        automation,
+        conflicts,
+        diff,
+        merged_constraints,
+        prepared_merge,
+        review,
+    )
     from rayft.graph.branches import merge as merging
+    from rayft.graph.branches.cells import Check
     from rayft.graph.branches.merge import BranchMerge
     from rayft.graph.branches.prepared_merge import PreparedMerge
 else:
+    automation = LazyModule("rayft.graph.branches.automation")
     conflict_rows = LazyModule("rayft.actors.database.rpc.conflict_rows")
     conflicts = LazyModule("rayft.graph.branches.conflicts")
+    diff = LazyModule("rayft.graph.branches.diff")
     merged_constraints = LazyModule("rayft.graph.branches.merged_constraints")
     merging = LazyModule("rayft.graph.branches.merge")
     prepared_merge = LazyModule("rayft.graph.branches.prepared_merge")
+    review = LazyModule("rayft.graph.branches.review")
 
 __all__ = ["Branching"]
 
@@ -92,6 +113,8 @@ _REOPENING: Final = (
     w.DropConstraint(CLOSED_SCHEMA.name, False),
     w.CreateConstraint(CLOSED_SCHEMA.spec, False),
 )
+# The statements that plan a merge.
+_Merging = MergeBranch | UpdateBranch | BranchConflicts
 
 
 class _MergeAttempt(NamedTuple):
@@ -145,6 +168,11 @@ class Branching:
         if decided is None:
             self._answer(context, "unchanged")
             return
+        if isinstance(change, BranchStatus):
+            self._status(context, self._databases.named(name))
+            return
+        if isinstance(change, UpdateBranch):
+            formats.require(formats.BRANCH_REVIEWS, self._replica.format, "An update of a branch")
         parent = self._databases.named(record.name)
         parent.check_not_moving()
         self._writer.turn()  # otherwise a stream of such statements would starve writes
@@ -157,7 +185,7 @@ class Branching:
                 return
             self._states.confirm(parent, prepared, position)
             decided = structs.replace(decided, as_of=prepared.last_index)
-        if isinstance(change, MergeBranch | BranchConflicts):
+        if isinstance(change, _Merging):
             self._merge(context, change, self._databases.named(name), decided, prepared)
         else:
             changed = DatabasesChanged(decided, transaction_id(context))
@@ -182,7 +210,7 @@ class Branching:
         branch: DatabaseRecord | None,
     ) -> None:
         guard = self._guard
-        if isinstance(change, BranchConflicts):
+        if isinstance(change, BranchConflicts | BranchStatus):
             guard.authorize(request, parent, Right.READ)
             return
         if isinstance(change, DropBranch) and guard.may(request, _P.DROP_DATABASE):
@@ -211,17 +239,51 @@ class Branching:
                 "a standby cannot have branches. Create the branch there"
             )
 
+    # ----------------------------------------------------------------- reviews
+
+    def _reviewer(self, request: Request, parent: DatabaseRecord, check: Check) -> review.Reviewer:
+        restrictions = self._guard.restrictions(request, parent)
+        return review.Reviewer(restrictions, self._guard.sees_schema(request, parent), check)
+
+    def _status(self, context: RequestContext, branch: ServerDatabase) -> None:
+        """Answer with the row of SHOW BRANCH STATUS."""
+        parent = branch.parent
+        base = branch.base
+        assert parent is not None and base is not None, "it is a branch"
+        for database in (parent, branch):
+            if not database.is_available:
+                raise database.unavailable()
+        parent.used_at = branch.used_at = context.deadline  # so that neither is closed
+        ours = parent.view()
+        theirs = branch.view()
+        with_names = self._guard.may(context.request, _P.TRIGGER, parent.record)
+
+        def work() -> None:
+            check = self._side_work.limits_check(context)
+            reviewer = self._reviewer(context.request, parent.record, check)
+            start = base.recent_root()
+            changes = reviewer.count(diff.diff(start, theirs, check))
+            behind = reviewer.count(diff.diff(start, ours, check))
+            behind += len(automation.differing_triggers(start, ours))
+            warnings = automation.warnings(ours, theirs, with_names=with_names)
+            self._answer(context, [changes, behind, warnings])
+
+        if _is_large(parent, branch):
+            self._side_work.run(context, work)
+        else:
+            work()
+
     # ----------------------------------------------------------------- merging
 
     def _merge(
         self,
         context: RequestContext,
-        change: MergeBranch | BranchConflicts,
+        change: _Merging,
         branch: ServerDatabase,
         renewal: DirectoryChange,
         earlier: object,
     ) -> None:
-        """Execute a merge, or list its conflicts.
+        """Execute a merge or an update, or list the conflicts.
 
         ``earlier`` is the attempt that a query thread has computed, if any. It is used if it is
         still valid. ``renewal`` resets the branch after the merge.
@@ -234,32 +296,40 @@ class Branching:
             parent.check_writable()
         replica.take_lead(parent)  # it may have been closed while only the branch was in use
         replica.take_lead(branch)
-        if isinstance(change, MergeBranch) and branch.head.triggers.backlog_count:
+        if change.keeps_writes and branch.head.triggers.backlog_count:
             raise ConflictError(
-                f"Triggers have yet to run in '{branch.name}', and a merge would leave out their "
-                "writes. Nothing was done; try again. SHOW TRIGGERS shows the backlog there."
+                f"Triggers have yet to run in '{branch.name}', and their writes would be left "
+                "out. Nothing was done; try again. SHOW TRIGGERS shows the backlog there."
             )
-        restrictions = self._guard.restrictions(context.request, parent.record)
+        restrictions = self._guard.restrictions(context.request, _written(change, branch))
         premises = branch, branch.version, self._databases.exchange_count, restrictions
         attempts = 0
+        state = change.state if isinstance(change, MergeReviewed) else None
+        propose = partial(self._propose, context, change, branch, restrictions, renewal)
         if isinstance(earlier, _MergeAttempt):
             attempts = earlier.number
-            if earlier.premises == premises and earlier.merge.catch_up(parent.head):
+            if earlier.premises == premises:
+                state = None  # that attempt has checked it
                 # A violation here was caused by a later write. The next attempt reports it.
                 with suppress(ConstraintError):
-                    self._propose_merge(context, parent, earlier.merge, restrictions, renewal)
-                    return
+                    if earlier.merge.catch_up(parent.head):
+                        propose(earlier.merge)
+                        return
         is_beside = attempts < _ATTEMPTS_BESIDE_MAX and _is_large(parent, branch)
         # A background merge starts from the committed graphs, because the uncommitted writes in the
         # heads may be undone before it ends.
         ours, theirs = (one.view() if is_beside else one.head for one in (parent, branch))
         base, ids = branch.base, branch.ids
         assert base is not None and ids is not None, "this server leads the branch"
-        keep = change.keep if isinstance(change, MergeBranch) else ""
+        keep = "" if isinstance(change, BranchConflicts) else change.keep
         winner = merging.Winner(conflicts.Side(keep), ids) if keep else None
 
         def work() -> PreparedMerge | None:
             check, start = self._side_work.limits_check(context), base.recent_root()
+            if state is not None:
+                reviewer = self._reviewer(context.request, parent.record, check)
+                if reviewer.state(diff.diff(start, theirs, check)) != state:
+                    raise _changed(branch.name, state)
             planned = merging.merge(
                 start, ours, theirs, check, winner=winner, restrictions=restrictions
             )
@@ -270,7 +340,7 @@ class Branching:
             premises = branch, branch.view_version, *premises[2:]
             self._beside(context, work, partial(_MergeAttempt, attempts + 1, premises))
         elif (prepared := work()) is not None:
-            self._propose_merge(context, parent, prepared, restrictions, renewal)
+            propose(prepared)
 
     def _beside(
         self,
@@ -287,7 +357,7 @@ class Branching:
     def _work_out(
         self,
         context: RequestContext,
-        change: MergeBranch | BranchConflicts,
+        change: _Merging,
         branch: ServerDatabase,
         planned: BranchMerge,
         restrictions: Restrictions | None,
@@ -295,10 +365,11 @@ class Branching:
         """Prepare a merge, or answer with its conflicts, in any thread."""
         assert branch.parent is not None, "it is a branch"
         request, parent = context.request, branch.parent.record
-        if isinstance(change, MergeBranch) and not planned.conflict_count:
+        written = _written(change, branch)
+        if change.keeps_writes and not planned.conflict_count:
             # Most merges violate no constraint, so try that before searching for violations.
             with suppress(ConstraintError):
-                return self._prepare(request, parent, planned, restrictions)
+                return self._prepare(request, written, planned, restrictions)
         merged_constraints.check_constraints(planned)
         sees_schema = self._guard.sees_schema(request, parent)
         if isinstance(change, BranchConflicts):
@@ -306,12 +377,12 @@ class Branching:
             return None
         if planned.conflict_count and not planned.visible.has_hidden:
             raise conflict_rows.conflict_error(branch.name, planned, sees_schema)
-        return self._prepare(request, parent, planned, restrictions)
+        return self._prepare(request, written, planned, restrictions)
 
     def _prepare(
         self,
         request: Request,
-        parent: DatabaseRecord,
+        written: DatabaseRecord,
         planned: BranchMerge,
         restrictions: Restrictions | None,
     ) -> PreparedMerge:
@@ -319,14 +390,14 @@ class Branching:
         if planned.visible.has_hidden:
             raise _hidden()
         ours, write_sets = planned.sides.parent, planned.write_sets
-        self._authorize_schema(request, parent, write_sets)
-        if not self._settings.allows_nested(parent) and any(
+        self._authorize_schema(request, written, write_sets)
+        if not (written.is_branch or self._settings.allows_nested(written)) and any(
             write_set.holds_nested() for write_set in write_sets
         ):
             raise refused(
                 "The branch has nested property values, or an index or constraint for them, and "
-                f"'{parent.name}' does not store such values. First run ALTER DATABASE "
-                f"`{parent.name}` SET OPTION nestedProperties true"
+                f"'{written.name}' does not store such values. First run ALTER DATABASE "
+                f"`{written.name}` SET OPTION nestedProperties true"
             )
         prepared = prepared_merge.PreparedMerge(
             ours, write_sets, list(map(conflict_keys, write_sets))
@@ -345,27 +416,51 @@ class Branching:
         return prepared
 
     def _authorize_schema(
-        self, request: Request, parent: DatabaseRecord, write_sets: list[w.WriteSet]
+        self, request: Request, written: DatabaseRecord, write_sets: list[w.WriteSet]
     ) -> None:
         steps = (step for each in write_sets if each.has_schema for step in each.steps)
         kinds = {type(step) for step in steps if step not in _REOPENING}
         for kind, action in _SCHEMA_PRIVILEGES.items():
             if kind in kinds:
-                self._guard.authorize(request, parent, action)
+                self._guard.authorize(request, written, action)
 
-    def _propose_merge(
+    def _propose(
         self,
         context: RequestContext,
-        parent: ServerDatabase,
-        prepared: PreparedMerge,
+        change: _Merging,
+        branch: ServerDatabase,
         restrictions: Restrictions | None,
         renewal: DirectoryChange,
+        prepared: PreparedMerge,
     ) -> None:
+        parent = branch.parent
+        assert parent is not None, "it is a branch"
+        changed = DatabasesChanged(renewal, transaction_id(context))
+        if isinstance(change, UpdateBranch):
+            payload = log_commands.encode(BranchUpdated(changed, _update_of(branch, prepared)))
+            self._writer.propose_directory(payload, [done(context)])
+            return
         with _hidden_as_forbidden():
             encoded = self._writer.commit_alone(parent, _write_of(context, prepared, restrictions))
-        changed = DatabasesChanged(renewal, transaction_id(context))
         payload = log_commands.encode(BranchMerged(changed, tuple(encoded)))
         self._writer.propose_directory(payload, [done(context)], [parent])
+
+
+def _written(change: _Merging, branch: ServerDatabase) -> DatabaseRecord:
+    """The database that gets the write sets, and in which the user needs the rights for them."""
+    assert branch.parent is not None, "it is a branch"
+    return branch.record if isinstance(change, UpdateBranch) else branch.parent.record
+
+
+def _update_of(branch: ServerDatabase, merge: PreparedMerge) -> tuple[bytes, ...]:
+    """Encode the write sets of an update. Raises ``GraphError`` if servers could not apply them."""
+    assert branch.parent is not None and branch.base is not None, "it is a branch"
+    parent = branch.parent.head
+    own = automation.own_automation(conflicts.Sides(branch.base.recent_root(), parent, branch.head))
+    trial = parent.fork()
+    for write_set in (*merge.write_sets, *own):
+        trial.apply(write_set)
+    return (*(merge.encoded or map(encode, merge.write_sets)), *map(encode, own))
 
 
 def _write_of(
@@ -391,6 +486,15 @@ def _hidden_as_forbidden() -> Iterator[None]:
         # To a restricted user, a hidden entity appears not to exist, which is raised as a conflict.
         # Report the missing right instead.
         raise _hidden() from None
+
+
+def _changed(branch: str, state: str) -> GraphError:
+    # The present state is not named, so that nobody merges it without a look.
+    return GraphError(
+        f"The branch '{branch}' is not in the state {state!r}: its changes are not those that were "
+        "reviewed. Nothing was done. Review them again.",
+        code=codes.BRANCH_CHANGED,
+    )
 
 
 def _hidden() -> GraphError:

@@ -6,7 +6,9 @@
                                [EXPIRES IN n unit]
     RESET BRANCH name [FROM database]
     DROP BRANCH name [IF EXISTS] [FROM database]
-    MERGE BRANCH name [INTO database] [ON CONFLICT KEEP {BRANCH | PARENT}]
+    MERGE BRANCH name [INTO database] [AT STATE state] [ON CONFLICT KEEP {BRANCH | PARENT}]
+    UPDATE BRANCH name [FROM database] [ON CONFLICT KEEP {BRANCH | PARENT}]
+    SHOW BRANCH STATUS name [FROM database] [YIELD ... | WHERE ...]
     SHOW BRANCH CONFLICTS name [FROM database] [YIELD ... | WHERE ...]
     SHOW BRANCHES [FROM database] [YIELD ... | WHERE ...]
 
@@ -34,8 +36,10 @@ from rayft.graph.cypher.syntax.commands import (
     ResetDatabase,
     ShowBranchConflicts,
     ShowBranches,
+    ShowBranchStatus,
     ShowPast,
     Text,
+    UpdateBranch,
 )
 
 __all__ = ["BRANCH_FORMS"]
@@ -71,10 +75,15 @@ def _create(reader: CommandReader) -> Action:
 
 def _merge(reader: CommandReader) -> Action:
     name, parent = reader.dashed_name(), _parent(reader, "INTO")
+    state = reader.text() if reader.accept("AT STATE") else None
+    return MergeBranch(name, parent, _winner(reader), state)
+
+
+def _winner(reader: CommandReader) -> str:
     if not reader.accept("ON CONFLICT"):
-        return MergeBranch(name, parent)
+        return ""
     reader.expect("KEEP")
-    return MergeBranch(name, parent, reader.expect("BRANCH", "PARENT").lower())
+    return reader.expect("BRANCH", "PARENT").lower()
 
 
 def _reset_database(reader: CommandReader) -> Action:
@@ -112,7 +121,17 @@ BRANCH_FORMS: Final = (
     Form(
         "MERGE BRANCH",
         _merge,
-        "MERGE BRANCH name [INTO database] [ON CONFLICT KEEP {BRANCH | PARENT}]",
+        "MERGE BRANCH name [INTO database] [AT STATE 'state'] [ON CONFLICT KEEP {BRANCH | PARENT}]",
+    ),
+    Form(
+        "UPDATE BRANCH",
+        lambda reader: UpdateBranch(reader.dashed_name(), _parent(reader), _winner(reader)),
+        "UPDATE BRANCH name [FROM database] [ON CONFLICT KEEP {BRANCH | PARENT}]",
+    ),
+    Form(
+        "SHOW BRANCH STATUS",
+        lambda reader: ShowBranchStatus(reader.dashed_name(), _parent(reader)),
+        "SHOW BRANCH STATUS name [FROM database] [YIELD ...]",
     ),
     Form(
         "SHOW BRANCH CONFLICTS",

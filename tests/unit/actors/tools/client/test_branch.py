@@ -215,3 +215,25 @@ def test_the_example(
     assert "1 created, 1 changed, 2 deleted" in capsys.readouterr().out
     counts = "MATCH (c:Customer)-[:PLACED]->(o) RETURN count(DISTINCT c), count(o)"
     assert db.query(counts).single().values() == [customers, 3]
+
+
+def test_a_merge_takes_what_a_review_showed_or_nothing(db: rayft.Database) -> None:
+    with db.branch() as trial:
+        assert trial.review() == rayft.Review("unchanged", [], 0, [])
+        trial.query("CREATE (:Seen)")
+        db.query("CREATE (:Later)")
+        review = trial.review()
+        assert [row["after"]["labels"] for row in review.changes] == [["Seen"]]
+        assert review.behind == 1 and len(trial.diff().single()) == 6
+        trial.update()
+        assert trial.query("MATCH (n:Later) RETURN count(n)").single()[0] == 1
+        trial.query("CREATE (:Unseen)")
+        for state, code in ((review.state, "BranchChanged"), ("", "ArgumentError")):
+            with pytest.raises(rayft.QueryError) as caught:
+                trial.merge(state=state)
+            assert caught.value.code.endswith(code) and not caught.value.retryable
+        with pytest.raises(rayft.QueryError, match="AT STATE needs"):
+            db.query("MERGE BRANCH $name AT STATE $state", name=trial.name, state=None)
+        trial.query("MATCH (n:Unseen) DELETE n")
+        trial.merge(state=review.state)
+    assert db.query("MATCH (n:Seen|Unseen) RETURN labels(n)").single()[0] == ["Seen"]

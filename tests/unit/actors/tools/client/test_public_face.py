@@ -62,6 +62,7 @@ def test_each_method_has_a_twin_for_await(kind: type) -> None:
         "Path",
         "RefreshSummary",
         "Relationship",
+        "Review",
         "Schema",
         "Subgraph",
         "WriteSummary",

@@ -99,6 +99,8 @@ EXAMPLES = [
     "DROP BRANCH missing IF EXISTS",
     "MERGE BRANCH missing",
     "SHOW BRANCH CONFLICTS missing",
+    "UPDATE BRANCH missing",
+    "SHOW BRANCH STATUS missing",
     "SHOW BRANCHES",
     "SHOW PAST",
     "ERASE PAST OF neo4j",

@@ -190,6 +190,21 @@ def test_a_merge_confirms_no_guess(
     assert seen("7") == seen("8")
 
 
+def test_a_state_and_a_status_reveal_nothing_hidden(site: Site) -> None:
+    def seen(pay: int) -> list[Any]:
+        name = diverged(site, f"CREATE (:P {{k: 1, pay: {pay}}})", "", "", "blind")
+        site.ask("ada", f"UNWIND range(1, {pay}) AS i CREATE (:Secret)", name)
+        site.ask("blind", f"{ONE} SET p.x = 1", f"{name}@b")
+        status = site.ask("blind", "SHOW BRANCH STATUS b", name)
+        assert site.code("clerk", "UPDATE BRANCH b", name) == FORBIDDEN
+        site.ask("blind", "UPDATE BRANCH b", name)
+        ((state,),) = site.ask("blind", "CALL rayft.branch.diff() YIELD state", f"{name}@b")
+        site.ask("blind", f"MERGE BRANCH b AT STATE '{state}'", name)
+        return [state, status]
+
+    assert seen(7) == seen(8)
+
+
 @pytest.mark.undrawn
 def test_conflicts_show_only_what_their_user_sees(site: Site) -> None:
     name = diverged(

@@ -1,0 +1,64 @@
+"""Compares the triggers and the time to live of a branch with those of its parent.
+
+Both write by themselves. No diff shows them, and no merge carries them to the parent. So a review
+warns if they differ, and an update of the branch keeps what the branch has done to them.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final
+
+from rayft.graph.branches.conflicts import Sides
+from rayft.graph.storage import ttl
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.triggers import Define, Drop, Pause, TriggerChange
+from rayft.graph.storage.write_set import WriteSet
+
+__all__ = ["differing_triggers", "own_automation", "warnings"]
+
+_NAMED_MAX: Final = 10  # the most triggers that a warning names
+
+
+def differing_triggers(one: Root, other: Root) -> list[str]:
+    """The names of the triggers that only one root has, or that are defined or paused unlike."""
+    first, second = (root.triggers.definitions_only().by_name for root in (one, other))
+    return sorted(name for name in {*first, *second} if first.get(name) != second.get(name))
+
+
+def _inherited_schedule(root: Root) -> ttl.Schedule | None:
+    """The schedule with which a branch of ``root`` begins."""
+    schedule = ttl.schedule_of(root.schema)
+    return schedule and replace(schedule, is_stopped=True)
+
+
+def warnings(parent: Root, branch: Root, *, with_names: bool) -> list[str]:
+    """Sentences for a reviewer about what differs."""
+    found = []
+    if names := differing_triggers(parent, branch):
+        listed = ", ".join(f"`{name}`" for name in names[:_NAMED_MAX])
+        listed += ", ..." * (len(names) > _NAMED_MAX)
+        found.append(
+            f"The branch's triggers differ from its parent's{f' ({listed})' * with_names}. A merge "
+            "fires no triggers, so the parent's may never have checked these changes."
+        )
+    if ttl.is_running(branch.schema):
+        found.append("Time to live runs in the branch, and deletes what expires there.")
+    elif ttl.schedule_of(branch.schema) != _inherited_schedule(parent):
+        found.append("The branch's time to live differs from its parent's, and is not merged.")
+    return found
+
+
+def own_automation(sides: Sides) -> list[WriteSet]:
+    """The write sets that repeat, in a new branch of the parent, what the branch has changed."""
+    base, parent, branch = sides
+    changes: list[TriggerChange] = []
+    for name in differing_triggers(base, branch):
+        if name in parent.triggers.by_name:
+            changes.append(Drop(name))
+        if (own := branch.triggers.by_name.get(name)) is not None:
+            changes += [Define(name, own.definition), Pause(name, own.paused)]
+    write_sets = [WriteSet(triggers=tuple(changes))] if changes else []
+    if (schedule := ttl.schedule_of(branch.schema)) != ttl.schedule_of(base.schema):
+        write_sets.append(ttl.write_schedule(schedule))
+    return write_sets

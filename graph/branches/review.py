@@ -1,0 +1,76 @@
+"""What a user sees of a diff: its rows, their number, and the *state* that names them.
+
+The state is a digest of the rows, and of nothing else. So it is the same on every server, and after
+a restart or a move, and it reveals nothing that is hidden from the user. A merge that names a state
+computes it again, from the graphs that it merges.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+from rayft.graph.authorization.privileges import Restrictions
+from rayft.graph.branches.cells import Check
+from rayft.graph.branches.diff import Diff, DiffRow, Rule, rules_of
+from rayft.graph.storage.base.value_codec import write_value
+from rayft.graph.values import Node, Relationship
+
+__all__ = ["UNCHANGED", "Reviewer"]
+
+# The state of a diff without rows.
+UNCHANGED: Final = "unchanged"
+# Whoever writes to a branch can search for two diffs with one digest, so 64 bits are too few.
+_STATE_BYTES: Final = 16
+_ROWS_PER_CHECK: Final = 256
+
+
+class Reviewer(NamedTuple):
+    """A user who looks at diffs. ``check`` is called now and then, and may raise."""
+
+    restrictions: Restrictions | None
+    sees_schema: bool
+    check: Check
+
+    def rows(self, changed: Diff) -> Iterator[DiffRow]:
+        for number, row in enumerate(changed.changes(self.restrictions)):
+            if number % _ROWS_PER_CHECK == 0:
+                self.check()
+            if self.sees_schema or not isinstance(row.before or row.after, Rule):
+                yield row
+
+    def count(self, changed: Diff) -> int:
+        """The number of ``rows``."""
+        if not self.sees_schema or (self.restrictions is not None and self.restrictions.hides):
+            return sum(1 for _ in self.rows(changed))
+        before, after = map(rules_of, (changed.old, changed.new))
+        rules = sum(before.get(name) != after.get(name) for name in before | after)
+        return rules + len(changed.nodes.ids()) + len(changed.relationships.ids())
+
+    def state(self, changed: Diff) -> str:
+        """The digest of ``rows`` in hexadecimal digits, or ``UNCHANGED``."""
+        digest = hashlib.blake2b(digest_size=_STATE_BYTES)
+        is_empty = True
+        for row in self.rows(changed):
+            digest.update(_encoded(row.before) + _encoded(row.after))
+            is_empty = False
+        return UNCHANGED if is_empty else digest.hexdigest()
+
+
+def _encoded(item: Node | Relationship | Rule | None) -> bytearray:
+    """Encode one side of a row. No encoding is the beginning of another."""
+    out = bytearray()
+    if not isinstance(item, Node | Relationship):
+        write_value(out, ascii(item))
+        return out
+    if isinstance(item, Node):
+        write_value(out, [item.id])
+        write_value(out, sorted(item.labels))
+    else:
+        write_value(out, [item.id, item.start, item.end])
+        write_value(out, item.type)
+    write_value(out, keys := sorted(item.properties))
+    for key in keys:
+        write_value(out, item.properties[key])
+    return out
