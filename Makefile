@@ -21,6 +21,7 @@ verify: lint  ## lint, and run the quick tier of the tests without its cluster; 
 lint:  ## check format, lint rules, types, imports and dead code
 	$(PYTHON) -m ruff format --check .
 	$(PYTHON) -m ruff check .
+	$(PYTHON) -m tests.project.assignments
 	$(PYTHON) -m mypy
 	lint-imports
 	$(PYTHON) -m vulture
