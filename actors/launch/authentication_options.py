@@ -9,8 +9,9 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import asdict, replace
+from typing import Any
 
 import click
 
@@ -30,6 +31,7 @@ __all__ = [
     "authentication_options",
     "check_access",
     "read_authentication_options",
+    "read_logins",
 ]
 
 ENABLED_FLAG = "--auth_enabled"
@@ -93,6 +95,24 @@ authentication_options = flags(
         "Without this flag, each group gives the role of the same name.",
     ),
 )
+
+
+def read_logins(
+    given: Mapping[str, Any], has_cluster: Callable[[], bool]
+) -> tuple[AuthenticationSettings, tuple[str, ...]]:
+    """Like ``read_authentication_options``, with warnings for the operator.
+
+    Only a new cluster needs the first administrator's file. Operators delete or empty it later.
+    """
+    try:
+        return read_authentication_options(**given), ()
+    except ConfigurationError as error:
+        file = os.path.expanduser(given["auth_administrator_file"] or "")
+        if error.file != file or not has_cluster():
+            raise
+        warning = f"{FILE_FLAG} is ignored, since the cluster exists: {file}: {error.message}"
+    without: dict[str, Any] = {**given, "auth_administrator_file": None, "environment": {}}
+    return read_authentication_options(**without), (warning,)
 
 
 def read_authentication_options(

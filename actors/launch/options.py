@@ -35,6 +35,7 @@ import sys
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from typing import Any, Literal, NoReturn
 
@@ -67,7 +68,7 @@ from rayft.actors.launch.authentication_options import (
     access_warnings,
     authentication_options,
     check_access,
-    read_authentication_options,
+    read_logins,
 )
 from rayft.actors.launch.bolt_options import BOLT_FLAGS, bolt_warnings, read_bolt_options
 from rayft.actors.launch.channel_ports import PeerPorts, channel_port, with_channel_ports
@@ -128,6 +129,7 @@ class LaunchOptions:
     transport: str = "sockets"  # one of TRANSPORTS
     keep_leader: bool = False  # the leadership moves by itself only if the leader fails
     zones: Zones = NO_ZONES
+    warnings: tuple[str, ...] = ()  # about flags that are ignored
 
     def validate(self) -> None:
         """Check what can be checked without a file. Raises :class:`ConfigurationError`."""
@@ -435,13 +437,18 @@ _LAUNCH_FLAGS = (
 def _command(**given: Any) -> LaunchOptions:
     bolt = read_bolt_options(given)
     logins = {name: value for name, value in given.items() if name.startswith("auth_")}
-    options = LaunchOptions(
-        bolt=replace(bolt, authentication=read_authentication_options(**logins)),
-        queries=read_query_options(given),
-        **read_flags(_LAUNCH_FLAGS, given),
-    )
+    options = LaunchOptions(queries=read_query_options(given), **read_flags(_LAUNCH_FLAGS, given))
+    authentication, warnings = read_logins(logins, partial(_has_cluster, options))
+    options = replace(options, bolt=replace(bolt, authentication=authentication), warnings=warnings)
     options.validate()
     return options
+
+
+def _has_cluster(options: LaunchOptions) -> bool:
+    """Whether a server that these options start has been part of a cluster."""
+    root = options.durability_directory
+    ids = [options.server_id] if options.server_id else _ids_of_directories(root)
+    return any(is_member(_directory_of(root, one), one) for one in ids)
 
 
 def parse(argv: Sequence[str] | None = None) -> LaunchOptions:
@@ -520,7 +527,7 @@ def plan_launch(options: LaunchOptions) -> LaunchPlan:
     servers += _new_servers(servers, removed, options)
     if mode == "one" or coordination.all_loopback:
         warnings += bolt_warnings(options.bolt)
-    warnings += access_warnings(options.bolt_address, options.bolt)
+    warnings += [*access_warnings(options.bolt_address, options.bolt), *options.warnings]
     if options.zones != NO_ZONES:
         ids = (server.member.server_id for server in servers)
         warnings += [f"--zone does not list server {n}" for n in ids if not options.zones.of(n)]

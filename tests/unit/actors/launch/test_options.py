@@ -449,6 +449,23 @@ class TestMembersOfARunningCluster:
         self.ran(here, 4)
         assert plan(*flags, "--server_id=4").servers[0].member.server_id == 4
 
+    @pytest.mark.parametrize("flags", [[], [*FILES, "--server_id=2"]])
+    @pytest.mark.parametrize("is_emptied", [False, True])
+    def test_only_a_new_cluster_needs_the_administrators_file(
+        self, here: Path, capsys: pytest.CaptureFixture[str], flags: list[str], is_emptied: bool
+    ) -> None:
+        flags = [*flags, "--auth_enabled", "--auth_administrator_file=login"]
+        if is_emptied:
+            (here / "login").touch()
+        self.ran(here, 2)
+        assert "login" in refusal(capsys, here, *flags)
+        directory = DataDirectory.open(here / "rayft_data" / "server_2", 2)
+        directory.join("c" * 32)
+        directory.close()
+        made = plan(*flags)
+        assert made.bolt.authentication.enabled and not made.bolt.authentication.administrator
+        assert "--auth_administrator_file is ignored" in made.warnings[-1]
+
     def test_join_needs_an_id(self, here: Path, capsys: pytest.CaptureFixture[str]) -> None:
         assert "--join" in refusal(capsys, here, "--join")
         assert "--join" in refusal(capsys, here, *FILES, "--join")
