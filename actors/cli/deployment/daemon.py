@@ -69,7 +69,8 @@ Usage: rayft start [--at-boot] [OPTIONS]
   The server is started again if it dies. Without --server_id, it is the one
   that the coordination file lists with an address of this host. Its output is
   in server_N.log in the durability directory. Without options, this repeats the
-  host's last start, with its variables unless the shell sets them.
+  host's last start, with its variables unless the shell sets them. Only those of
+  Rayft, Ray and Python are saved, and those listed in RAYFT_SAVE_VARIABLES.
 
 Options:
   --at-boot  Start the server also when this host boots (a line in the crontab).
@@ -170,7 +171,13 @@ def start(arguments: Sequence[str]) -> int:
         return BAD_CONFIGURATION_STATUS
     server_id = plan.servers[0].member.server_id
     files = DaemonFiles.of(plan.durability_directory, server_id)
-    last_start.remember([*[at_boot.FLAG] * always, *arguments], plan.durability_directory)
+    flags = [*[at_boot.FLAG] * always, *arguments]
+    if dropped := last_start.remember(flags, plan.durability_directory):
+        print(
+            f"warning: these variables are no longer saved for later starts: {', '.join(dropped)}. "
+            f"If your functions need some, list them in {last_start.NAMED_VARIABLES}, set them, "
+            "and run rayft start again."
+        )
     if always and (problem := at_boot.remember(arguments, plan.durability_directory)):
         print(f"warning: it will not start when this host boots: {problem}")
     if put_token_back(plan.durability_directory):

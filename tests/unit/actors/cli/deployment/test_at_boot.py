@@ -64,6 +64,39 @@ def test_the_server_is_started_as_it_was(
     ]
 
 
+NEEDED = ["PATH", "PYTHONPATH", "RAY_AUTH_TOKEN", "RAYFT_OLD_AUTH_TOKEN", "NEO4J_AUTH", "no_proxy"]
+FOREIGN = ["AWS_SECRET_ACCESS_KEY", "NEO4J_PASSWORD", "RAYFT_SOURCE_PASSWORD", "PYTHON_TOKEN"]
+
+
+def test_only_needed_and_named_variables_are_saved(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    saved = dict.fromkeys([*NEEDED, "MODEL_KEY"], "x")
+    saved |= {"HOME": str(tmp_path), "RAYFT_SAVE_VARIABLES": "UNSET, MODEL_KEY"}
+    monkeypatch.setattr(os, "environ", saved | dict.fromkeys(FOREIGN, "secret"))
+    assert not last_start.remember(["--port=1"], tmp_path)
+    assert last_start.read_start(tmp_path).variables == saved
+
+
+def test_a_start_cleans_the_scripts_of_an_older_release(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    exports = "export MODEL_KEY=k\nexport PGPASSWORD=secret\nexport RAY_USE_TLS=1"
+    scripts = [tmp_path / "last_start.sh", tmp_path / "at_boot.sh"]
+    for script in scripts:
+        script.write_text(f"#!/bin/sh\ncd {tmp_path} || exit\n{exports}\nexec p start --port=1\n")
+    given = {"HOME": str(tmp_path), "RAYFT_SAVE_VARIABLES": "MODEL_KEY"}
+    monkeypatch.setattr(os, "environ", given)
+    monkeypatch.chdir(tmp_path)
+    flags = daemon._with_last_flags([f"--durability_directory={tmp_path}"])
+    assert os.environ["PGPASSWORD"] == "secret", "this start still gets all variables"
+    assert last_start.remember(flags, tmp_path) == ["PGPASSWORD"]
+    for text in map(Path.read_text, scripts):
+        assert "secret" not in text
+        assert all(part in text for part in ("MODEL_KEY=k", "RAY_USE_TLS=1", "start --port=1"))
+    assert not last_start.remember(flags, tmp_path)
+
+
 def test_without_cron(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
     assert "no crontab" in at_boot.remember([], tmp_path / "data")
@@ -77,7 +110,8 @@ def test_plain_stop_and_start_mean_the_last_start(
 ) -> None:
     data = tmp_path / "my data%"
     flags = ["--server_id=2", "--coordination_config_file=c.json", f"--durability_directory={data}"]
-    monkeypatch.setattr(os, "environ", {**os.environ, "HOME": str(tmp_path), "KEPT": "a\n'b' exec"})
+    given = {"HOME": str(tmp_path), "KEPT": "a\n'b' exec", "RAYFT_SAVE_VARIABLES": "KEPT"}
+    monkeypatch.setattr(os, "environ", {**os.environ, **given})
     monkeypatch.chdir(tmp_path)
     assert daemon.stop([]) == 0  # nothing was ever started on this host
     at_boot.remember(flags, data)
