@@ -62,7 +62,7 @@ LAST_PART = 0.95
 
 _MIB = 2**20
 # A tenth of a machine's memory is left to the operating system, and a fixed amount to Ray's
-# processes and a gateway.
+# processes and a gateway. A database in a user's program has neither.
 _MACHINE_PART = 0.9
 _OTHER_PROCESSES_BYTES = 384 * _MIB
 # Memory is measured again after this time, or once the loans have grown by this many bytes.
@@ -109,7 +109,8 @@ _GROWTH_PART = 0.01
 def default_limit(process: ProcessMemory, servers: int) -> int:
     """The default memory limit of each of the ``servers`` that share one machine."""
     machine = process.machine_bytes
-    usable = max(int(machine * _MACHINE_PART) - _OTHER_PROCESSES_BYTES, machine // 2)
+    others_bytes = 0 if process.has_program else _OTHER_PROCESSES_BYTES
+    usable = max(int(machine * _MACHINE_PART) - others_bytes, machine // 2)
     return max(usable // max(servers, 1) + process.shared_bytes, 2 * process.empty_bytes)
 
 

@@ -583,6 +583,13 @@ def test_the_default_limit(machine_mib: int, servers: int, limit_mib: int) -> No
     assert default_limit(process, servers) // MIB == limit_mib
 
 
+def test_a_database_in_a_program_leaves_no_memory_to_ray() -> None:
+    process = ProcessMemory()
+    process.machine_bytes = 512 * MIB
+    process.has_program = True
+    assert default_limit(process, 1) // MIB == 460
+
+
 def test_a_restore_that_cannot_fit_is_refused_before_it_is_sent() -> None:
     cluster = limited_cluster()
     cluster.pass_time(0.2)
