@@ -16,8 +16,9 @@ from rayft.actors.base import limits
 from rayft.actors.base.addresses import parse_address
 from rayft.actors.base.config import host_problem, refuse_flag, shown
 from rayft.actors.database.gateway.bolt_settings import CERT_FLAG, KEY_FLAG, BoltSettings
-from rayft.actors.database.gateway.connections.admission import descriptors_needed, hard_limit
+from rayft.actors.database.gateway.connections.admission import descriptors_needed
 from rayft.actors.launch.flags import Flag, number, read_flags, read_number, read_path
+from rayft.actors.platform.open_files import hard_limit
 
 __all__ = ["BOLT_FLAGS", "bolt_warnings", "read_bolt_options"]
 

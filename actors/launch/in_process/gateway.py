@@ -8,6 +8,7 @@ processes are called guests, and connect to the Unix socket of ``sharing.py``.
 from __future__ import annotations
 
 import asyncio
+import errno
 import os
 import secrets
 import socket
@@ -32,7 +33,11 @@ from rayft.actors.base.thread_pool import ThreadPool
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.gateway.bolt_settings import DEFAULT_BOLT
 from rayft.actors.database.gateway.cluster.router import Router
-from rayft.actors.database.gateway.connections.admission import Admission, Visitor
+from rayft.actors.database.gateway.connections.admission import (
+    Admission,
+    Visitor,
+    descriptors_needed,
+)
 from rayft.actors.database.gateway.connections.bolt_protocol import BoltProtocol
 from rayft.actors.database.gateway.connections.listener import Listener
 from rayft.actors.database.gateway.frontend import Frontend
@@ -44,6 +49,7 @@ from rayft.actors.database.server.administration_server import GatewayMet
 from rayft.actors.database.server.info import server_status
 from rayft.actors.launch.in_process.server import SERVER_ID, InProcessServer
 from rayft.actors.launch.in_process.sharing import ACCEPTED, HOST, PORT, READ_ONLY
+from rayft.actors.platform.open_files import is_reserved, raise_limit
 
 __all__ = ["InProcessGateway"]
 
@@ -53,6 +59,10 @@ ASIDE_THREADS_MAX = 8
 # The timeout for calls into the event loop, which is slow only if other threads hold the GIL.
 CALL_SECONDS_MAX = 60.0
 DRAIN_POLL_SECONDS = 0.005
+_NO_ROOM = (
+    "this process has too many open files for another connection; close results and transactions "
+    "that are not needed, or raise ulimit -Hn"
+)
 
 
 class InProcessGateway:
@@ -63,6 +73,7 @@ class InProcessGateway:
 
     def __init__(self, queries: QuerySettings) -> None:
         self.port = 0  # the TCP port for Bolt and HTTP; 0 while none is open
+        raise_limit(descriptors_needed(DEFAULT_BOLT.connections_max))
         self._key = secrets.randbits(63) | 1
         self._loop: asyncio.AbstractEventLoop = uvloop.new_event_loop()
         self._loop.set_exception_handler(_log_failure)
@@ -83,7 +94,9 @@ class InProcessGateway:
             clients_max=DEFAULT_BOLT.connections_max,
             clients_per_address_max=DEFAULT_BOLT.connections_per_address_max,
         )
-        self._listener = Listener(DEFAULT_BOLT, self._admission, self._frontend.greet)
+        self._listener = Listener(
+            DEFAULT_BOLT, self._admission, self._frontend.greet, self._has_room
+        )
         self._thread = new_thread("gateway", self._loop.run_forever)
         # Keeps work from being submitted to an event loop that is closing.
         self._lock = threading.Lock()
@@ -96,6 +109,7 @@ class InProcessGateway:
         self._arriving: set[asyncio.Task[None]] = set()
         self._guest_ports: dict[str, bool] = {}  # address -> whether it is read-only
         self._used_at = time.monotonic()
+        self._lacked_room = False  # a connection was refused since the last sweep
 
     @property
     def is_busy(self) -> bool:
@@ -148,12 +162,17 @@ class InProcessGateway:
     def connect(self, *, read_only: bool = False) -> socket.socket:
         """Open a connection that needs no login, and return its client socket.
 
-        Raises ``OSError``.
+        Raises ``OSError``, with ``EMFILE`` if it may succeed once another connection has ended.
         """
         with self._lock:
             if self._stopped:
                 raise ConnectionRefusedError("the database is closed")
             client, accepted = socket.socketpair()
+            # The program's own files must not lock it out of its database.
+            if not self._has_room(accepted) and any(s.fileno() >= 0 for s in self._handle_sockets):
+                client.close()
+                accepted.close()
+                raise OSError(errno.EMFILE, _NO_ROOM)
             self._handle_sockets.add(client)
             self._start(self._accept(accepted, read_only))
         return client
@@ -196,6 +215,13 @@ class InProcessGateway:
     def announce(self, server_id: int, incarnation: int, term: int, leader: int, role: int) -> None:
         self._call_soon(self._router.on_announcement, server_id, term, leader, role)
 
+    def _has_room(self, accepted: socket.socket) -> bool:
+        """Whether a new connection leaves enough descriptors for the databases' files."""
+        has_room = not is_reserved(accepted.fileno())
+        if not has_room:
+            self._lacked_room = True
+        return has_room
+
     def _start(self, work: Coroutine[Any, Any, None]) -> Future[None]:
         """Run a coroutine in the event loop, without the caller's context variables.
 
@@ -230,7 +256,7 @@ class InProcessGateway:
             accepted, _ = listening.accept()
         except OSError:
             return
-        if not is_ours(accepted):
+        if not (is_ours(accepted) and self._has_room(accepted)):
             accepted.close()
             return
         self._guest_sockets.add(accepted)
@@ -283,7 +309,7 @@ class InProcessGateway:
         address = f"{HOST}:{listening.getsockname()[1]}"
         listening.set_inheritable(False)
         self._guest_sockets.add(listening)
-        listener = Listener(DEFAULT_BOLT, self._admission, greet)
+        listener = Listener(DEFAULT_BOLT, self._admission, greet, self._has_room)
         listener.adopt(listening)
         self._guest_ports[address] = read_only
         self._advertise_port()
@@ -342,6 +368,16 @@ class InProcessGateway:
     def _sweep(self) -> None:
         self._loop.call_later(SWEEP_SECONDS, self._sweep)
         self._frontend.sweep(self._listener)
+        if self._lacked_room:
+            self._lacked_room = False
+            self._close_idle_guests()
+
+    def _close_idle_guests(self) -> None:
+        """Free the descriptors of connections that other processes only keep for later."""
+        before = self._router.view.clock() - SWEEP_SECONDS
+        for guest in self._frontend.sessions.intersection(self._guests):
+            if guest.session.idle and guest.session.last_used < before:
+                guest.close()
 
     async def _end_clients(self) -> None:
         try:

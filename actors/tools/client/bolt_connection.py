@@ -322,6 +322,11 @@ class BoltConnection:
         self._socket.close()
 
     @property
+    def descriptor(self) -> int:
+        """The socket's file descriptor; -1 once it is closed."""
+        return self._socket.fileno()
+
+    @property
     def is_stale(self) -> bool:
         """Whether an idle connection is unusable: closed, inherited by a fork, or expiring."""
         if self.lost or self.process != os.getpid() or time.time() >= self._replaced_at:

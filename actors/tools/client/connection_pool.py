@@ -68,6 +68,9 @@ class ConnectionPool:
             QueryError: the database rejected the login.
         """
         self.check_open()
+        return self._take_idle() or self._connect(time.monotonic() + seconds)
+
+    def _take_idle(self) -> BoltConnection | None:
         while self._idle:
             try:
                 connection = self._idle.pop()
@@ -76,7 +79,7 @@ class ConnectionPool:
             if not connection.is_stale:
                 return connection
             connection.abort()
-        return self._connect(time.monotonic() + seconds)
+        return None
 
     def own_server(self) -> object | None:
         """The in-process database that this pool connects to, or None if there is none."""

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import socket
 import sys
+import time
 from collections import deque
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
@@ -17,12 +19,14 @@ from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.base.config import PORT_MAX, ConfigurationError
 from rayft.actors.base.errors import explain_disk_error
 from rayft.actors.launch.in_process.sharing import HOST
+from rayft.actors.platform.open_files import is_nearly_reserved
 from rayft.actors.tools.client.bolt_connection import (
     BoltConnection,
     ConnectionLost,
     Endpoint,
     Refused,
 )
+from rayft.actors.tools.client.cancellation import check_not_given_up
 from rayft.actors.tools.client.connection_pool import ConnectionPool
 from rayft.actors.tools.client.discovery import Fixed, Place, refused, secret_endpoint
 from rayft.actors.tools.client.errors import NotReachable
@@ -48,6 +52,8 @@ else:  # a guest of a shared directory does not load the engine
 
 __all__ = ["DirectoryConnection", "DirectoryPool", "OpenedPool", "listen"]
 
+# The pause before another attempt to connect, while the process is short of descriptors.
+ROOM_POLL_SECONDS = 0.02
 # Maps each server flag that an error message may mention to its argument in ``rayft.open``.
 _ARGUMENTS = {
     "--allow_user_functions": "allow_user_functions=True",
@@ -145,6 +151,12 @@ class DirectoryPool(ConnectionPool):
         if result.log_index > bookmark:
             self.seen.add(bookmark := result.log_index)
         return list(result.fields), _DirectRows(connection, result, bookmark)
+
+    def give(self, connection: BoltConnection) -> None:
+        if self._idle and is_nearly_reserved(connection.descriptor):
+            connection.close()  # another database of this process may be waiting for room
+        else:
+            super().give(connection)
 
     def open_socket(self) -> socket.socket:
         """Open a socket to the database. Its session needs no login. Raises ``OSError``."""
@@ -250,11 +262,16 @@ class OpenedPool(DirectoryPool):
         if self._database.process != os.getpid() and not self.read_only:
             self.place = self._served_place("fork")
             return super()._connect(deadline)
-        try:
-            return self.greet(gateways.CALL_SECONDS_MAX)
-        except ConnectionLost as error:
-            self.check_open()
-            raise NotReachable(f"{self.root} does not answer: {error}") from None
+        while True:
+            try:
+                return self._take_idle() or self.greet(gateways.CALL_SECONDS_MAX)
+            except ConnectionLost as error:
+                self.check_open()
+                lacks_room = getattr(error.__cause__, "errno", 0) == errno.EMFILE
+                if not lacks_room or time.monotonic() >= deadline:
+                    raise NotReachable(f"{self.root} does not answer: {error}") from None
+            check_not_given_up()
+            time.sleep(ROOM_POLL_SECONDS)
 
     def check_open(self) -> None:
         super().check_open()

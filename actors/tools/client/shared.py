@@ -234,7 +234,7 @@ class SharedPool(DirectoryPool):
             self._check_waiting()
             seconds = min(deadline - time.monotonic(), GREETING_SECONDS_MAX)
             try:
-                return self.greet(max(seconds, CONNECT_SECONDS_MAX))
+                return self._take_idle() or self.greet(max(seconds, CONNECT_SECONDS_MAX))
             except ConnectionLost as reason:
                 is_far, now = isinstance(reason.__cause__, _OutOfReach), time.monotonic()
                 reach_deadline = min(reach_deadline, now + TAKE_OVER_SECONDS_MIN) if is_far else inf

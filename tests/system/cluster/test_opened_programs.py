@@ -39,7 +39,7 @@ def test_it_is_a_good_guest(tmp_path: Path) -> None:
                 sys.getswitchinterval(), sys.getrecursionlimit(), threading.stack_size(),
                 [signal.getsignal(number) for number in signal.Signals], signal.set_wakeup_fd(-1),
                 logging.root.level, list(logging.root.handlers), dict(os.environ),
-                resource.getrlimit(resource.RLIMIT_NOFILE), os.nice(0), csv.field_size_limit(),
+                resource.getrlimit(resource.RLIMIT_NOFILE)[1], os.nice(0), csv.field_size_limit(),
             )
 
         logging.basicConfig(level=logging.INFO)

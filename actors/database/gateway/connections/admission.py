@@ -11,19 +11,18 @@ authentication, and the client is counted after it.
 
 IPv6 addresses are counted by their first 64 bits, since one host can use all of such a network.
 
-Each connection takes a file descriptor. A process may raise its own limit up to the hard limit,
-which the operator sets; Linux starts programs with 1,024 and a hard limit far above.
+Each connection takes a file descriptor, so the limit of open files bounds both numbers.
 """
 
 from __future__ import annotations
 
 import ipaddress
-import sys
 from collections import Counter
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from rayft.actors.base import limits
+from rayft.actors.platform.open_files import raise_limit
 
 if TYPE_CHECKING:  # the command line imports this module, and asyncio is slow to import
     from asyncio import WriteTransport
@@ -34,7 +33,6 @@ __all__ = [
     "address_key",
     "descriptors_for",
     "descriptors_needed",
-    "hard_limit",
 ]
 
 
@@ -205,29 +203,13 @@ def descriptors_needed(clients_max: int) -> int:
     return clients_max + limits.STRANGERS_MAX + limits.OTHER_DESCRIPTORS
 
 
-def hard_limit() -> int:
-    """The hard limit on open files for this process and its children."""
-    if sys.platform == "win32":
-        return sys.maxsize
-    import resource
-
-    hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    return sys.maxsize if hard == resource.RLIM_INFINITY else hard
-
-
 def descriptors_for(clients_max: int) -> tuple[int, int]:
     """Raise the limit on open files, and return the two connection limits that it allows.
 
     The first is for connections that have not logged in, and the second for logged-in clients.
     """
     needed = descriptors_needed(clients_max)
-    allowed = min(needed, hard_limit())
-    if sys.platform != "win32":
-        import resource
-
-        soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-        if soft != resource.RLIM_INFINITY and soft < allowed:
-            resource.setrlimit(resource.RLIMIT_NOFILE, (allowed, hard))
+    allowed = raise_limit(needed)
     if allowed == needed:
         return limits.STRANGERS_MAX, clients_max
     # Descriptors are short. Reserve at most three quarters for Ray and the logs, and give up to

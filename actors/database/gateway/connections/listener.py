@@ -55,8 +55,18 @@ Greeter = Callable[[Visitor, bytes, bool], asyncio.Protocol]
 class Listener:
     """The sockets on which a gateway listens. Belongs to one event loop."""
 
-    def __init__(self, settings: BoltSettings, admission: Admission, greet: Greeter) -> None:
-        """Load the certificate, if any. Raises ``ConfigurationError`` if it cannot be used."""
+    def __init__(
+        self,
+        settings: BoltSettings,
+        admission: Admission,
+        greet: Greeter,
+        has_room: Callable[[socket.socket], bool] = lambda _: True,
+    ) -> None:
+        """Load the certificate, if any. Raises ``ConfigurationError`` if it cannot be used.
+
+        A new connection is closed at once unless ``has_room`` accepts its socket.
+        """
+        self._has_room = has_room
         self.plain = settings.plain
         self.admission = admission
         self.greet = greet
@@ -174,6 +184,10 @@ class Listener:
                 loop.remove_reader(listening)
                 loop.call_later(EXHAUSTED_SECONDS, self._accept_again, listening)
                 return
+            if not self._has_room(accepted):
+                self.ended("was refused for lack of open files (ulimit -Hn)", None)
+                accepted.close()
+                continue
             accepted.setblocking(False)
             # TCP keep-alive detects a peer that vanished without closing.
             accepted.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
