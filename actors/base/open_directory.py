@@ -16,6 +16,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import IO
 
+from rayft.actors.base.stray_files import own_names, remove_folder, without_strays
+
 __all__ = ["DIRECTORY_MODE", "FILE_MODE", "OpenDirectory"]
 
 FILE_MODE = 0o600
@@ -71,8 +73,9 @@ class OpenDirectory:
             os.close(descriptor)
 
     def names(self, folder: str) -> list[str]:
+        """The sorted names in a subfolder, without strays (``stray_files.py``)."""
         with self.folder(folder) as descriptor:
-            return sorted(os.listdir(descriptor))
+            return own_names(descriptor)
 
     def stat(self, name: str) -> os.stat_result:
         return os.stat(name or ".", dir_fd=self._descriptor)
@@ -109,8 +112,11 @@ class OpenDirectory:
             os.unlink(name, dir_fd=self._descriptor)
 
     def remove_folder(self, name: str) -> None:
-        """Remove an empty folder."""
-        os.rmdir(name, dir_fd=self._descriptor)
+        """Remove an empty folder, unless strays keep it."""
+        if self.is_in_place():
+            remove_folder(self.path / name)
+        else:
+            os.rmdir(name, dir_fd=self._descriptor)
 
     def free_bytes(self) -> int:
         found = os.statvfs(self._descriptor)
@@ -118,7 +124,7 @@ class OpenDirectory:
 
     def sync_tree(self) -> None:
         """Call ``fsync`` on each file and folder in the directory and below it."""
-        for _, _, names, folder in os.fwalk(dir_fd=self._descriptor):
+        for folder, names in self._walk():
             for name, _ in _regular_files(folder, names):
                 with (
                     # A file that has vanished or cannot be read does not belong to the database.
@@ -131,10 +137,16 @@ class OpenDirectory:
     def used_bytes(self) -> int:
         """The sum of the sizes of all files in the directory and below it, without holes."""
         total = 0
-        for _, _, names, folder in os.fwalk(dir_fd=self._descriptor):
+        for folder, names in self._walk():
             for _, status in _regular_files(folder, names):
                 total += min(status.st_size, 512 * status.st_blocks or status.st_size)
         return total
+
+    def _walk(self) -> Iterator[tuple[int, list[str]]]:
+        """Yield each folder's descriptor and the names of its files. Strays are left out."""
+        for _, folders, names, descriptor in os.fwalk(dir_fd=self._descriptor):
+            folders[:] = without_strays(folders)
+            yield descriptor, without_strays(names)
 
 
 def _regular_files(folder: int, names: list[str]) -> Iterator[tuple[str, os.stat_result]]:

@@ -11,6 +11,8 @@ import re
 import secrets
 from pathlib import Path
 
+from rayft.actors.base.stray_files import without_strays
+
 __all__ = ["check_no_database", "check_replaceable", "unfinished_name"]
 
 # A server's directory has all of these entries. If one is missing, the directory is still
@@ -55,6 +57,7 @@ def check_no_database(target: Path) -> None:
             ):
                 raise FileExistsError(f"{target} is part of the database {part.parent}. {remedy}")
     for folder, names, _ in os.walk(target):
+        names[:] = without_strays(names)
         if any(_is_server(Path(folder, name)) for name in names):
             raise FileExistsError(f"{target} holds the database {folder}. {remedy}")
 

@@ -15,6 +15,7 @@ from msgspec import DecodeError
 from rayft.actors.base.errors import DirectoryRefused
 from rayft.actors.base.group_places import group_directory
 from rayft.actors.base.logs import log
+from rayft.actors.base.stray_files import own_paths, remove_folder
 from rayft.actors.database.databases.catalog import NO_GROUPS, Catalog
 from rayft.actors.database.storage.data_directory import DataDirectory
 
@@ -67,17 +68,20 @@ class CatalogFile:
                     log.warning("a dropped group's files remain", path=str(path), reason=str(error))
                 continue
             with suppress(OSError):  # an empty mount point stays, as do other servers' directories
-                (path.unlink if path.is_symlink() else path.rmdir)()
-                path.parent.rmdir()
-
-
-def _contents(directory: Path) -> list[Path]:
-    return [path for path in directory.iterdir() if path.name != "lost+found"]
+                if path.is_symlink():
+                    path.unlink()
+                else:
+                    remove_folder(path)
+                remove_folder(path.parent)
 
 
 def _may_hold_data(directory: Path) -> bool:
     try:
-        return bool(_contents(directory))
+        # A folder with only strays in it may have outlasted the removal.
+        return any(
+            path.is_symlink() or not path.is_dir() or _may_hold_data(path)
+            for path in own_paths(directory)
+        )
     except FileNotFoundError:  # a dangling link may lead to a disk that is not mounted
         return any(one.is_symlink() and not one.exists() for one in (directory, directory.parent))
     except OSError:
@@ -90,13 +94,13 @@ def _remove_contents(directory: Path) -> None:
     A link inside it may lead to the files of others, so it is left to the operator.
     """
     errors = []
-    for path in _contents(directory):
+    for path in own_paths(directory):
         try:
             if path.is_symlink():
                 raise OSError(f"{path} is a symbolic link")
             if path.is_dir():
                 _remove_contents(path)
-                path.rmdir()
+                remove_folder(path)
             else:
                 path.unlink()
         except OSError as error:

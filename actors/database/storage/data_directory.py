@@ -44,6 +44,7 @@ from rayft.actors.base.errors import (
     ServerRemoved,
 )
 from rayft.actors.base.open_directory import OpenDirectory
+from rayft.actors.base.stray_files import own_names
 from rayft.actors.database.storage.disk import FileDisk, make_directories
 
 __all__ = [
@@ -131,7 +132,7 @@ class DataDirectory:
                 f"{path} is not a directory. Name another --durability_directory."
             )
         try:
-            names = set(os.listdir(path)).difference(_PASSING)
+            names = set(own_names(path)).difference(_PASSING)
         except OSError as error:
             raise _unusable(path, error) from error
         if not names:

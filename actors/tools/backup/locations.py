@@ -13,6 +13,7 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext, supp
 from pathlib import Path
 from typing import Protocol
 
+from rayft.actors.base.stray_files import own_names, own_paths
 from rayft.actors.database.storage.backup_file import BackupHead
 from rayft.actors.database.storage.disk import make_directories, sync, sync_directory
 from rayft.actors.tools.backup.file_names import backup_names, log_names
@@ -92,12 +93,12 @@ class _LocalDirectory:
     def _list(self) -> list[str]:
         with _refusing(self._path):
             self._path.mkdir(mode=0o700, parents=True, exist_ok=True)
-            return os.listdir(self._path)
+            return own_names(self._path)
 
     def sizes(self, folder: str = "") -> dict[str, int]:
         found = {}
         with _refusing(self._path / folder), suppress(FileNotFoundError):
-            for path in (self._path / folder).iterdir():
+            for path in own_paths(self._path / folder):
                 with suppress(FileNotFoundError):  # another program has just removed it
                     if stat.S_ISREG((status := path.stat()).st_mode):
                         found[posixpath.join(folder, path.name)] = status.st_size

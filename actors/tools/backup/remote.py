@@ -27,6 +27,7 @@ from typing import Any, TypeVar
 from urllib.parse import unquote
 
 from rayft.actors.base.output_paths import check_replaceable, unfinished_name
+from rayft.actors.base.stray_files import is_stray
 from rayft.actors.database.storage.backup_file import BackupHead
 from rayft.actors.tools.backup.file_names import backup_names, log_names
 from rayft.actors.tools.backup.files import (
@@ -102,7 +103,7 @@ class RemoteFolder:
         sizes = {
             posixpath.join(folder, entry["name"].rpartition("/")[2]): int(entry["size"] or 0)
             for entry in self._call(folder, partial(self._list, path))
-            if entry["type"] != "directory"
+            if entry["type"] != "directory" and not is_stray(posixpath.basename(entry["name"]))
         }
         if self._connections.is_sftp:
             for name in [name for name in sizes if name.endswith(_REPLACED)]:

@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import os
-import shutil
 import sys
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from typing import IO, Final
 
 from rayft.actors.base.output_paths import check_replaceable, unfinished_name
+from rayft.actors.base.stray_files import has_lasting_strays, own_paths, remove_tree
 from rayft.actors.tools.transfer.cypher_writer import CypherWriter
 from rayft.actors.tools.transfer.exporter import ExportReader
 from rayft.actors.tools.transfer.graphml import GraphMLWriter
@@ -39,24 +39,27 @@ def form_of(target: Path) -> str | None:
     return ENDINGS.get(ending, "csv" if not ending or target.is_dir() else None)
 
 
-def _check_target(target: Path, replace: bool, way_to_replace: str, force: bool) -> None:
+def _check_target(
+    target: Path, replace: bool, way_to_replace: str, force: bool, new: Path | None = None
+) -> None:
     """Raise if an export must not be written to ``target``.
 
     Raises ``FileNotFoundError`` if the parent folder is missing. Raises ``FileExistsError`` in
     three cases: the target is a database; it is a folder with files that are not from an export,
     and ``force`` is not set; or it exists, is not an empty folder, and ``replace`` is not set.
+    ``new`` is the export itself, which may be inside the target.
     """
     if not target.parent.is_dir():
         raise FileNotFoundError(f"the folder {target.parent} does not exist")
     check_replaceable(target)
-    if target.is_dir():  # the folder is removed with its contents
-        other = next((one for one in target.iterdir() if not is_export_file(one)), None)
-        if other and not force:
-            raise FileExistsError(
-                f"{target} has files that are not from an export, such as {other.name}; choose "
-                "another name"
-            )
-    if not replace and (any(target.iterdir()) if target.is_dir() else os.path.lexists(target)):
+    contents = [one for one in own_paths(target) if one != new] if target.is_dir() else []
+    other = next((one for one in contents if not is_export_file(one)), None)
+    if other and not force:  # the folder's contents are removed
+        raise FileExistsError(
+            f"{target} has files that are not from an export, such as {other.name}; choose "
+            "another name"
+        )
+    if not replace and (contents if target.is_dir() else os.path.lexists(target)):
         raise FileExistsError(f"{target} exists already; choose another name, or {way_to_replace}")
 
 
@@ -98,16 +101,21 @@ def replacing(
     """Yield a temporary path beside the target, which replaces it on success.
 
     ``_check_target`` runs before and after the export, in case the target appears meanwhile.
+    A folder that must stay, such as the top of a volume, gets the temporary path inside it.
     """
     _check_target(target, replace, way_to_replace, force)
     place = target.resolve() if target.is_dir() else target
-    new = place.with_name(unfinished_name(place.name))
+    must_stay = place.is_dir() and (os.path.ismount(place) or has_lasting_strays(place))
+    new = (place if must_stay else place.parent) / unfinished_name(place.name)
     try:
         yield new
-        _check_target(place, replace, way_to_replace, force)
-        _put_in_place(new, place)
+        _check_target(place, replace, way_to_replace, force, new)
+        if must_stay:
+            _replace_contents(new, place)
+        else:
+            _put_in_place(new, place)
     finally:
-        _remove(new)
+        remove_tree(new)
 
 
 def _put_in_place(new: Path, target: Path) -> None:
@@ -121,11 +129,21 @@ def _put_in_place(new: Path, target: Path) -> None:
     except BaseException:
         old.rename(target)
         raise
-    _remove(old)
+    remove_tree(old)
 
 
-def _remove(path: Path) -> None:
-    if path.is_dir():
-        shutil.rmtree(path)
-    else:
-        path.unlink(missing_ok=True)
+def _replace_contents(new: Path, folder: Path) -> None:
+    """Move the files of ``new`` up into ``folder``, whose old files are deleted only after that."""
+    if not new.is_dir():
+        raise FileExistsError(f"{folder} is a folder that cannot be replaced; name a file in it")
+    old = new.with_suffix(".old")
+    moves = [(path, old / path.name) for path in own_paths(folder) if path != new]
+    moves += [(path, folder / path.name) for path in own_paths(new)]
+    with ExitStack() as undo:
+        old.mkdir()
+        undo.callback(old.rmdir)
+        for source, destination in moves:
+            source.rename(destination)
+            undo.callback(destination.rename, source)
+        undo.pop_all()
+    remove_tree(old)

@@ -14,6 +14,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
+from rayft.actors.base.stray_files import is_stray, own_paths
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.graphml import GraphMLSource
 from rayft.actors.tools.transfer.json_lines import JsonLinesSource, is_graph_record
@@ -219,7 +220,7 @@ class Files:
         """
         if folder not in self._exports:
             if self.external and is_export(folder):
-                self.external.fetch(list(folder.iterdir()))
+                self.external.fetch(own_paths(folder))
             tables, notes = read_export(folder) if is_export(folder) else ([], [])
             self._exports[folder] = {table.path: table for table in tables}
             self.notes += notes
@@ -329,7 +330,7 @@ def _group(text: str) -> tuple[str, list[Location]]:
     names, _, rest = text.rpartition("=")
     paths: list[Location] = []
     for name in rest.strip("\"'").split(","):
-        found = sorted(glob.glob(name)) if set(name) & set("*?[+\\") else [name]
+        found = _globbed(name) if set(name) & set("*?[+\\") else [name]
         found = found or _matching(Path(name))
         if not found:
             raise FileProblem(f"there are no files that match {name}")
@@ -343,11 +344,15 @@ def _parts(path: Path) -> list[Path]:
     return (is_plain_folder and parts_in(path)) or [path]
 
 
+def _globbed(pattern: str) -> list[str]:
+    return sorted(path for path in glob.glob(pattern) if not is_stray(Path(path).name))
+
+
 def _matching(pattern: Path) -> list[str]:
     """List the files whose names match ``pattern`` as a regular expression, as in neo4j-admin."""
     try:
         name = re.compile(pattern.name)
-        return sorted(str(path) for path in pattern.parent.iterdir() if name.fullmatch(path.name))
+        return [str(path) for path in own_paths(pattern.parent) if name.fullmatch(path.name)]
     except (re.error, OSError):
         return []
 
@@ -360,7 +365,7 @@ def _groups_in(path: Path, notes: list[str]) -> list[list[Path]]:
     if parts := parts_in(path):
         return [parts]
     groups: list[list[Path]] = []
-    for file in sorted(path.iterdir()):
+    for file in own_paths(path):
         if file.name.endswith((HEADER_END, ".args")) or file.name.startswith((".", "~$")):
             continue
         if file.is_dir() and (parts := [file] if lake_format(file) else parts_in(file)):

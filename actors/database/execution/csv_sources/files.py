@@ -21,6 +21,7 @@ from typing import IO, NoReturn
 from urllib.parse import unquote
 
 from rayft.actors.base.csv_reader import RECORD_CHARS_MAX, BadRecord, Fault, read_records
+from rayft.actors.base.stray_files import is_stray
 from rayft.actors.database.execution.csv_sources.downloads import CsvDownloads, DownloadFailed
 from rayft.graph.errors import GraphError
 from rayft.graph.library.procedures.csv_layout import DELIMITERS, delimiter_advice
@@ -153,7 +154,8 @@ def _only_member(name: str, file: IO[bytes]) -> IO[bytes]:
     """Open the only file in a ZIP archive."""
     try:
         archive = zipfile.ZipFile(file)
-        inside = archive.namelist()
+        names = archive.namelist()
+        inside = [one for one in names if not any(map(is_stray, one.split("/")))]
         if len(inside) != 1:
             file.close()
             _fail(name, f"the archive must hold one file, and it holds {len(inside)}")

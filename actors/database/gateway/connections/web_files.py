@@ -12,6 +12,8 @@ from functools import cache
 from importlib import resources
 from importlib.resources.abc import Traversable
 
+from rayft.actors.base.stray_files import is_stray
+
 __all__ = ["page_files", "web_file"]
 
 _PREFIX = "/browser/"
@@ -65,6 +67,8 @@ def page_files() -> dict[str, str]:
 
 def _files_below(folder: Traversable, prefix: str) -> Iterator[tuple[str, str]]:
     for entry in folder.iterdir():
+        if is_stray(entry.name):
+            continue
         if entry.is_dir():
             yield from _files_below(entry, f"{prefix}{entry.name}/")
         elif entry.name.rpartition(".")[2] in _TYPES:

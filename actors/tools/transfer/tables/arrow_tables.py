@@ -16,6 +16,7 @@ from urllib.parse import unquote
 
 import numpy as np
 
+from rayft.actors.base.stray_files import own_paths
 from rayft.actors.tools.data_frames.extras import MissingPackageError, needed
 from rayft.actors.tools.data_frames.typed_cells import TypedCells, arrow_vector
 from rayft.actors.tools.transfer.entities import FileProblem
@@ -181,7 +182,7 @@ def parts_in(folder: Path) -> list[Path]:
     Returns [] if ``folder`` is not such a data set.
     """
     found = []
-    for path in sorted(folder.iterdir()):
+    for path in own_paths(folder):
         if path.name.startswith((".", "_")):  # checksums, and _SUCCESS
             continue
         some = [path] if is_part(path) else []

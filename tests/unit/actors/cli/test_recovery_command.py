@@ -25,6 +25,7 @@ from rayft.actors.database.storage.data_directory import DataDirectory, ServerId
 from rayft.actors.database.storage.disk import FileDisk
 from rayft.actors.raft.membership import MemberRole
 from rayft.graph.storage.digest import digest
+from tests.support.strays import litter
 
 pytestmark = pytest.mark.extended(needs="whole servers")
 
@@ -249,6 +250,16 @@ def test_interrupted_anywhere_it_can_be_finished(
         assert ground.identity().cluster_id == new_id != identity.cluster_id
         assert digest(ground.start().leader().view()) == ground.digest
     assert fail_at > 10 and refused > 3
+
+
+def test_strays_do_not_stop_a_recovery(tmp_path: Path) -> None:
+    ground = Ground(tmp_path, log_size_snapshot_threshold=10)
+    (ground.path / "recovering").mkdir()  # of an earlier attempt
+    litter(ground.path)
+    recovered = Recovery(ground.path, SURVIVOR)
+    recovered.run("now")
+    recovered.close()
+    assert digest(ground.start().leader().view()) == ground.digest
 
 
 def test_a_recovery_restores_a_damaged_spot_by_the_parity(tmp_path: Path) -> None:
