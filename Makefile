@@ -24,7 +24,7 @@ lint:  ## check format, lint rules, types, imports and dead code
 	$(PYTHON) -m tests.project.assignments
 	$(PYTHON) -m mypy
 	lint-imports
-	$(PYTHON) -m vulture
+	$(PYTHON) -m tests.project.dead_code
 
 fix:  ## format the code, and repair what the linter can
 	$(PYTHON) -m ruff check --fix .

@@ -28,7 +28,6 @@ from rayft.graph.cypher.runtime.outside_calls import OutsideCalls
 from rayft.graph.errors import CypherArgumentError, GraphError
 from rayft.graph.notifications import Notification
 from rayft.graph.storage.reading.interface import GraphReads
-from rayft.graph.values import Node, Relationship
 from rayft.graph.values.element_ids import node_element_id, relationship_element_id
 from rayft.graph.values.nested.base import NESTED_ROWS_MIN
 from rayft.graph.values.nested.lists import ListVector
@@ -36,7 +35,7 @@ from rayft.graph.values.references import boxed, concat_values, has_references, 
 from rayft.graph.values.sizes import own_bytes
 from rayft.graph.values.temporal.values import Moment
 from rayft.graph.values.text_vector import CODED_ROWS_MIN, TextList, TextVector
-from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
+from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 if TYPE_CHECKING:
     from random import Random
@@ -52,7 +51,6 @@ __all__ = [
     "Context",
     "EntityPart",
     "EvaluationBudget",
-    "ReadableGraph",
     "Scope",
     "bool_vector",
     "counted",
@@ -89,29 +87,6 @@ PARAMETER_MISSING = "Neo.ClientError.Statement.ParameterMissing"
 # A function that reads the graph by itself counts as reading a parameter that holds all entities.
 GRAPH_PARAMETER = "@graph"
 ENTITY_NOT_FOUND = "Neo.ClientError.Statement.EntityNotFound"
-
-
-class ReadableGraph(Protocol):
-    """The graph reads that expressions need. ``rayft.graph.storage.store.Root`` implements them."""
-
-    database: str
-
-    def nodes(self, ids: IntArray, /) -> list[Node]: ...
-    def relationships(self, ids: IntArray, /) -> list[Relationship]: ...
-    def nodes_alive(self, ids: IntArray, /) -> BoolArray: ...
-    def relationships_alive(self, ids: IntArray, /) -> BoolArray: ...
-    def node_property(self, ids: IntArray, key: str, /) -> Vector: ...
-    def relationship_property(self, ids: IntArray, key: str, /) -> Vector: ...
-    def node_reader(self, key: str, /) -> Callable[[int], Any]: ...
-    def relationship_reader(self, key: str, /) -> Callable[[int], Any]: ...
-    def relationship_entry(self, relationship: int, /) -> tuple[str, int, int] | None: ...
-    def node_properties(self, node_id: int, /) -> dict[str, Any]: ...
-    def relationship_properties(self, relationship_id: int, /) -> dict[str, Any]: ...
-    def has_label(self, ids: IntArray, label: str, /) -> BoolArray: ...
-    def labels_of(self, node_id: int, /) -> tuple[str, ...]: ...
-    def relationship_types(self, ids: IntArray, /) -> IntArray: ...
-    def type_name(self, type_id: int, /) -> str: ...
-    def relationship_ends(self, ids: IntArray, /) -> tuple[IntArray, IntArray]: ...
 
 
 class EvaluationBudget(Protocol):

@@ -22,7 +22,6 @@ __all__ = [
     "disjoint",
     "distinct",
     "is_ascending",
-    "last_places",
     "numbered",
     "spans",
     "without",
@@ -74,24 +73,6 @@ def among(ids: IntArray, others: IntArray) -> BoolArray:
     if not len(others):
         return np.zeros(len(ids), dtype=np.bool_)
     found: BoolArray = others.take(others.searchsorted(ids), mode="clip") == ids
-    return found
-
-
-def last_places(ids: IntArray, wanted: IntArray) -> IntArray:
-    """The last position in ``ids`` of each of ``wanted``, or -1. Both may be in any order.
-
-    If ``wanted`` has duplicates, only one of them gets the position.
-    """
-    found = np.full(len(wanted), -1, dtype=np.int64)
-    if len(wanted) == 1:
-        places = np.flatnonzero(ids == wanted)
-        found[: len(places)] = places[-1:]
-    elif len(wanted) and len(ids):
-        order = np.argsort(wanted)
-        ordered = wanted[order]
-        near = np.minimum(np.searchsorted(ordered, ids), len(wanted) - 1)
-        hits = np.flatnonzero(ordered[near] == ids)
-        found[order[near[hits]]] = hits  # if an id repeats, its last position wins
     return found
 
 

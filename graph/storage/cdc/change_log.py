@@ -35,7 +35,6 @@ if TYPE_CHECKING:
     from rayft.graph.storage.write_set import WriteSet
 
 __all__ = [
-    "DIFF",
     "FULL",
     "MODES",
     "OFF",
@@ -46,7 +45,9 @@ __all__ = [
     "with_part",
 ]
 
-OFF, DIFF, FULL = MODES = ("OFF", "DIFF", "FULL")
+OFF = "OFF"
+FULL = "FULL"
+MODES = (OFF, "DIFF", FULL)
 
 # The newest transactions become a segment when they reach this count or this size in bytes.
 _SEGMENT_COUNT = 64

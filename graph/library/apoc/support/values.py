@@ -6,7 +6,6 @@ Deduplication treats all nulls as one element, but a search for null finds nothi
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import Any
 
 from rayft.graph.cypher.functions.scalar import to_string
@@ -23,7 +22,6 @@ __all__ = [
     "check_chars",
     "check_elements",
     "identity",
-    "map_from",
     "properties_from",
     "properties_in",
     "text_of",
@@ -73,11 +71,6 @@ def properties_in(root: GraphReads, value: Any) -> dict[str, Any]:
     if isinstance(value, (Node, Relationship)):
         return dict(value.properties)
     return value if isinstance(value, dict) else {}
-
-
-def map_from(context: Context, value: Any) -> Mapping[str, Any]:
-    """The properties of a map or entity; an empty map for null."""
-    return {} if value is None else properties_from(context, value)
 
 
 def check_elements(count: int) -> int:
