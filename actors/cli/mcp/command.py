@@ -11,6 +11,7 @@ import click
 from rayft.actors.base.errors import RayftError
 from rayft.actors.cli.command_client import Failed, ServerAddress, credentials, database_option
 from rayft.actors.cli.mcp.answers import BYTES_MIN, AnswerLimits
+from rayft.actors.cli.mcp.rights import Grants
 from rayft.actors.cli.mcp.tools import AgentTools
 from rayft.actors.cli.subcommand import run_subcommand
 from rayft.actors.launch.in_process.sharing import check_readable
@@ -40,6 +41,19 @@ def mcp(arguments: Sequence[str]) -> int:
     "neither merge nor leave it.",
 )
 @click.option("--write", is_flag=True, help="Let the agent write to the database itself.")
+@click.option(
+    "--allow_files",
+    "--allow-files",
+    is_flag=True,
+    help="Let the agent use LOAD CSV, as far as the server allows it.",
+)
+@click.option(
+    "--allow_functions",
+    "--allow-functions",
+    is_flag=True,
+    help="Let the agent call registered functions and procedures, which can do all that the "
+    "server's process can.",
+)
 @click.option(
     "--max_rows",
     "--max-rows",
@@ -72,6 +86,8 @@ def _mcp(
     database: str | None,
     branch: str | None,
     write: bool,
+    allow_files: bool,
+    allow_functions: bool,
     max_rows: int,
     max_bytes: int,
     timeout: float,
@@ -93,8 +109,8 @@ def _mcp(
     writes = write or branch is not None
     try:
         with _handle(target or address, database, writes=writes) as db:
-            tools = AgentTools(db, branch, AnswerLimits(max_rows, max_bytes), timeout)
-            tools.db.query("RETURN 1", read=True)  # a wrong database is reported at the start
+            grants = Grants(allow_files, allow_functions)
+            tools = AgentTools(db, branch, AnswerLimits(max_rows, max_bytes), timeout, grants)
             mcp_server(tools, writes=writes).run()
     except RayftError as error:
         raise Failed(str(error)) from None

@@ -1,20 +1,24 @@
 """What an agent can do with one database or branch.
 
-A statement can reach another database only by a USE clause, and can merge a branch or administer
-the cluster only as a command. Both are refused, by the functions with which a gateway finds them.
-Reads are sent in read access mode, so the database refuses whatever would write.
+The database enforces the agent's rights (``rights.py``). USE and commands are refused here already,
+so that no statement changes the state of a connection. Reads are sent in read access mode, so the
+database refuses whatever would write.
 """
 
 from __future__ import annotations
 
 import json
 from collections.abc import Callable, Mapping
+from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
 from rayft.actors.base.errors import RayftError
 from rayft.actors.cli.mcp.answers import AnswerLimits
+from rayft.actors.cli.mcp.branch_updates import BranchUpdates
+from rayft.actors.cli.mcp.rights import NO_GRANTS, Grants, confine
+from rayft.actors.database.databases.positions import split_position
 from rayft.actors.database.statements.classification import Invalid, classify, use_clauses
 from rayft.actors.tools.client.display.summaries import note_line, plan_text
 from rayft.actors.tools.client.errors import QueryError
@@ -60,26 +64,38 @@ class AgentTools:
     """
 
     def __init__(
-        self, db: Database, branch: str | None, limits: AnswerLimits, timeout: float
+        self,
+        db: Database,
+        branch: str | None,
+        limits: AnswerLimits,
+        timeout: float,
+        grants: Grants = NO_GRANTS,
     ) -> None:
         self._parent = db
         self._branch = branch
         self.limits = limits
         self.timeout = timeout
-        self.db = db if branch is None else self._open_branch(branch)
+        self._grants = grants
+        self.db = confine(db.use(db.name), grants) if branch is None else self._open_branch(branch)
+        _, past = split_position(db.name or "")
+        follows = branch is not None and past is None  # a branch of the past stays there
+        self._updates = BranchUpdates(db, self.db.name or "", timeout) if follows else None
 
     def _open_branch(self, name: str) -> Database:
         try:
-            return self._parent.branch(name, expires_in=None)
+            return confine(self._parent.branch(name, expires_in=None), self._grants)
         except QueryError as error:
             if error.code != codes.EXISTING_DATABASE:
                 raise
-        return self._parent.open_branch(name)
+        return confine(self._parent.open_branch(name), self._grants)
 
     def answer(self, tool: Callable[[], str]) -> str:
         """Call a tool, and bound its answer. A branch that a person has dropped is made anew."""
         try:
-            return self.limits.bounded(tool())
+            with self._updates.call() if self._updates else nullcontext("") as note:
+                ending = f"\n{note}" if note else ""
+                limits = replace(self.limits, bytes_max=self.limits.bytes_max - len(ending))
+                return limits.bounded(tool()) + ending
         except QueryError as error:
             if self._branch is None or error.code != codes.DATABASE_NOT_FOUND:
                 raise

@@ -43,7 +43,7 @@ class Allowed:
     """A user's permissions in one database and on the DBMS."""
 
     def __init__(self, privileges: Iterable[RolePrivilege], *, is_branch: bool = False) -> None:
-        self._is_branch = is_branch
+        self.is_branch = is_branch
         self.privileges = frozenset(privileges)
         self._granted: dict[PrivilegeAction, set[str]] = {}
         self._denied: dict[PrivilegeAction, set[str]] = {}
@@ -85,7 +85,7 @@ class Allowed:
             new_labels=self.allows(_P.CREATE_LABEL),
             new_types=self.allows(_P.CREATE_TYPE),
             new_keys=self.allows(_P.CREATE_KEY),
-            sets_hidden=not self._is_branch,
+            sets_hidden=not self.is_branch,
             conditional=(
                 (each, PropertyCondition.decode(p.condition))
                 for p in on_graph

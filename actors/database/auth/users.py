@@ -22,6 +22,7 @@ from typing import Any
 
 import msgspec
 
+from rayft.actors.database.auth.confinement import Confinement
 from rayft.actors.database.auth.passwords import is_hash
 from rayft.actors.database.auth.permissions import Permissions
 from rayft.actors.database.auth.roles import (
@@ -64,6 +65,8 @@ _PERMISSIONS_MAX = 20_000
 _ID_SEPARATOR = "\x1f"
 _CLUSTER_CHARS = 8  # the length of the cluster id prefix in the unique part of a user's id
 _OF_TOKEN = "token"  # noqa: S105  # the end of an id
+# The permissions from which those of an agent are narrowed, if its login is ``CLUSTER``.
+_OF_CLUSTER = Permissions([FIRST_ROLES[PUBLIC], FIRST_ROLES["architect"]])
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,6 +89,7 @@ class User:
     # The identities that this user has inherited: those of other clusters' users who had the same
     # name when their data was copied here.
     succeeds: tuple[str, ...] = ()
+    confinement: Confinement | None = None  # of one request's user; it is never stored
 
     @property
     def identity(self) -> str:
@@ -273,6 +277,8 @@ class Users:
 
     def permissions(self, user: User) -> Permissions:
         """A user's permissions. Users with the same roles share one cached result."""
+        if user.confinement is not None and user.login == CLUSTER:
+            return _OF_CLUSTER
         has_token = not user.password
         who = user.name if USERNAME in self._personal_operands else ""
         key = (user.login,) if user.privileges else (user.roles, has_token, user.home_dropped, who)

@@ -86,7 +86,7 @@ class Binder:
             engine.memgraph = settings.is_memgraph(dialect)
             return engine
 
-        self.user_code = frozenset(map(str.lower, functions))  # the registered names
+        self.guard.user_code = frozenset(map(str.lower, functions))
         self._failed_at = failed_at
         self._health = (
             function_health.FunctionHealth(functions, are_allowed=settings.user_functions)

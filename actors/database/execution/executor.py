@@ -574,7 +574,7 @@ class Executor:
     def _is_outside(self, right: Right, name: str) -> bool:
         """Whether a call may have an effect outside of the graph."""
         called = name.removesuffix(FUNCTION_SUFFIX).lower()
-        return right is Right.LOAD or called in self.binder.user_code
+        return right is Right.LOAD or called in self.guard.user_code
 
     # ----------------------------------------------------------------- results
 

@@ -6,6 +6,7 @@ from math import inf
 from typing import Any, TypeVar
 
 from rayft.actors.database.admission.job import FINISHING, Job, Tenant, rank_after
+from rayft.actors.database.auth.confinement import impersonates
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.failures import timed_out
 from rayft.actors.database.rpc.requests import Begin, Commit
@@ -24,7 +25,8 @@ _SERVERS_TIMEOUT_PART = 0.9
 def tenant_of(context: RequestContext) -> Tenant:
     """The database of a request, and the user with whose rights it runs."""
     request = context.request
-    user = request.impersonated or (request.token_user and request.token_user.name) or request.login
+    other = impersonates(request.impersonated) and request.impersonated
+    user = other or (request.token_user and request.token_user.name) or request.login
     return Tenant(context.database.record.number, user)
 
 

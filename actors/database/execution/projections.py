@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from functools import partial
 
+from rayft.actors.database.auth.confinement import impersonates
 from rayft.actors.database.execution.context import OpenTransaction, RequestContext
 from rayft.actors.database.execution.failures import write_in_read_mode
 from rayft.actors.database.execution.rights import PrivilegeGuard
@@ -45,7 +46,7 @@ def caller_of(
         window and partial(listed_states, window),
         identity=guard.identity(request),
         name_of=guard.users.name_of,
-        has_token=request.token_user is not None and not request.impersonated,
+        has_token=request.token_user is not None and not impersonates(request.impersonated),
         aliases=record.names,
         roles=() if user is None else user.roles,
     )

@@ -18,9 +18,11 @@ user was removed or suspended since.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from dataclasses import replace
 from typing import Any, NamedTuple
 
 from rayft.actors.base.errors import NotLeader
+from rayft.actors.database.auth.confinement import confinement_of, impersonates, narrowed
 from rayft.actors.database.auth.permissions import Allowed, Permissions
 from rayft.actors.database.auth.roles import BUILT_IN
 from rayft.actors.database.auth.users import CLUSTER, NOBODY, User, Users
@@ -64,6 +66,13 @@ _SEEING = (
 )
 # The requests of queries, which any user with some privilege may send.
 _OF_QUERIES = frozenset({requests.Begin, requests.Run, requests.Pull, requests.Commit})
+# The only requests that an agent may send (``auth/confinement.py``).
+_OF_AGENTS = _OF_QUERIES | {
+    requests.Discard,
+    requests.FindDatabase,
+    requests.Settle,
+    requests.ShowMyself,
+}
 _ADMITTED_MAX = 50_000
 
 
@@ -103,6 +112,7 @@ class PrivilegeGuard:
     def __init__(self) -> None:
         self.users = Users()
         self.version = 0  # rises with each change of the users, the directory or the functions
+        self.user_code: frozenset[str] = frozenset()  # the registered names, in lower case
         self._index = 0
         self._admitted = _Admitted(self.users, None, {})
 
@@ -129,6 +139,8 @@ class PrivilegeGuard:
             if need is OpenTo.GATEWAY:
                 return
             user = self._user(request, users)
+            if user.confinement is not None and type(request) not in _OF_AGENTS:
+                raise _not_for_agents("This command", user)
             if need is OpenTo.CLUSTER:
                 raise GraphError(
                     "This request is internal to the cluster, and clients cannot send it.",
@@ -194,6 +206,8 @@ class PrivilegeGuard:
         """Check the rights for a statement in a database, or for its call of ``name``."""
         if request.login == CLUSTER and not request.impersonated:
             return
+        if name and request.impersonated:
+            self._check_user_code(request, name)
         admitted = self._admitted
         key = request.login, request.token_user, request.impersonated, database.number, need, name
         if admitted.passed.get(key) is database:
@@ -207,6 +221,15 @@ class PrivilegeGuard:
             if database is not SYSTEM or DEFINITIONS[action].scope is not PrivilegeScope.DATABASE:
                 self._require(users, user, allowed, action, about, database, name)
         admitted.add(key, database)
+
+    def _check_user_code(self, request: Request, name: str) -> None:
+        called = name.removesuffix(FUNCTION_SUFFIX)
+        confinement = confinement_of(request.impersonated)
+        if confinement and not confinement.functions and called.lower() in self.user_code:
+            user = self._user(request, self.users)
+            raise _not_for_agents(
+                f"Calling the registered code {called}", user, "--allow_functions"
+            )
 
     @staticmethod
     def check_same_user(request: Request, first: Request) -> None:
@@ -255,6 +278,12 @@ class PrivilegeGuard:
         database: DatabaseRecord | None,
         called: str = "",
     ) -> None:
+        if user.confinement is not None:
+            if database is not None and not _is_open_to(user, database):
+                raise _not_for_agents(f"The database '{database.name}'", user)
+            if not user.confinement.keeps(action):
+                task = f"{_task(action, called)} needs the privilege {DEFINITIONS[action].words}"
+                raise _not_for_agents(f"{task}, which", user, "--allow_files" * (action is _P.LOAD))
         if action is _P.WRITE:
             if allowed.may_write:
                 return
@@ -327,14 +356,14 @@ class PrivilegeGuard:
 
     def impersonator(self, request: Request) -> str | None:
         """The name of the user who has logged on, if a request impersonates another one."""
-        if not request.impersonated:
+        if not impersonates(request.impersonated):
             return None
         user = _logged_in(request, self.users)
         return "" if user is None else user.name
 
     def user(self, request: Request) -> User | None:
         """The user of a request, without any check; None if it has none."""
-        if request.impersonated:
+        if impersonates(request.impersonated):
             return self.users.named(request.impersonated)
         return _logged_in(request, self.users)
 
@@ -384,6 +413,8 @@ class PrivilegeGuard:
         if request.login != CLUSTER and (user is None or user.suspended):
             raise self._invalid(request.login, user)
         if request.impersonated:
+            if (confinement := confinement_of(request.impersonated)) is not None:
+                return replace(user or User("", "", CLUSTER), confinement=confinement)
             return _impersonated(request.impersonated, user, users)
         assert user is not None, "callers let the cluster's own requests pass"
         return user
@@ -446,7 +477,21 @@ def _is_home(user: User | None, database: DatabaseRecord) -> bool:
     return home == database.name or home in database.aliases or home in database.parent_names
 
 
+def _is_open_to(user: User, database: DatabaseRecord) -> bool:
+    """Whether a database is within the confinement of a user, if there is one."""
+    confinement = user.confinement
+    return confinement is None or database is SYSTEM or database.name == confinement.database
+
+
 def _allowed(permissions: Permissions, user: User, database: DatabaseRecord | None) -> Allowed:
+    if user.confinement is None:
+        return _granted(permissions, user, database)
+    if database is not None and not _is_open_to(user, database):
+        return _NOTHING
+    return narrowed(_granted(permissions, user, database), user.confinement)
+
+
+def _granted(permissions: Permissions, user: User, database: DatabaseRecord | None) -> Allowed:
     if database is None:
         return permissions.general
     is_home = permissions.has_home_privileges and _is_home(user, database)
@@ -457,7 +502,7 @@ def _allowed(permissions: Permissions, user: User, database: DatabaseRecord | No
 
 
 def _check_password(request: Request, user: User) -> None:
-    if user.change_required and not request.impersonated:
+    if user.change_required and not impersonates(request.impersonated):
         raise _password_expired(user)
 
 
@@ -481,6 +526,16 @@ def _privilege_lost() -> GraphError:
         ),
         code=codes.FORBIDDEN,
     )
+
+
+def _not_for_agents(subject: str, user: User, flag: str = "") -> GraphError:
+    assert user.confinement is not None, "the user is an agent"
+    reason = (
+        f"{subject} is not open to this agent, whose rights end at the data, indexes and "
+        f"constraints of '{user.confinement.database}'."
+    )
+    remedy = f"A person can grant it with rayft mcp {flag}." if flag else "Ask a person."
+    return GraphError(ErrorText(reason, remedy), code=codes.FORBIDDEN)
 
 
 def _forbidden(needs: str, user: User, users: Users) -> GraphError:

@@ -116,6 +116,7 @@ class QueryRunner:
     ) -> None:
         self.pool = pool
         self.database = database
+        self.impersonated = ""  # the name that the requests impersonate, if any
         self.asynchronous = asynchronous
         self._names = itertools.count(1)
         self._prefix = ""
@@ -150,7 +151,7 @@ class QueryRunner:
                 return session.run(text, parameters)
             del sessions[self.database]
             session.end(commit=False)
-        if command is None and options.is_plain:
+        if command is None and options.is_plain and not self.impersonated:
             timeout_ms = max(1, int(options.timeout * 1000)) if options.timeout else 0
             if read := self.pool.read_directly(text, parameters, self.database, timeout_ms):
                 return Result._made(*read, self.asynchronous, _failed_reading, threading.RLock())
@@ -295,6 +296,8 @@ class QueryRunner:
         """Build the ``extra`` map of a RUN or BEGIN message from the options and the bookmark."""
         metadata: dict[str, Any] = {}
         extra: dict[str, Any] = {"db": self.database} if self.database else {}
+        if self.impersonated:
+            extra["imp_user"] = self.impersonated
         if options.only_reads:
             extra["mode"] = "r"
             if isinstance(options.read, str):

@@ -20,6 +20,7 @@ from rayft.actors.base.addresses import join_host_port
 from rayft.actors.base.errors import Overloaded
 from rayft.actors.base.logs import log
 from rayft.actors.database.admission.job import NEW, Job, Tenant, rank_after
+from rayft.actors.database.auth.confinement import impersonates
 from rayft.actors.database.gateway.cluster.caller import Caller
 from rayft.actors.database.gateway.cluster.client import NOBODY, Client, Login
 from rayft.actors.database.gateway.cluster.router import Router
@@ -150,7 +151,8 @@ class BoltProtocol(asyncio.Protocol):
         session, client = self.session, self.session.client
         if client.login is NOBODY:
             return None
-        tenant = Tenant(session.next_database(), client.impersonated or client.login.name)
+        user = client.impersonated if impersonates(client.impersonated) else client.login.name
+        tenant = Tenant(session.next_database(), user)
         return Job(self, tenant, NEW if session.idle else rank_after(1))
 
     def advance(self) -> bool:

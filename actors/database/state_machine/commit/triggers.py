@@ -25,6 +25,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from rayft.actors.base import limits
+from rayft.actors.database.auth.confinement import impersonates
 from rayft.actors.database.databases.stalls import Cause
 from rayft.actors.database.execution.binding import Binder
 from rayft.actors.database.execution.context import (
@@ -313,7 +314,7 @@ class Firer:
         if not definition.as_invoker:
             return Firing(encode_events(events), definition.owner if fired.absence else "")
         request = _transaction(context).request
-        token = None if request.impersonated else request.token_user
+        token = None if impersonates(request.impersonated) else request.token_user
         if token is None:
             return Firing(encode_events(events), self._guard.identity(request))
         return Firing(encode_events(events), token.name, self.users.known_roles(token.roles))
