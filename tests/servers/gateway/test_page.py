@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+import rayft
 from tests.servers.gateway.browser import (
     answer,
     intercepted,
@@ -272,6 +273,47 @@ def test_the_changes_of_a_branch(page: Any) -> None:
     run_query(page, ":use\nDROP BRANCH trial; MATCH (p:Part) DETACH DELETE p")
     choice.wait_for(state="hidden")
     assert page.get_by_role("link", name="Changes").count() == 0
+
+
+def test_the_page_merges_only_what_it_shows(page: Any, gateway: GatewayProcess) -> None:
+    def confirm(title: str) -> None:
+        page.locator(".changes").get_by_role("button", name=title, exact=True).click()
+        page.get_by_role("dialog").get_by_role("button", name=title, exact=True).click()
+
+    def refresh(awaited: str) -> None:
+        page.get_by_role("button", name="Refresh").click()
+        page.get_by_text(awaited).wait_for()
+
+    run_query(page, "CREATE (:Part {n: 1}), (:Part {n: 2}); CREATE BRANCH seen")
+    with rayft.connect(f"bolt://127.0.0.1:{gateway.port}", auth=("ada", "secret")) as db:
+        branch = db.open_branch("seen")
+        branch.query("CREATE TRIGGER own ON () DELETE BEFORE COMMIT EXECUTE RETURN 1")
+        branch.query("MATCH (p:Part) SET p.x = 'branch'")
+        db.query("CREATE (:Part {n: 3})")
+        page.get_by_label("Database", exact=True).select_option("neo4j@seen")
+        page.get_by_role("link", name="Changes").click()
+        page.get_by_text("Changed: 2 nodes. It is 1 change behind its parent.").wait_for()
+        page.get_by_text("The branch's triggers differ from its parent's (`own`)").wait_for()
+        confirm("Update")
+        page.get_by_text("Changed: 2 nodes.", exact=True).wait_for()
+
+        branch.query("MATCH (p:Part {n: 3}) DELETE p")
+        confirm("Merge")
+        page.get_by_text("its changes are not those that were reviewed").wait_for()
+        db.query("MATCH (p:Part {n: 1}) SET p.x = 'parent'")
+        refresh("both have changed the property")
+        db.query("MATCH (p:Part {n: 2}) SET p.x = 'unseen'")
+        confirm("Merge, the branch wins")
+        page.get_by_text("The conflicts are not those that are shown").wait_for()
+        values = "MATCH (p:Part) WITH p ORDER BY p.n RETURN collect(coalesce(p.x, ''))"
+        assert db.query(values).single()[0] == ["parent", "unseen", ""]
+
+        refresh("2 conflicts")
+        confirm("Merge, the branch wins")
+        page.get_by_text("This branch has changed nothing.").wait_for()
+        assert db.query(values).single()[0] == ["branch", "branch"]
+    run_query(page, ":use\nDROP BRANCH seen; MATCH (p:Part) DETACH DELETE p")
+    page.get_by_label("Database", exact=True).wait_for(state="hidden")
 
 
 def test_use_goes_to_a_past_state(page: Any) -> None:

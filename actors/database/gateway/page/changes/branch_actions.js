@@ -1,4 +1,4 @@
-// The conflicts of a branch, and the buttons that merge, reset and drop it after a confirmation.
+// The conflicts of a branch, and the buttons that merge, update, reset and drop it.
 
 import { ask, ON_SYSTEM, readAll } from "../client/api.js";
 import { choose, parentOf, refreshDatabases, reopen } from "../client/databases.js";
@@ -10,6 +10,7 @@ import { valueView } from "../common/value_view.js";
 
 const CONFLICTS = `SHOW BRANCH CONFLICTS $name
 YIELD entity, id, labels, name, reason, kind, key, base, parent, branch`;
+const MERGE = "MERGE BRANCH $name AT STATE $state";
 
 /** The conflicts that prevent a merge. `key` and `values` (base, parent, branch) are typed. */
 export async function conflictsOf(branch) {
@@ -59,18 +60,33 @@ function outcomes(conflicts, side, parent) {
   return [...sentences, "All other changes of both sides are kept."];
 }
 
-export function branchButtons(name, conflicts) {
+/** Raises an error unless a branch has these conflicts. Its state does not cover the parent's side. */
+async function checkConflicts(name, shown) {
+  if (JSON.stringify(await conflictsOf(name)) !== JSON.stringify(shown)) {
+    throw new Error("The conflicts are not those that are shown. Nothing was done. Press Refresh.");
+  }
+}
+
+/** The buttons for a branch that is shown in `state`, with these `conflicts`. */
+export function branchButtons(name, { state, conflicts, behind }) {
   const parent = parentOf(name);
-  const action = (title, question, statement, { details = [], after = reopen } = {}) =>
+  const action = (
+    title,
+    question,
+    statement,
+    { details = [], wins = false, after = reopen } = {},
+  ) =>
     button(title, async () => {
       if (!(await confirmed(question, title, details))) return;
-      await ask(statement, { name }, ON_SYSTEM);
+      if (wins) await checkConflicts(name, conflicts);
+      await ask(statement, { name, state }, ON_SYSTEM);
       await refreshDatabases();
       after();
     });
   const merge = `Merge ${name} into ${parent}?`;
   const keeping = (side, winner) =>
-    action(`Merge, ${winner} wins`, merge, `MERGE BRANCH $name ON CONFLICT KEEP ${side}`, {
+    action(`Merge, ${winner} wins`, merge, `${MERGE} ON CONFLICT KEEP ${side}`, {
+      wins: true,
       details: outcomes(conflicts, side, parent),
     });
   return h(
@@ -78,7 +94,10 @@ export function branchButtons(name, conflicts) {
     { class: "bar end" },
     conflicts.length
       ? [keeping("BRANCH", "the branch"), keeping("PARENT", parent)]
-      : action("Merge", merge, "MERGE BRANCH $name"),
+      : action("Merge", merge, MERGE),
+    behind > 0 &&
+      conflicts.length === 0 &&
+      action("Update", `Bring the changes of ${parent} into ${name}?`, "UPDATE BRANCH $name"),
     action("Reset", `Discard all changes of ${name}?`, "RESET BRANCH $name"),
     action("Drop", `Delete ${name} for good?`, "DROP BRANCH $name", {
       after: () => choose(parent),

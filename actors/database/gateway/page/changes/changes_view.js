@@ -1,6 +1,9 @@
 // The view "Changes": what the chosen branch has changed, as a graph and as tables.
+//
+// The first query gives the state of the branch. All later ones return rows only in that state, and
+// a merge names it. So the parent gets what this view shows, or nothing.
 
-import { ask, chosen, readAll } from "../client/api.js";
+import { ask, chosen, ON_SYSTEM, readAll } from "../client/api.js";
 import { counted, plain } from "../client/values.js";
 import { button, fill, fullScreenButton, h } from "../common/dom.js";
 import { tableCard } from "../common/table.js";
@@ -11,13 +14,16 @@ import { target } from "../schema/schema_view.js";
 import { branchButtons, conflictsCard, conflictsOf } from "./branch_actions.js";
 import { changeName, differences } from "./change_inspector.js";
 
-const DIFF = "CALL rayft.branch.diff() YIELD change, entity, id, elementId, before, after";
+const DIFF = "CALL rayft.branch.diff() YIELD change, entity, id, elementId, before, after, state";
+const SEEN = `${DIFF} WHERE state = $state`;
 const ROW = "RETURN change, entity, id, elementId, before, after";
-const COUNTS = `${DIFF} RETURN change, entity, count(*) AS total`;
-const OF_KIND = `${DIFF} WHERE change = $change AND entity = $entity ${ROW} LIMIT $limit`;
-const WITH_IDS = `${DIFF} WHERE entity = $entity AND id IN $ids ${ROW}`;
+const COUNTS = `${DIFF} RETURN state, change, entity, count(*) AS total`;
+const OF_KIND = `${SEEN} AND change = $change AND entity = $entity ${ROW} LIMIT $limit`;
+const WITH_IDS = `${SEEN} AND entity = $entity AND id IN $ids ${ROW}`;
 const NODES = "MATCH (n) WHERE id(n) IN $ids RETURN id(n), n";
-const SCHEMA = `${DIFF} WHERE id IS NULL RETURN change, entity, coalesce(after, before) AS state`;
+const SCHEMA = `${SEEN} AND id IS NULL RETURN change, entity, coalesce(after, before) AS rule`;
+const STATUS = "SHOW BRANCH STATUS $name";
+const CHANGED = "The branch has changed while its changes were read. Press Refresh.";
 // Each changed relationship adds up to two nodes, and a small window has room for 100 nodes.
 const changesAtFirst = () => (innerWidth * innerHeight < 600_000 ? 50 : 100);
 const TABLE_ROWS_MAX = 500;
@@ -35,28 +41,37 @@ export class ChangesView {
     const number = (this.#loads += 1);
     const { database } = this.#source;
     let unknown = ""; // why the user cannot see the conflicts
-    const [counts, conflicts] = await Promise.all([
+    const [counts, conflicts, [status]] = await Promise.all([
       ask(COUNTS, {}, this.#source),
       conflictsOf(database).catch((error) => {
         unknown = `The conflicts are unknown: ${error.message}`;
         return [];
       }),
+      ask(STATUS, { name: database }, ON_SYSTEM).catch((error) => [
+        { behind: 0, warnings: [`Triggers and time to live were not compared: ${error.message}`] },
+      ]),
     ]);
+    const state = counts[0]?.state ?? "unchanged";
     this.#conflicts = conflicts.slice(0, TABLE_ROWS_MAX);
     const kinds = counts.filter(({ entity }) => entity === "node" || entity === "relationship");
     const [picture, schema] = await Promise.all([
-      kinds.length > 0 && this.#picture(kinds),
-      kinds.length < counts.length && this.#schemaCard(),
+      kinds.length > 0 && this.#picture(kinds, state),
+      kinds.length < counts.length && this.#schemaCard(state),
     ]);
     if (number !== this.#loads) return; // a later load has begun meanwhile
-    const buttons = branchButtons(database, conflicts);
+    const buttons = branchButtons(database, { state, conflicts, behind: status.behind });
     buttons.append(button("Refresh", () => this.shown()));
-    const heading = [h("h2", {}, `Changes in ${database}`), h("p", {}, summaryOf(counts))];
+    const behind = status.behind
+      ? ` It is ${counted(status.behind, "change")} behind its parent.`
+      : "";
+    const summary = summaryOf(counts) + behind;
+    const heading = [h("h2", {}, `Changes in ${database}`), h("p", {}, summary)];
     const [graph, table] = picture || [];
     fill(
       this.element,
       h("div", { class: "bar" }, h("div", {}, heading), buttons),
       unknown !== "" && h("p", { class: "warning" }, unknown),
+      status.warnings.map((warning) => h("p", { class: "warning" }, warning)),
       graph,
       conflicts.length > 0 && conflictsCard(this.#conflicts, conflicts.length, database),
       table,
@@ -65,17 +80,22 @@ export class ChangesView {
   }
 
   /** The graph and the table of the changes. `kinds` has {change, entity, total} for each kind. */
-  async #picture(kinds) {
+  async #picture(kinds, state) {
     const total = kinds.reduce((sum, kind) => sum + kind.total, 0);
     const table = h("div");
     let [limit, loaded] = [changesAtFirst() / 2, 0];
     const load = async () => {
       limit *= 2;
-      const entities = await this.#entities(shares(kinds, limit));
+      const entities = await this.#entities(shares(kinds, limit), state);
       const changed = entities.filter(({ _value }) => _value._change !== "unchanged");
       loaded = changed.length;
       panel.add([entities]);
-      fill(table, changesCard(changed, entities, total));
+      const isStale = loaded < Math.min(limit, total);
+      fill(
+        table,
+        isStale && h("p", { class: "warning" }, CHANGED),
+        changesCard(changed, entities, total),
+      );
     };
     const remainder = () =>
       loaded >= total
@@ -92,8 +112,9 @@ export class ChangesView {
   }
 
   /** Reads a limited number of changes of each kind, and their relationships' end nodes. */
-  async #entities(limits) {
-    const read = (statement, parameters) => readAll(statement, parameters, this.#source);
+  async #entities(limits, seen) {
+    const read = (statement, parameters) =>
+      readAll(statement, { ...parameters, state: seen }, this.#source);
     const withIds = (entity, ids) => (ids.length ? read(WITH_IDS, { entity, ids }) : []);
     const conflicts = (entity) => this.#conflicts.filter((conflict) => conflict.entity === entity);
     const conflictsAt = (entity, id) => conflicts(entity).filter((one) => one.id === plain(id));
@@ -127,13 +148,14 @@ export class ChangesView {
     return [...nodes.values(), ...links.filter(hasEnds).map((link) => linkValue(link, nodes))];
   }
 
-  async #schemaCard() {
-    const rows = await ask(SCHEMA, {}, this.#source);
-    const cells = ({ change, entity, state }) => [
+  async #schemaCard(state) {
+    const rows = await ask(SCHEMA, { state }, this.#source);
+    if (rows.length === 0) return h("p", { class: "warning" }, CHANGED);
+    const cells = ({ change, entity, rule }) => [
       changeName(change),
-      `${state.type} ${entity}`,
-      state.name,
-      h("code", {}, target(state)),
+      `${rule.type} ${entity}`,
+      rule.name,
+      h("code", {}, target(rule)),
     ];
     return tableCard("Indexes and constraints", ["Change", "Type", "Name", "On"], rows.map(cells));
   }
