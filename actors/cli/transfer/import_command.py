@@ -323,6 +323,7 @@ def _import(files: tuple[Any, ...], address: str, database: str | None, **flags:
             append=flags["append"],
             refreshes=flags["refresh"],
             save_to=flags["save_mapping"],
+            asks_doubts=not flags["yes"],
         )
         stack.callback(_print_late_notes, plan)
         if flags["save_graph_type"]:

@@ -82,6 +82,7 @@ def make_plan(
     append: bool,
     refreshes: bool,
     save_to: Path | None = None,
+    asks_doubts: bool = True,
 ) -> ImportPlan:
     """Decide how each table maps to the graph, and print the mappings, which ``save_to`` gets.
 
@@ -91,7 +92,7 @@ def make_plan(
         proposal = saved_proposal(files, saved)
         options = options.of_files(saved.options)
     else:
-        proposal, options = _settled(files, options, database, refreshes)
+        proposal, options = _settled(files, options, database, refreshes, asks_doubts)
     plan = ImportPlan.of(files, proposal, options, append=append)
     if save_to:
         plan = plan.save(save_to, saved)
@@ -100,7 +101,7 @@ def make_plan(
     for table in plan.tables:
         if not any(":" in name for name in table.table.header) or proposal.is_guessed:
             click.echo("\n".join(describe(table, shows_values=sys.stderr.isatty())), err=True)
-    for note in plan.notes:
+    for note in (*plan.notes, *(doubt.as_note() for doubt in plan.doubts)):
         click.echo(f"note: {note}", err=True)
     for offer in plan.offers:
         click.echo(f"note: to {offer.meaning}, add {offer}", err=True)
@@ -116,17 +117,22 @@ def confirm(plan: ImportPlan) -> None:
 
 
 def _settled(
-    files: Files, options: MappingOptions, database: ImportTarget | None, refreshes: bool
+    files: Files,
+    options: MappingOptions,
+    database: ImportTarget | None,
+    refreshes: bool,
+    asks_doubts: bool,
 ) -> tuple[Proposal, MappingOptions]:
     answers: list[Choice] = []
     while True:
         proposal = propose_for(files, options, database, refreshes=refreshes)
-        if not (proposal.questions and has_terminal()):
+        questions = proposal.questions + (proposal.doubts if asks_doubts else [])
+        if not (questions and has_terminal()):
             if answers:
                 click.echo(f"Next time, add: {' '.join(map(str, answers))}", err=True)
             return proposal, options
         # Ask one question at a time, because its answer may settle the others.
-        answers.append(_ask(proposal.questions[0]))
+        answers.append(_ask(questions[0]))
         options = options.answered(answers[-1])
 
 

@@ -30,7 +30,7 @@ from rayft.actors.tools.transfer.mapping.mapping_file import (
     keep_invalid_mapping,
     save_mapping,
 )
-from rayft.actors.tools.transfer.mapping.options import Choice, MappingOptions
+from rayft.actors.tools.transfer.mapping.options import Choice, MappingOptions, Question
 from rayft.actors.tools.transfer.mapping.proposal import Proposal, propose
 from rayft.actors.tools.transfer.mapping.source_graph_type import source_graph_type
 from rayft.actors.tools.transfer.script_runner import ScriptRunner, check_script
@@ -84,6 +84,7 @@ class ImportPlan:
     is_guessed: bool
     append: bool
     notes: list[str]
+    doubts: list[Question]  # the questions that nobody has answered, and that need no answer
     offers: list[Choice]  # suggested flags that would extract more nodes from the tables
 
     @classmethod
@@ -107,10 +108,14 @@ class ImportPlan:
                     question.text,
                     *(f"  {c.meaning}: add {spelling(c)}" for c in question.choices),
                 ]
+            lines += [f"note: {doubt.as_note(spelling)}" for doubt in proposal.doubts]
             raise FileProblem("\n".join(lines))
         mapped = [MappedTable(table, mapping, append=append) for table, mapping in proposal.tables]
         notes = [files.shown(note) for note in (*files.notes, *proposal.notes)]
-        return cls(files, mapped, options, proposal.is_guessed, append, notes, proposal.offers)
+        doubts = [replace(one, text=files.shown(one.text)) for one in proposal.doubts]
+        return cls(
+            files, mapped, options, proposal.is_guessed, append, notes, doubts, proposal.offers
+        )
 
     def fitted_to(self, database: ImportTarget | None) -> ImportPlan:
         """Adapt the mappings to a database's graph type, or raise ``FileProblem``."""

@@ -78,8 +78,8 @@ def _answer(given: IO[bytes]) -> None:
         paths = [Path(request.files[0].name if len(request.files) == 1 else ".")]
         files = find_files(paths, [], [], options, stores_nested(cluster))
         proposal = propose_for(files, options, cluster)
-        if proposal.questions and not request.run:
-            first = proposal.questions[0]  # its answer may settle others
+        if (questions := proposal.questions + proposal.doubts) and not request.run:
+            first = questions[0]  # its answer may settle others
             _say(proposal={"question": first.text, "choices": list(map(_choice, first.choices))})
             return
         plan = ImportPlan.of(files, proposal, options, append=append)

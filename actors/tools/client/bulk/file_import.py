@@ -84,6 +84,7 @@ def import_files(
         plan = _plan(database, locations, options, arguments, external)
         lines += [line for table in plan.tables for line in describe(table)]
         lines += [f"note: {_reworded(note)}" for note in plan.notes]
+        lines += [f"note: {doubt.as_note(_arguments)}" for doubt in plan.doubts]
         lines += [f"note: to {offer.meaning}, add {_arguments(offer)}" for offer in plan.offers]
         if target := arguments["save_mapping"]:
             text = "\n".join([*lines, f"Wrote {target}"])
@@ -119,7 +120,8 @@ def refresh_files(
         plan = _plan(database, locations, options, arguments, external, refreshes=True)
         with notebook_progress(plan.row_count) as progress:
             summary = refresh_plan(database, plan, guards, progress)
-    return replace(summary, notes=tuple(map(_reworded, [*plan.notes, *plan.late_notes()])))
+    notes = map(_reworded, [*plan.notes, *plan.late_notes()])
+    return replace(summary, notes=(*notes, *(one.as_note(_arguments) for one in plan.doubts)))
 
 
 def follow_request(method: str, source: str, given: Mapping[str, Any]) -> FollowRequest:

@@ -223,6 +223,8 @@ class Planner:
                 if ("kind", f"{relation.name}=skip") in answer.flags:
                     unfit[relation] = [text]
         proposal.notes += answers.values()
+        proposal.notes += [doubt.as_note(self._request.spelling) for doubt in proposal.doubts]
+        proposal.doubts = []
         return proposal
 
     def _adapted(

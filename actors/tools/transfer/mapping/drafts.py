@@ -34,7 +34,8 @@ class MappingDraft:
     ends: list[Reference] = field(default_factory=list)
     references: dict[str, Reference] = field(default_factory=dict)  # keyed by their first column
     is_open: bool = False  # whether the user must still answer a question about this table
-    has_doubts: bool = False  # whether a column stays a property for lack of evidence
+    doubts: set[str] = field(default_factory=set)  # the columns that may be references, but are not
+    has_own_id: bool = False  # whether one of those rather identifies the rows
     type_column: str = ""
     # The label and the relationship type that an earlier import has given the table.
     label: str = ""

@@ -68,8 +68,11 @@ def extract_nodes(
             )
         elif label not in taken and (columns or name in own):
             count = len(profile.values(name))
-            meaning = f"make {count:,} nodes :{label} of {', '.join((name, *columns))}"
-            offers.append(Choice(meaning, (("extract", f"{table.name}.{name}"),)))
+            # The flag's default label stays that of earlier releases, with each word singular.
+            offered = names.label_of_column(name)
+            flag = f"{table.name}.{name}" + (f"={offered}" if offered != label else "")
+            meaning = f"make {count:,} nodes :{offered} of {', '.join((name, *columns))}"
+            offers.append(Choice(meaning, (("extract", flag),)))
     return offers
 
 

@@ -25,8 +25,11 @@ __all__ = [
     "is_pointer",
     "is_role",
     "label_of",
+    "label_of_column",
     "likeness",
     "may_number_rows",
+    "measures",
+    "names_place",
     "points_upward",
     "reference_type",
     "relates_rows",
@@ -47,6 +50,10 @@ def _set(text: str) -> frozenset[str]:
 _ID_WORDS: Final = _set("id key no nr num number code ref fk pk sk uuid guid nummer #")
 _PREPOSITIONS: Final = _set("by to via of in at from for with")
 _AMOUNTS: Final = _set("count total max min avg per qty quantity amount sort display")
+_MEASURES: Final = _set(
+    "age time day week month year hour rating score level rank grade type status size rate "
+    "salary income price fee flag"
+)
 _POSITIONS: Final = _set("line position pos seq sequence sequential ordering")
 _TABLE_PREFIXES: Final = _set("tbl tb t dim fact stg")
 _PEOPLE: Final = _set(
@@ -66,6 +73,11 @@ _RELATIONS: Final = _set(
     "parent child root reply next prev previous prior predecessor successor sequel prequel remake "
     "related linked duplicate merged replacement replace replaced supersede superseded partner "
     "twin sibling prerequisite depend return reverse opposite"
+)
+_PLACES: Final = _set("airport city country nation port station stop state place location region")
+_PLACE_ROLES: Final = _set(
+    "origin destination dest from to source target src dst departure arrival dep arr home "
+    "nationality citizenship residence birthplace"
 )
 _OTHER_SYSTEMS: Final = _set("archive legacy external ext foreign remote erp crm sap imdb tmdb")
 _ENDS: Final = (
@@ -166,6 +178,11 @@ def is_amount(column: str) -> bool:
     return not is_pointer(column) and (is_plural or bool(_AMOUNTS & set(parts)))
 
 
+def measures(column: str) -> bool:
+    """Whether a column's name ends in a quality, so that ``lead_time`` names no lead."""
+    return not _MEASURES.isdisjoint(stem(column)[-1:])
+
+
 def is_pointer(column: str) -> bool:
     """Whether a column's name clearly suggests a foreign key, as "id" or "ref" does.
 
@@ -230,6 +247,11 @@ def fills_role(column: str, subject: Words) -> bool:
     return _is_person(subject) and not (is_served and _STAFF_ROLES & set(stem(column)))
 
 
+def names_place(column: str, subject: Words) -> bool:
+    """Whether a column names the role of a place, such as an origin, and a table has places."""
+    return not (_PLACES.isdisjoint(subject) or _PLACE_ROLES.isdisjoint(stem(column)))
+
+
 def points_upward(column: str, subject: Words) -> bool:
     """Whether a column's name suggests a parent row of its own table, such as a manager."""
     parts = set(stem(column))
@@ -261,6 +283,13 @@ def edge_columns(header: Sequence[str]) -> tuple[str, str] | None:
 
 def label_of(subject: Words) -> str:
     return "".join(word.capitalize() for word in subject)
+
+
+def label_of_column(column: str) -> str:
+    """A label for the nodes that a column names. Only its last word is made singular."""
+    parts = stem(column) or words(column)
+    own = dict(zip(words(column), spelled(column), strict=True))
+    return label_of((*(own.get(word, word) for word in parts[:-1]), *parts[-1:]))
 
 
 def type_of_table(name: str, subject: Words) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
@@ -55,6 +55,11 @@ class Question:
 
     text: str
     choices: tuple[Choice, ...]
+
+    def as_note(self, spelling: Callable[[Choice], str] = str) -> str:
+        """Word a question whose last choice was assumed, with the flags of the other ones."""
+        others = (f"To {one.meaning}, add {spelling(one)}" for one in self.choices[:-1])
+        return "\n  ".join([self.text, *others])
 
 
 @dataclass(frozen=True, slots=True)

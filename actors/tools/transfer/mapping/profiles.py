@@ -64,6 +64,8 @@ class TableProfile:
         self.is_whole = True  # whether all rows were hashed
         self._pieces: dict[str, list[IntArray]] = {name: [] for name in table.header}
         self._shares: dict[tuple[str, ...], float] = {}
+        self._values: dict[tuple[str, ...], IntArray] = {}
+        self.lists: set[str] = set()
         self._is_read = False
         self._guesses: dict[
             str, tuple[TypeGuess, ImportColumn]
@@ -129,26 +131,47 @@ class TableProfile:
         empty = np.arange(0)
         return {name: np.concatenate([empty, *some]) for name, some in self._pieces.items()}
 
+    def cells(self, name: str) -> IntArray:
+        """Return the hashes of a column's cells, in the order of the rows."""
+        return self._hashes[name]
+
     def values(self, *names: str) -> IntArray:
-        """Return the hashes of a column's distinct values, or of several columns' combinations."""
+        """Return the sorted hashes of a column's distinct values, or of their combinations."""
+        if names in self._values:
+            return self._values[names]
         mixed, filled = np.zeros(1, np.int64), np.ones(1, np.bool_)
         for name in names:
             mixed = mixed * 1_000_003 + self._hashes[name]
             filled = filled & (self._hashes[name] != _MISSING)
-        return distinct(mixed[filled])
+        found = distinct(mixed[filled])
+        if len(names) == 1:  # a key is compared with many columns
+            self._values[names] = found
+        return found
+
+    def filled_count(self, name: str) -> int:
+        return int(np.count_nonzero(self._hashes[name] != _MISSING))
 
     def is_filled(self, name: str) -> bool:
         return not (self._hashes[name] == _MISSING).any()
 
     def has_repeats(self, name: str) -> bool:
         """Whether two rows have the same value in a column. Missing values do not count."""
-        return len(self.values(name)) < int(np.count_nonzero(self._hashes[name] != _MISSING))
+        return len(self.values(name)) < self.filled_count(name)
 
     def equal_share(self, name: str, other: str) -> float:
         """The fraction of the non-null cells of ``name`` that equal ``other`` in the same row."""
         cells = self._hashes[name]
         equal = (cells == self._hashes[other])[cells != _MISSING]
         return float(equal.mean()) if len(equal) else 0.0
+
+    def joined_equal_share(
+        self, own: tuple[str, str], other: TableProfile, theirs: tuple[str, str]
+    ) -> float:
+        """Join two tables on the first columns, and return how often the second ones are equal."""
+        ids, cells = map(self.cells, own)
+        other_ids, other_cells = map(other.cells, theirs)
+        _, rows, other_rows = np.intersect1d(ids, other_ids, return_indices=True)
+        return float(np.mean(cells[rows] == other_cells[other_rows])) if len(rows) else 0.0
 
     def determines(self, name: str, other: str) -> bool:
         """Whether the column ``name`` functionally determines the column ``other``."""

@@ -10,7 +10,6 @@ ambiguous, the proposal contains a question instead of a guess, and the user ans
 
 from __future__ import annotations
 
-import shlex
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
@@ -24,6 +23,12 @@ from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.mapping import names
 from rayft.actors.tools.transfer.mapping.declarations import Declarations
 from rayft.actors.tools.transfer.mapping.drafts import MappingDraft
+from rayft.actors.tools.transfer.mapping.evidence import (
+    Evidence,
+    TargetVerdict,
+    judge_end,
+    judge_foreign_key,
+)
 from rayft.actors.tools.transfer.mapping.extraction import extract_nodes
 from rayft.actors.tools.transfer.mapping.graph_types import GraphTypes
 from rayft.actors.tools.transfer.mapping.model import Reference, TableMapping
@@ -38,14 +43,8 @@ from rayft.actors.tools.transfer.mapping.options import (
     column_in,
 )
 from rayft.actors.tools.transfer.mapping.profiles import TableProfile
-from rayft.actors.tools.transfer.mapping.second_ids import reviewed
-from rayft.actors.tools.transfer.mapping.targets import (
-    Evidence,
-    GraphKeys,
-    Target,
-    judge_end,
-    judge_foreign_key,
-)
+from rayft.actors.tools.transfer.mapping.second_ids import with_second_ids
+from rayft.actors.tools.transfer.mapping.targets import GraphKeys, Target
 from rayft.actors.tools.transfer.tables.table import ForeignKey, Table
 from rayft.graph.storage.base.distinct import distinct
 
@@ -74,6 +73,8 @@ class Proposal:
 
     tables: list[tuple[Table, TableMapping]] = field(default_factory=list)
     questions: list[Question] = field(default_factory=list)
+    # Questions that need no answer. The mappings are those of each one's last choice.
+    doubts: list[Question] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
     offers: list[Choice] = field(default_factory=list)  # suggestions for ``--extract``
     is_guessed: bool = False  # whether any table's kind (nodes or relationships) was inferred
@@ -241,10 +242,16 @@ class _Proposer:
             raise FileProblem(f"--extract needs rows that are nodes: add --kind {name}={NODES}")
 
     def _ask(
-        self, draft: MappingDraft, text: str, choices: dict[str, list[tuple[str, str]]]
+        self,
+        draft: MappingDraft,
+        text: str,
+        choices: dict[str, list[tuple[str, str]]],
+        *,
+        is_optional: bool = False,
     ) -> None:
         answers = tuple(Choice(meaning, tuple(flags)) for meaning, flags in choices.items())
-        self._proposal.questions.append(Question(f"{draft.profile.table.origin}: {text}", answers))
+        questions = self._proposal.doubts if is_optional else self._proposal.questions
+        questions.append(Question(f"{draft.profile.table.origin}: {text}", answers))
 
     def _others(self, draft: MappingDraft) -> list[MappingDraft]:
         return [other for other in self._drafts if other.subject != draft.subject]
@@ -463,7 +470,7 @@ class _Proposer:
         return self._table_targets + [target for target in of_graph if target.label not in labels]
 
     def _evidence(self, draft: MappingDraft, column: str) -> Evidence:
-        return Evidence(draft.profile, column, draft.subject, self._graph)
+        return Evidence(draft, column, self._graph, self._others(draft))
 
     def _named_target(self, column: str, text: str) -> Reference:
         """Build a reference from ``column`` to ``text``: ``LABEL`` or ``LABEL.PROPERTY``."""
@@ -491,46 +498,19 @@ class _Proposer:
                 draft.references[column] = replace(reference, type=kind)
         if draft.named.kind or draft.profile.is_neo4j or draft.is_open:
             return
-        flagged |= self._flagged(draft, self._options.extract)
+        flagged |= dict.fromkeys(self._flagged(draft, self._options.extract), "")
         declared = self._declared.add_references(draft, flagged)
-        has_declarations = self._declared.have_foreign_keys
         natural = draft.natural_key(self._others(draft))
         for column in draft.id_columns:
             is_key = draft.key == (column,) or column == natural
-            if column in flagged or column in declared or (is_key and not names.stem(column)):
+            is_settled = column in declared or flagged.get(column, "none") != "none"
+            if is_settled or column in draft.references or (is_key and not names.stem(column)):
                 continue
             evidence = self._evidence(draft, column)
-            targets = self._table_targets if draft.precedent else self._targets
-            if is_key or (has_declarations and table.foreign_keys is not None):
-                targets = [t for t in targets if t.is_key and evidence.naming(t) == 3]
-            # A table's own key is a foreign key only if it is named after the target table.
-            if is_key:
-                targets = [t for t in targets if names.likeness(column, t.subject) == 3]
-            verdict = reviewed(judge_foreign_key(evidence, targets), evidence, targets, self._graph)
-            if target := verdict.target:
-                kind = names.reference_type(column, target.subject)
-                reference = target.reference(column, kind)
-                # Skip a reference to a non-key column, such as a name, if the table also refers to
-                # that target by id.
-                if target.is_key or not self._has_id_of(draft, target):
-                    draft.references[column] = replace(reference, create=self._options.create_nodes)
-                    draft.profile.notes += self._declared.notes_on_guess(draft, column)
-            elif verdict.doubted:
-                draft.has_doubts = True
-                draft.profile.notes.append(
-                    f"{column!r} is not linked, and stays a property: its values may fit "
-                    f"{verdict.doubted} by chance. To link it, add --reference "
-                    + shlex.quote(f"{table.name}.{column}={verdict.doubted}")
-                )
-            elif verdict.candidates and not self._declared.is_complete(draft):
-                candidates = [t for t in verdict.candidates if not evidence.contradicts(t)]
-                is_foreign = not all(map(evidence.is_own, verdict.candidates))
-                if candidates or (is_foreign and names.is_pointer(column)):
-                    self._ask_for_target(draft, column, candidates, "reference")
-            elif names.is_pointer(column) and not is_key and len(self._drafts) > 1:
-                draft.profile.notes.append(
-                    f"{column!r} matches no key, and stays a property; --reference overrides this"
-                )
+            verdict = judge_foreign_key(evidence, self._allowed_targets(draft, evidence, is_key))
+            draft.has_own_id |= any(evidence.is_own_id(one) for one in verdict.candidates)
+            if column not in flagged:
+                self._follow_verdict(draft, column, verdict, is_key)
         order = {name: place for place, name in enumerate(table.header)}
         places = sorted(draft.references, key=lambda name: order.get(name, len(order)))
         draft.references = {name: draft.references[name] for name in places}
@@ -566,19 +546,59 @@ class _Proposer:
             one.label == target.label for one in draft.references.values()
         )
 
-    def _ask_for_target(
+    def _allowed_targets(
+        self, draft: MappingDraft, evidence: Evidence, is_key: bool
+    ) -> list[Target]:
+        targets = self._table_targets if draft.precedent else self._targets
+        is_declared = draft.profile.table.foreign_keys is not None
+        if is_key or (is_declared and self._declared.have_foreign_keys):
+            targets = [t for t in targets if t.is_key and evidence.naming(t) == 3]
+        # A table's own key is a foreign key only if it is named after the target table.
+        if is_key:
+            targets = [t for t in targets if names.likeness(evidence.column, t.subject) == 3]
+        return with_second_ids(evidence, targets, self._graph)
+
+    def _follow_verdict(
+        self, draft: MappingDraft, column: str, verdict: TargetVerdict, is_key: bool
+    ) -> None:
+        """Link a column, or leave it a property and tell the user how to link it."""
+        if target := verdict.target:
+            reference = target.reference(column, names.reference_type(column, target.subject))
+            # Skip a reference to a non-key column, such as a name, if the table also refers to
+            # that target by id.
+            if target.is_key or not self._has_id_of(draft, target):
+                draft.references[column] = replace(reference, create=self._options.create_nodes)
+                draft.profile.notes += self._declared.notes_on_guess(draft, column)
+            return
+        name = f"{draft.profile.table.name}.{column}"
+        links = {f"link it to {target}": str(target) for target in verdict.candidates}
+        label = names.label_of_column(column) if names.stem(column) else ""
+        is_pointer = names.is_pointer(column) and not is_key
+        if verdict.doubt and is_pointer and label and all(t.label != label for t in self._targets):
+            links[f"link it to new nodes :{label}"] = label
+        if verdict.candidates and self._declared.is_complete(draft):  # its catalog has answered
+            draft.profile.notes.append(
+                f"{column!r} is not declared as a foreign key, and stays a property; --reference "
+                f"{name}={verdict.candidates[0]} links it"
+            )
+        elif links and not self._declared.is_complete(draft):
+            draft.doubts.add(column)
+            choices = {text: [("reference", f"{name}={to}")] for text, to in links.items()}
+            choices["keep it as a property"] = [("reference", f"{name}=none")]
+            text = f"{column!r} is not linked, because {verdict.doubt}."
+            self._ask(draft, text, choices, is_optional=True)
+        elif is_pointer and len(self._drafts) > 1:
+            draft.profile.notes.append(
+                f"{column!r} matches no key, and stays a property; --reference overrides this"
+            )
+
+    def _ask_for_end(
         self, draft: MappingDraft, column: str, candidates: Sequence[Target], flag: str
     ) -> None:
         draft.is_open = True
         name = f"{draft.profile.table.name}.{column}"
         choices = {f"to {target}": [(flag, f"{name}={target}")] for target in candidates}
-        label = names.label_of(names.stem(column))
-        if flag == "reference":
-            if label and names.is_pointer(column) and all(t.label != label for t in self._targets):
-                choices[f"to new nodes :{label}"] = [(flag, f"{name}={label}")]
-            choices["to none: it is a property"] = [(flag, f"{name}=none")]
-        else:
-            choices["to new nodes"] = [(flag, f"{name}={_IMPLIED_LABEL}")]
+        choices["to new nodes"] = [(flag, f"{name}={_IMPLIED_LABEL}")]
         self._ask(draft, f"to which nodes does the column {column!r} refer?", choices)
 
     # ----------------------------------------------------------------- relationships
@@ -606,10 +626,7 @@ class _Proposer:
         pair: Sequence[str] = [end.columns[0] for end in declared]
         pair = pair or names.edge_columns(draft.id_columns) or ()
         if not pair and not profile.is_neo4j and not (options.start or options.end):
-            self._find_references(guess := replace(draft, named=NamedTable(profile.table)))
-            pair = list(guess.references) if len(guess.references) == 2 else ()
-            if guess.is_open:
-                return
+            pair = self._guessed_ends(draft)
         sides = (("START_ID", "from", options.start), ("END_ID", "to", options.end))
         for side, (role, flag, texts) in enumerate(sides):
             flagged = self._flagged(draft, (*options.reference, *texts))
@@ -639,6 +656,15 @@ class _Proposer:
                 }
                 if name.lower() in ("type", "relation") and kinds and profile.is_filled(name):
                     draft.type_column = name
+
+    def _guessed_ends(self, draft: MappingDraft) -> list[str]:
+        """The two columns of a table of relationships that refer to nodes, or may do so."""
+        guess = replace(draft, named=NamedTable(draft.profile.table))
+        count = len(self._proposal.doubts)
+        self._find_references(guess)
+        del self._proposal.doubts[count:]
+        possible = [n for n in draft.id_columns if n in guess.references or n in guess.doubts]
+        return next((list(some) for some in (guess.references, possible) if len(some) == 2), [])
 
     def _earlier_end(self, draft: MappingDraft, columns: tuple[str, ...]) -> Reference | None:
         known = self._declared.references(draft) if draft.precedent else ()
@@ -698,10 +724,7 @@ class _Proposer:
         if space and any(target.space is not None for target in self._table_targets):
             return shared  # do not match ids from other id spaces
         evidence = self._evidence(draft, columns[0])
-        verdict = judge_end(evidence, self._targets)
-        # An end must refer to something, so a doubt alone changes nothing.
-        if (review := reviewed(verdict, evidence, self._targets, self._graph)).target:
-            verdict = review
+        verdict = judge_end(evidence, with_second_ids(evidence, self._targets, self._graph))
         fitting = [verdict.target] if verdict.target else verdict.candidates
         pooled = [t for t in self._table_targets if t.space == "" and evidence.share(t) > 0]
         if has_members and (len(pooled) > 1 or all(t.space == "" for t in fitting)):
@@ -712,7 +735,7 @@ class _Proposer:
             return replace(target.reference(columns[0]), create=create or is_implied)
         fitting = fitting or [target for target in self._table_targets if target.is_key]
         if fitting:
-            self._ask_for_target(draft, columns[0], fitting, flag)
+            self._ask_for_end(draft, columns[0], fitting, flag)
             return None
         if column.role and not create:
             return shared
@@ -730,7 +753,7 @@ class _Proposer:
             return
         if (
             len(references) == 2
-            and not is_referred_to
+            and not (is_referred_to or draft.has_own_id or self._are_twins(draft, ends))
             and self._declared.has_both_ends(draft, ends)
         ):
             own_key = [name for name in draft.key if name not in ends]
@@ -745,10 +768,16 @@ class _Proposer:
                 draft.ends = [replace(reference, type="") for reference in references]
                 if not own_key and not draft.key_is_given:
                     draft.key = _relationship_key(draft, ends)
-        elif not (
-            draft.key or draft.key_is_given or is_referred_to or references or draft.has_doubts
-        ):
+        elif not (draft.key or draft.key_is_given or is_referred_to or references or draft.doubts):
             self._ask_for_kind(draft)
+
+    def _are_twins(self, draft: MappingDraft, ends: Sequence[str]) -> bool:
+        """Whether two guessed ends are the same node in each row, which would give only loops."""
+        first, second = draft.references.values()
+        is_declared = draft.profile.table.foreign_keys or draft.was_relationships
+        if is_declared or len(ends) != 2 or (first.label, first.key) != (second.label, second.key):
+            return False
+        return draft.profile.equal_share(*ends) == 1
 
     def _ask_for_kind(self, draft: MappingDraft) -> None:
         """Ask the user whether an unconnected table is an edge list or holds nodes."""

@@ -1,4 +1,4 @@
-"""Checks a guessed reference against the other numberings that its target's rows may have.
+"""Finds the other numberings that the rows of a target may have.
 
 Besides its key, a table may have a *second id*, such as ``archive_film_id``. Both count from 1, so
 the values of one fit the other, and both are named after the table. A join of the two would give a
@@ -8,42 +8,30 @@ plausible graph in which every relationship is wrong.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Final
+from dataclasses import replace
 
 from rayft.actors.tools.transfer.mapping import names
-from rayft.actors.tools.transfer.mapping.targets import Evidence, GraphKeys, Target, TargetVerdict
+from rayft.actors.tools.transfer.mapping.evidence import Evidence
+from rayft.actors.tools.transfer.mapping.targets import GraphKeys, Target
 
-__all__ = ["reviewed"]
-
-# Integer keys that use less than this fraction of their range are not matched by chance.
-_DENSITY_MAX: Final = 0.01
+__all__ = ["with_second_ids"]
 
 
-def reviewed(
-    verdict: TargetVerdict, evidence: Evidence, targets: Sequence[Target], graph: GraphKeys
-) -> TargetVerdict:
-    """Redirect a verdict to the second id that its column is named after, or doubt it."""
-    chosen = verdict.target
-    keys = [key for key in ([chosen] if chosen else targets) if key.is_key]
-    seconds = [second for key in keys for second in _second_ids(evidence, key, graph)]
-    # A foreign key is unique too, if two tables are one-to-one.
-    seconds = [second for second in seconds if not _names_other_table(second, targets)]
-    # ``film_id`` names the key of the films just as well as a second id, so the values decide.
-    is_plain = chosen is not None and evidence.naming(chosen) == 3
-    share_min = evidence.share(chosen) if chosen and is_plain else 0.5
-    fitting = [second for second in seconds if evidence.share(second) >= share_min]
-    if len(fitting) == 1:
-        return TargetVerdict(fitting[0])
-    if chosen is None or not _may_fit_by_chance(evidence, chosen):
-        return verdict
-    own_words = (*chosen.subject, *names.words(chosen.property))
-    if (
-        (seconds and not is_plain)
-        or names.is_of_other_system(evidence.name, own_words)
-        or _is_own_id(evidence, chosen)
-    ):
-        return TargetVerdict(doubted=chosen)
-    return verdict
+def with_second_ids(
+    evidence: Evidence, targets: Sequence[Target], graph: GraphKeys
+) -> list[Target]:
+    """Replace each key by the second id that a column is named after, if the values fit that."""
+    found = []
+    for key in targets:
+        seconds = list(_second_ids(evidence, key, graph)) if key.is_key else []
+        # A foreign key is unique too, if two tables are one-to-one.
+        seconds = [second for second in seconds if not _names_other_table(second, targets)]
+        # ``film_id`` names the key of the films just as well as a second id, so the values decide.
+        is_plain = bool(seconds) and evidence.naming(key) == 3
+        share_min = max(evidence.share(key), 0.5) if is_plain else 0.5
+        fitting = [second for second in seconds if evidence.share(second) >= share_min]
+        found += fitting or [replace(key, has_second_id=bool(seconds) and not is_plain)]
+    return found
 
 
 def _second_ids(evidence: Evidence, key: Target, graph: GraphKeys) -> Iterator[Target]:
@@ -66,32 +54,9 @@ def _second_ids(evidence: Evidence, key: Target, graph: GraphKeys) -> Iterator[T
         columns = tuple((t, n) for t in tables for n, c in t.columns.items() if c.name == name)
         repeats = [table.has_repeats(column) for table, column in columns]
         if not any(repeats or [graph.has_repeats(key.label, name)]):
-            yield Target(key.label, name, key.subject, columns, is_key=False)
+            yield Target(key.label, name, key.subject, columns, is_key=False, is_second_id=True)
 
 
 def _names_other_table(second: Target, targets: Sequence[Target]) -> bool:
     own = max(names.likeness(second.property, second.subject), 1)
     return any(names.likeness(second.property, target.subject) > own for target in targets)
-
-
-def _is_own_id(evidence: Evidence, target: Target) -> bool:
-    """Whether a column that seems to refer to its own table may be a second id of its rows."""
-    return (
-        evidence.is_own(target)
-        and not names.relates_rows(evidence.name, target.subject)
-        and not evidence.profile.has_repeats(evidence.column)
-    )
-
-
-def _may_fit_by_chance(evidence: Evidence, target: Target) -> bool:
-    """Whether a target's ids are a counter, perhaps with a prefix, as in ``F001``."""
-    texts = [text for table, name in target.columns for text in table.samples[name]]
-    if not texts:
-        return not evidence.is_distinctive
-    prefixes = {text.rstrip("0123456789") for text in texts}
-    digits = [text.removeprefix(min(prefixes)) for text in texts]
-    if len(prefixes) > 1 or not all(0 < len(text) < 20 for text in digits):
-        return not evidence.is_distinctive
-    numbers = list(map(int, digits))
-    row_count = sum(table.table.row_count for table, _ in target.columns)
-    return row_count >= _DENSITY_MAX * (max(numbers) - min(numbers))

@@ -72,8 +72,8 @@ def test_names_may_look_like_their_codes(command: Command, text: str) -> None:
 def test_names_that_contradict_a_reference_rule_it_out(command: Command) -> None:
     command.write({"m/movies.csv": "movieId,title\n1,Dune\n2,Heat\n3,Up\n"})
     command.write({"m/ratings.csv": "userId,movieId,rating\n1,1,4.5\n1,2,3.5\n2,1,1.5\n"})
-    command("m", status=1)
-    assert re.findall(r"ratings.userId=(.*)", command.said) == ["User", "none"]
+    command("m")
+    assert re.findall(r"ratings.userId=(.*)", command.said) == ["User"]
 
 
 def test_error_cells_are_counted(command: Command) -> None:

@@ -257,8 +257,8 @@ def test_an_edge_list_may_mean_row_numbers(command: Command) -> None:
 
 def test_ids_without_a_table_can_become_nodes(command: Command) -> None:
     command.write({"d/films.csv": "id\n1\n2\n", "d/rated.csv": "userId,filmId\n1,1\n1,2\n2,1\n"})
-    command("d", status=1)
-    assert "to new nodes :User: add --reference rated.userId=User" in command.said
+    command("d --check-only")
+    assert "to new nodes :User, add --reference rated.userId=User" in command.said
     command("d --reference rated.userId=User")
     assert command.shape() == {"User RATED Film": 3}
 

@@ -205,16 +205,7 @@ def test_rows_without_a_key_are_not_doubled_unless_that_is_wanted(command: Comma
 @pytest.mark.parametrize(
     ("files", "flag"),
     [
-        ({"c/tickets.csv": "id,thing_id\n7,1\n8,2\n"}, "--reference tickets.thing_id=Film.id"),
-        ({"c/tickets.csv": "id,film_id\n7,55\n"}, "--reference tickets.film_id=none"),
         ({"c/calls.csv": "id,source,target\n7,1,2\n"}, "--kind calls=nodes"),
-        (
-            {
-                "c/ratings.csv": "id,x\n1,a\n2,b\n3,c\n4,d\n",
-                "c/books.csv": "id,rating\n1,1\n2,1\n",
-            },
-            "--reference books.rating=none",
-        ),
         ({"c/knows.csv": "a,b\n1,2\n2,1\n"}, "--kind knows=nodes"),
         ({"c/tickets.csv": "id,price\n7,1.5\n7,2.5\n"}, "--id tickets.none"),
     ],
