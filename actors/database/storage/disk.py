@@ -368,19 +368,22 @@ class FileDisk:
 
     def replace(self, path: str, data: bytes) -> None:
         temporary = path + ".tmp"
-        try:
-            # The temporary name need not be durable, and a vote waits for each sync here.
-            self.root.remove(temporary)
-            descriptor = self.root.descriptor(temporary, os.O_WRONLY | os.O_CREAT | os.O_APPEND)
-        except OSError as error:
-            raise DiskFailure(f"cannot open {self.root.path / temporary}: {error}") from error
-        file = _DiskFile(descriptor, 0, self)
+        file = self._create_temporary(temporary)
         try:
             file.write(data)
             file.sync()
         finally:
             file.close()
         self.rename(temporary, path)
+
+    def _create_temporary(self, path: str) -> AppendFile:
+        """Create an empty file without a sync of its name, for which a vote would have to wait."""
+        try:
+            self.root.remove(path)
+            descriptor = self.root.descriptor(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND)
+        except OSError as error:
+            raise DiskFailure(f"cannot open {self.root.path / path}: {error}") from error
+        return _DiskFile(descriptor, 0, self)
 
     def free_bytes(self) -> int:
         try:

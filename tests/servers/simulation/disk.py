@@ -273,6 +273,10 @@ class SimulatedDisk:
 
     replace = FileDisk.replace
 
+    def _create_temporary(self, path: str) -> _Handle:
+        self.remove(path)
+        return self.append(path)
+
     def _existing(self, path: str) -> _File:
         file = self._files.get(path)
         if file is None:
