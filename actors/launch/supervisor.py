@@ -58,6 +58,7 @@ from rayft.actors.launch.child import Child, process_of
 from rayft.actors.launch.discovery import Discovery
 from rayft.actors.launch.group_plans import group_plans
 from rayft.actors.launch.host_ray import HostRay
+from rayft.actors.launch.leftovers import wait_until_gone
 from rayft.actors.launch.options import LaunchPlan
 from rayft.actors.launch.ray_renewal import wait_for_renewal
 from rayft.actors.launch.readiness import OPEN_SECONDS_MAX, wait_until_applied
@@ -935,6 +936,7 @@ def _end(
             ray.wait(calls, num_returns=len(calls), timeout=seconds)
     for child in (*servers, *gateways):
         _kill(child)
+    wait_until_gone(child.process for child in servers if child.process is not None)
 
 
 def _kill(child: Child) -> None:
