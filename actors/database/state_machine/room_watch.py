@@ -67,6 +67,9 @@ RESERVE_PART = 0.01
 _ENTRY_BYTES = 256
 # The time for which a server is shown as short of memory after it caused a write to be refused.
 REFUSED_SECONDS = 10.0
+# Checkpoints free the memory of a bulk load. So a shortage that only delays large writes is logged
+# as an error only if none of them was admitted for this long.
+STALLED_SECONDS = 60.0
 # The temporary memory that applying a deletion needs, in bytes per byte of its log entry.
 _APPLIED_PER_BYTE = 10
 # Deletions must leave 1/16 of the disk reserve free, for elections and for dropping databases.
@@ -144,6 +147,8 @@ class RoomWatch:
         self._rooms = {host.server_id: self._own}
         self._disk_full_since = 0.0
         self._troubled = False  # whether the current shortage of memory has been logged
+        self._is_stalled = False  # whether it has been logged as an error
+        self._had_room_at = clock()  # the last time with no shortage, or a large write admitted
         # Recently admitted large writes: (expected log index, added bytes, time of admission).
         self._admitted: list[tuple[int, int, float]] = []
         self.disk_refusal: ErrorText | None = None  # why this leader takes no writes that add data
@@ -192,11 +197,19 @@ class RoomWatch:
 
     def _log_memory(self, now: float) -> None:
         troubles = {s: text for s, r in self._rooms.items() if (text := r.memory_trouble(now))}
-        if troubles and not self._troubled:
+        if not troubles:
+            if self._troubled:
+                log.info("there is room in memory again")
+            self._troubled = self._is_stalled = False
+            self._had_room_at = now
+            return
+        refuses_all = any(room.refuses_small_writes for room in self._rooms.values())
+        if not self._is_stalled and (refuses_all or now - self._had_room_at >= STALLED_SECONDS):
             log.error("memory is short; delete data, or raise --memory_limit", servers=troubles)
-        elif self._troubled and not troubles:
-            log.info("there is room in memory again")
-        self._troubled = bool(troubles)
+            self._is_stalled = True
+        elif not self._troubled:
+            log.info("large writes have to wait for room in memory", servers=troubles)
+        self._troubled = True
 
     @confined_to(MACHINE)
     def on_report(self, peer: int, report: DiskRoom | MemoryRoom) -> None:
@@ -308,6 +321,7 @@ class RoomWatch:
     def _count(self, size_bytes: int, encoded_bytes: int = 0) -> None:
         """Charge an accepted write's bytes against the free memory of all voters."""
         if size_bytes > SMALL_GROWTH_BYTES:
+            self._had_room_at = self._clock()
             entries = len(self._progress.pending) + 1 + encoded_bytes // FRAGMENT_BYTES
             self._admitted.append(
                 (self._progress.applied_index + entries, size_bytes, self._clock())

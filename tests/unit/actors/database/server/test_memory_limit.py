@@ -27,6 +27,7 @@ from rayft.actors.database.rpc.requests import (
 )
 from rayft.actors.database.server import reclaimer
 from rayft.actors.database.server.reclaimer import servers_on_host
+from rayft.actors.database.state_machine import room_watch
 from rayft.actors.database.state_machine.log_commands import FRAGMENT_BYTES
 from rayft.actors.platform.process_memory import ProcessMemory, is_scarce, machine_bytes
 from rayft.bolt.limits import RESULTS
@@ -226,6 +227,30 @@ def test_garbage_is_collected_once_large_work_has_ended(peak_mib: int, left_mib:
     memory.used_mib, memory.garbage_mib = 12, 2
     cluster.pass_time(1.0)
     assert memory.used_mib == left_mib
+
+
+@pytest.mark.parametrize(
+    ("used_mib", "has_room_again", "advised"), [(72, True, 0), (72, False, 1), (96, True, 1)]
+)
+def test_a_load_that_is_only_slowed_down_logs_no_error(
+    monkeypatch: pytest.MonkeyPatch, used_mib: int, has_room_again: bool, advised: int
+) -> None:
+    monkeypatch.setattr(room_watch, "STALLED_SECONDS", 5.0)
+    errors: list[str] = []
+    log = SimpleNamespace(error=lambda text, **_: errors.append(text), info=lambda *_, **__: None)
+    monkeypatch.setattr(room_watch, "log", log)
+    cluster = LittleCluster(1, queries=QuerySettings(server_bytes_max=LIMIT))
+    server = cluster.servers[1]
+    server.memory = Memory()
+    server.start()
+    for _ in range(4):
+        server.memory.used_mib = used_mib
+        cluster.pass_time(1.0)
+        assert is_refused(cluster.write(LARGE))
+        server.memory.used_mib = 40 if has_room_again else used_mib
+        cluster.pass_time(1.0)
+        assert is_refused(cluster.write(LARGE)) != has_room_again
+    assert errors == ["memory is short; delete data, or raise --memory_limit"] * advised
 
 
 def test_a_transaction_is_refused_at_commit_if_memory_has_filled_since() -> None:
