@@ -37,6 +37,7 @@ class BlockStore:
         self.used: set[bytes] = set()
         self.written = 0
         self.shared = Shared()
+        self.defers_merges = False
 
     def keep(self, name: bytes) -> bool:
         self.used.add(name)
@@ -56,7 +57,12 @@ class BlockStore:
         if self.version == LEGACY_VERSION:
             steps = write_legacy_root(root.fork(), self)
         else:
-            steps = write_root(root.fork(), self, with_searches=self.version == SEARCH_VERSION)
+            steps = write_root(
+                root.fork(),
+                self,
+                with_searches=self.version == SEARCH_VERSION,
+                defers_merges=lambda: self.defers_merges,
+            )
         while True:
             try:
                 next(steps)

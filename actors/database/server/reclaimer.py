@@ -357,11 +357,12 @@ class Reclaimer:
         if pool.log_bytes - self._busy_bytes > _CALM_BYTES:
             self._busy_at, self._busy_bytes = now, pool.log_bytes
             self._last_due = now + _CALM_SECONDS
+        self._thread.is_loading = not thorough and now - self._busy_at <= _CALM_SECONDS
         most = pool.limit_bytes // _LOG_PARTS
         calm = min(max(pool.measured.data_bytes // _CALM_LOG_PARTS, _CALM_LOG_BYTES_MIN), most)
         if thorough:
             self._thread.limit_log(limits.LOG_LEFT_BYTES_MAX, limits.LOG_LEFT_BYTES_MAX // 2)
-        elif now - self._busy_at > _CALM_SECONDS:
+        elif not self._thread.is_loading:
             self._thread.limit_log(calm, min(calm // 2, _CALM_BYTES))
         else:
             self._thread.limit_log(most, calm)

@@ -22,13 +22,14 @@ from rayft.actors.database.health.meters import DiskMeter
 from rayft.actors.database.rpc.peer_messages import ImageChunk, ImageWanted, Note, SendNote
 from rayft.actors.database.rpc.repair_messages import RepairNote
 from rayft.actors.database.server.adoption import Adoption
+from rayft.actors.database.server.deferred_merges import DeferredMerges
 from rayft.actors.database.server.mailbox import Mailbox
 from rayft.actors.database.state_machine.state_machine import StateMachine
 from rayft.actors.database.state_machine.without_graph.witness import WitnessMachine
 from rayft.actors.database.storage.compaction import IDLE_SECONDS, Compaction
 from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.disk_probe import DiskProbe
-from rayft.actors.database.storage.roots import Roots
+from rayft.actors.database.storage.roots import ChangedRoots, Roots
 from rayft.actors.database.storage.snapshots import SnapshotMeta, SnapshotStore, mark_of
 from rayft.actors.database.storage.wal import WriteAheadLog
 from rayft.actors.raft.election import UNAPPLIED_MAX
@@ -72,6 +73,8 @@ RUN_ENTRIES_MAX = UNAPPLIED_MAX // 2
 NOTE_SECONDS = 0.1
 # The chunk size of snapshots sent to a quarantined server. It equals Raft's snapshot chunk size.
 IMAGE_CHUNK_BYTES = 256 * 1024
+# At shutdown, deferred merges may use the time for the last snapshot divided by this.
+_MERGING_PARTS = 4
 
 
 def start_thread(name: str, task: Task) -> None:
@@ -322,6 +325,9 @@ class MachineThread:
         self._run: deque[Entry] = deque()
         self._run_bytes = 0
         self.is_short = False  # memory is short, so checkpoints come sooner and do not pause
+        self.is_loading = False  # the log grows as quickly as in a bulk load
+        self._merges_until = 0.0  # at shutdown: the time from which merges are deferred
+        self._merges = DeferredMerges(lambda: snapshots.blocks.base.size, self._is_busy)
         self.saved_count = 0
         # If True, the log keeps some entries that a snapshot covers, for lagging followers.
         self.may_have_followers = True
@@ -422,6 +428,7 @@ class MachineThread:
         compaction.is_in_burst &= not is_idle
         if compaction.incremental and not self._saving:
             self._note_built_indexes()
+            self._note_deferred_merges()
             is_time = self.is_short or is_idle
             # The files of a dropped database are freed by the next checkpoint.
             databases = self.machine.replica.databases
@@ -445,6 +452,17 @@ class MachineThread:
                     database.set_changed()
                     self._is_owed = True
 
+    def _note_deferred_merges(self) -> None:
+        """Schedule a checkpoint for the merges that were deferred, once there is time for them."""
+        if not self._saving and self._merges.mark_due(list(self.machine.replica.databases.open)):
+            self._is_owed = True
+
+    def _is_busy(self) -> bool:
+        if self._ending:
+            return self._clock() >= self._merges_until
+        # A load whose writes are refused for lack of memory goes on after the checkpoint.
+        return self.is_loading or bool(self.machine.room.memory_trouble)
+
     def _save_once_more(self) -> bool:
         """At shutdown, begin a snapshot if one is wanted; return whether one will come.
 
@@ -452,6 +470,7 @@ class MachineThread:
         Shutdown waits for that only in a cluster of one server, where the entry is sure to commit.
         """
         self._note_built_indexes()
+        self._note_deferred_merges()
         self._maybe_save()
         awaits_entry = not self._compaction.lacks(self.machine.replica.applied_index)
         is_alone = not self.may_have_followers and self._compaction.incremental
@@ -477,6 +496,7 @@ class MachineThread:
         """
 
         def task() -> None:
+            self._merges_until = self._clock() + seconds / _MERGING_PARTS
             self._ending = True
             replays = not isinstance(self.machine, WitnessMachine)
             # A server without followers takes a snapshot even for a short log. One entry after the
@@ -535,7 +555,8 @@ class MachineThread:
         try:
             started = self._clock()
             throttle = self.new_throttle()
-            written = self._snapshots.write(meta, roots, throttle.rest)
+            written = self._snapshots.write(meta, roots, throttle.rest, self._merges.defers)
+            self._merges.end_checkpoint(roots.changes if isinstance(roots, ChangedRoots) else roots)
             seconds = round(self._clock() - started, 3)
             self._compaction.cost_seconds = seconds - throttle.paused_seconds
             log.info("snapshot saved", index=meta.index, seconds=seconds, **written.sizes())

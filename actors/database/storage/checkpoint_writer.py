@@ -63,17 +63,25 @@ class WrittenCheckpoint(Struct, frozen=True):
 class CheckpointWriter(MendingSink):
     """Writes the blocks of a new checkpoint. It is the ``Sink`` to which graphs are written.
 
-    ``rest`` is called after each piece of work, and may sleep.
+    ``rest`` is called after each piece of work, and may sleep. While ``defers_merges()``, adjacency
+    runs and files are merged only as far as a bulk load can afford.
     """
 
     def __init__(
-        self, draft: CheckpointDraft, blocks: BlockDirectory, rest: Callable[[], None]
+        self,
+        draft: CheckpointDraft,
+        blocks: BlockDirectory,
+        rest: Callable[[], None],
+        defers_merges: Callable[[], bool] = lambda: False,
     ) -> None:
         self._base = base = draft.base
         self._file, self._lasting, self._prepared = draft.file, draft.lasting, draft.prepared
         self._draft, self._blocks = draft, blocks
         self._renumbered: dict[int, BlockFile] = {}
         self._rest = rest
+        self._defers_merges = defers_merges
+        # Merged runs take room beside the old ones, and so do dead blocks that are left in place.
+        self._has_spare_room = blocks.room_bytes() > base.size
         self._table = base.table.copy()
         self._added = dict(draft.prepared.places) if draft.prepared else {}
         # The directory blocks already copied from other checkpoints.
@@ -204,7 +212,8 @@ class CheckpointWriter(MendingSink):
     def _write_graph(self, root: Root) -> bytes:
         if missing := self._blocks.damage.missing:
             mark_damaged_segments(root, set(missing))
-        return self._finish(write_root(root, self, with_searches=True))
+        defers = self._defers_merges if self._has_spare_room else lambda: True
+        return self._finish(write_root(root, self, with_searches=True, defers_merges=defers))
 
     def _finish(self, steps: Steps[bytes]) -> bytes:
         try:
@@ -327,7 +336,8 @@ class CheckpointWriter(MendingSink):
             is_large = sum([used[file] for file in emptied]) >= self._lasting.file_bytes // 2
         else:
             room -= limits.DISK_FREE_BYTES_MIN // 2
-            moved = blocks_to_move(used, sizes, places_in, self._file.size, room)
+            waits = self._has_spare_room and self._defers_merges()
+            moved = blocks_to_move(used, sizes, places_in, self._file.size, room, is_loading=waits)
         for place in moved:
             files[place[1]].is_left = True
             if place != settled:

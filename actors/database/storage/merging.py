@@ -3,7 +3,8 @@
 A file is removed when none of its blocks is live. Two kinds of files are emptied before that:
 
 * Files that are mostly dead. So the files take at most twice the space of the data, besides one
-  that is being emptied, and no more bytes are moved than have died.
+  that is being emptied, and no more bytes are moved than have died. During a bulk load the rest of
+  such a file soon dies, too. So they are then emptied only if half of all files' bytes are dead.
 * Small files, when there are many. The smallest are merged first, and a file joins them only if it
   is not much larger than they are together. So a block is moved a logarithmic number of times.
 
@@ -37,6 +38,8 @@ def blocks_to_move(
     places_in: Callable[[int], Iterable[Place]],
     written: int,
     room: float = inf,
+    *,
+    is_loading: bool = False,
 ) -> list[Place]:
     """Choose the blocks to move out of mostly dead or small files, and return their locations.
 
@@ -46,11 +49,13 @@ def blocks_to_move(
         places_in: gives the live blocks of a file.
         written: the bytes of the checkpoint's new blocks.
         room: the bytes that the disk can spare.
+        is_loading: whether a bulk load is under way.
     """
     small_bytes = max(SMALL_BYTES, sum(used.values()) // SMALL_PARTS)
     by_use = sorted(used, key=used.__getitem__)
     chosen = _small_files([number for number in by_use if used[number] < small_bytes], used)
-    chosen += [n for n in by_use if used[n] < LIVE_PART_MIN * sizes[n] and n not in chosen]
+    if not is_loading or sum(used.values()) < LIVE_PART_MIN * sum([sizes[n] for n in used]):
+        chosen += [n for n in by_use if used[n] < LIVE_PART_MIN * sizes[n] and n not in chosen]
     moved: list[Place] = []
     left = min(3 * small_bytes + written, room)
     for place in (place for number in chosen for place in places_in(number)):

@@ -192,15 +192,16 @@ class SnapshotStore:
         meta: SnapshotMeta,
         roots: Roots,
         rest: Callable[[], None] = lambda: None,
+        defers_merges: Callable[[], bool] = lambda: False,
     ) -> WrittenCheckpoint:
         """Write a checkpoint durably, and remove the older snapshots.
 
-        ``rest`` is called after each piece of work. Raises ``NoDiskRoom`` if the checkpoint does
+        ``CheckpointWriter`` explains the callbacks. Raises ``NoDiskRoom`` if the checkpoint does
         not fit, and ``CorruptionError`` if it needs a damaged block; nothing has changed then.
         """
         draft = self.blocks.begin()
         try:
-            writer = CheckpointWriter(draft, self.blocks, rest)
+            writer = CheckpointWriter(draft, self.blocks, rest, defers_merges)
             written = writer.write(roots, meta.databases)
             name = self.save(replace(meta, databases=()), [written.checkpoint.manifest.encode()])
         except (NoDiskRoom, CorruptionError) as error:

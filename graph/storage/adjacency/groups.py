@@ -33,7 +33,7 @@ from rayft.graph.storage.cells.chunked import CHUNK_IDS, Epoch
 from rayft.graph.storage.cells.relationships import RelationshipTable
 from rayft.graph.values.vector import BoolArray, IntArray
 
-__all__ = ["ALL_NODES", "AdjacencyGroup", "node_bits"]
+__all__ = ["ALL_NODES", "AdjacencyGroup", "is_tail", "node_bits"]
 
 Entry = tuple[int, int, int]
 
@@ -52,6 +52,11 @@ def node_bits(local: Array | slice) -> int:
     marks = np.zeros(CHUNK_IDS, dtype=np.bool_)
     marks[local] = True
     return int.from_bytes(np.packbits(marks, bitorder="little").tobytes(), "little")
+
+
+def is_tail(size: int) -> bool:
+    """Whether a group's last run of this size is so short that new entries are added to it."""
+    return size <= _TAIL_MAX
 
 
 class _Joined:
@@ -134,10 +139,6 @@ class AdjacencyGroup:
             entries = self._newest = table[0], table[1], table[2]
         return entries
 
-    @property
-    def has_tail(self) -> bool:
-        return bool(self.runs) and self.runs[-1].size <= _TAIL_MAX
-
     # Writes. The caller has already applied the change to the relationship ``table``.
 
     def append_one(self, entry: Entry, table: RelationshipTable) -> None:
@@ -165,17 +166,16 @@ class AdjacencyGroup:
         if self.latest_count:
             added += self.latest_table().T.tobytes()
         runs, size, older = list(self.runs), len(added) // ENTRY_BYTES, None
-        if runs and runs[-1].size <= _TAIL_MAX:
+        if runs and is_tail(runs[-1].size):
             size += runs[-1].size
             older = runs.pop().unsorted()
         if size <= _TAIL_MAX:
             self._set_runs((*runs, AdjacencyRun(size, (added, older))), 0)
             return
         parts = [sorted_entries((added, older))]
-        # Leave a stored first run for the checkpoint to merge, one group at a time. Merging it here
-        # would load it into memory, and a bulk load would hold the lists of all groups at once.
-        kept = int(bool(runs) and runs[0].extent is not None)
-        while len(runs) > kept and size * _MERGE_RATIO >= runs[-1].size:
+        # Leave stored runs for the checkpoint to merge, one group at a time. Merging them here
+        # would load them into memory, and a bulk load would hold the lists of all groups at once.
+        while runs and runs[-1].extent is None and size * _MERGE_RATIO >= runs[-1].size:
             size += runs[-1].size
             parts.append(runs.pop().arrays().entries)
         entries = self._live(merged(parts), table)

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from itertools import pairwise
 from typing import Any, NamedTuple
+from weakref import ReferenceType
 
 import numpy as np
 import numpy.typing as npt
@@ -209,7 +210,8 @@ class AdjacencyRun:
     None, and may skip the run if ``type_bits`` lacks the bit of the wanted type.
 
     ``block`` is where the run was stored, and ``extent`` locates its arrays if they are mapped. If
-    the run was stored merged with earlier runs, ``merged_into`` has those runs and the block.
+    the run was stored merged with earlier runs, ``merged_into`` has weak references to those runs,
+    and the block's name. So it keeps no file open.
     """
 
     __slots__ = (
@@ -232,7 +234,7 @@ class AdjacencyRun:
         self.type_bits = -1
         self.block: Block | None = None
         self.extent: Extent | None = None
-        self.merged_into: tuple[tuple[AdjacencyRun, ...], Block] | None = None
+        self.merged_into: tuple[tuple[ReferenceType[AdjacencyRun], ...], bytes] | None = None
 
     @staticmethod
     def of(entries: Entries) -> AdjacencyRun:

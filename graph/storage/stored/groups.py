@@ -11,15 +11,20 @@ deleted relationships add no block::
     the latest keys, relationships and neighbours as i64, the nodes that may have dead entries,
     i64 number of dead entries, u16 number of latest entries
 
-The runs before the tail are merged when they are written, unless the first is far larger than the
-rest. So a reader of a stored group mostly looks into one or two runs.
+The runs before the tail are merged when they are written, one group at a time. A run is merged with
+all later ones unless it is far larger than they are, so a reader mostly looks into one or two runs.
+That would rewrite all lists at each checkpoint of a bulk load. So a writer may *defer* merges: it
+then merges a stored run only when the result is four times its size (size-tiered compaction), and
+an entry is rewritten a logarithmic number of times. No merge exceeds ``_MERGED_MAX`` entries.
 """
 
 from __future__ import annotations
 
 import struct
 import weakref
+from collections.abc import Callable
 from functools import partial
+from itertools import pairwise
 from typing import Any
 
 import numpy as np
@@ -27,7 +32,7 @@ import numpy as np
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.adjacency import Adjacency
 from rayft.graph.storage.adjacency.buffer import BufferedGroups
-from rayft.graph.storage.adjacency.groups import ALL_NODES, AdjacencyGroup
+from rayft.graph.storage.adjacency.groups import ALL_NODES, AdjacencyGroup, is_tail
 from rayft.graph.storage.adjacency.runs import (
     TYPE_BITS,
     AdjacencyRun,
@@ -56,12 +61,20 @@ __all__ = [
     "malformed_patch",
     "nodes_of",
     "open_groups",
+    "prepare_deferred_merges",
     "purge_groups",
     "write_groups",
 ]
 
+Runs = tuple[AdjacencyRun, ...]
+
 # A run is merged with the later ones if the ratio of its size to theirs is at most this.
 _MERGE_RATIO = 16  # drawn: 1..4
+# While merges are deferred, the later runs must have this many times the entries of the first.
+_TIER_RATIO = 3  # drawn: 1..3
+# The maximum number of entries that a merge produces. A block is written, verified and moved in one
+# piece, so this bounds the memory for a group with hubs.
+_MERGED_MAX = 1 << 20  # drawn: 8..256
 # The minimum size of a run whose offsets are stored. Shorter runs compute them when they are read.
 _WITH_OFFSETS_MIN = 1_025
 _RUN_HEAD = struct.Struct("<iBBxx")
@@ -153,40 +166,99 @@ def nodes_of(data: bytes, dead: int) -> int:
     return bits
 
 
-def write_groups(adjacency: Adjacency, sink: Sink, top: DirectoryWriter) -> Steps[None]:
+def write_groups(
+    adjacency: Adjacency, sink: Sink, top: DirectoryWriter, defers_merges: Callable[[], bool]
+) -> Steps[None]:
     """Write the adjacency lists to ``sink``, and list their directories in ``top``.
 
-    ``adjacency`` must not change meanwhile.
+    ``adjacency`` must not change meanwhile. ``defers_merges`` is asked for each group anew.
     """
-    return write_parts(adjacency.groups, partial(_write_group, sink), sink, top)
+    return write_parts(adjacency.groups, partial(_write_group, sink, defers_merges), sink, top)
 
 
-def _write_group(sink: Sink, group: AdjacencyGroup) -> StoredPart:
+def prepare_deferred_merges(adjacency: Adjacency) -> bool:
+    """Return whether the first run of any group waits for a merge. Reads no run.
+
+    If so, the groups are opened, because ``write_groups`` leaves unopened ones as they are.
+
+    Raises:
+        CorruptionError: a group's patch is malformed.
+    """
+    groups, _ = adjacency.unbuffered()
+    if isinstance(groups, Unopened):
+        sizes = ([size for _, size in blocks] for _, (blocks, _) in groups.stored())
+    else:
+        sizes = ([run.size for run in group.runs] for group in groups.values())
+    if not any(len(each) > 1 and _cuts(each, None)[1] > 1 for each in sizes):
+        return False
+    groups.copy()
+    return True
+
+
+def _write_group(
+    sink: Sink, defers_merges: Callable[[], bool], group: AdjacencyGroup
+) -> StoredPart:
     runs = group.runs
-    cut = len(runs) - group.has_tail
-    blocks = (*_write_runs(runs[:cut], sink), *_write_runs(runs[cut:], sink))
+    batches = [runs] if runs else []
+    if len(runs) > 1:
+        stored = next((at for at, run in enumerate(runs) if run.extent is None), len(runs))
+        cuts = _cuts([run.size for run in runs], stored if defers_merges() else None)
+        batches = [runs[start:stop] for start, stop in pairwise(cuts)]
+    blocks = tuple([(_write_batch(batch, sink), _size_of(batch)) for batch in batches])
     if group.patch is not None or not (group.latest_count or group.dead):
         return blocks, group.patch or b""
     end = _PATCH_END.pack(group.dead, group.latest_count)
     return blocks, group.latest_table().tobytes() + _nodes_bytes(group) + end
 
 
-def _write_runs(runs: tuple[AdjacencyRun, ...], sink: Sink) -> list[tuple[Block, int]]:
-    """Write runs of a group, and return the blocks with their numbers of entries."""
-    size = sum([run.size for run in runs])
-    if len(runs) > 1 and runs[0].size <= _MERGE_RATIO * (size - runs[0].size):
-        known = runs[-1].merged_into
-        if known is None or known[0] != runs[:-1] or not known[1].keep(sink):
-            whole = RunArrays.of(merged([run.arrays().entries for run in runs]))
-            known = runs[-1].merged_into = runs[:-1], _write_run(whole, sink)
-        return [(known[1], size)]
-    written = []
-    for run in runs:
-        block = run.block
+def _size_of(runs: Runs) -> int:
+    return sum([run.size for run in runs])
+
+
+def _cuts(sizes: list[int], deferred: int | None) -> list[int]:
+    """Divide the runs of a group into batches, each of which is written as one block.
+
+    Returns the position of each batch's first run, and then the number of runs. If merges are
+    deferred, ``deferred`` is the number of stored runs at the start.
+    """
+    tail = len(sizes) - is_tail(sizes[-1])
+    # New runs stay apart from stored ones. The load may replace a new run before the result is
+    # adopted, and the next checkpoint would then have to merge the stored ones again.
+    border = min(deferred or 0, tail)
+    older = _starts(sizes, 0, border, 1 / _TIER_RATIO)
+    return [*older, *_starts(sizes, border, tail, _MERGE_RATIO), *range(tail, len(sizes) + 1)]
+
+
+def _starts(sizes: list[int], first: int, stop: int, ratio: float) -> list[int]:
+    """Batch a range of runs, so that a batch's first has at most ``ratio`` times the rest."""
+    starts = []
+    while stop > first:
+        start = stop - 1
+        later = sizes[start]
+        for at in reversed(range(first, start)):
+            if sizes[at] + later > _MERGED_MAX:
+                break
+            if sizes[at] <= ratio * later:
+                start = at
+            later += sizes[at]
+        starts.append(start)
+        stop = start
+    return starts[::-1]
+
+
+def _write_batch(runs: Runs, sink: Sink) -> Block:
+    last = runs[-1]
+    if len(runs) == 1:
+        block = last.block
         if block is None or not block.keep(sink):
-            block = run.block = _write_run(run.arrays(), sink)
-        written.append((block, run.size))
-    return written
+            block = last.block = _write_run(last.arrays(), sink)
+        return block
+    earlier, known = tuple(map(weakref.ref, runs[:-1])), last.merged_into
+    if known is not None and known[0] == earlier and sink.keep(known[1]):
+        return Block(known[1])
+    block = _write_run(RunArrays.of(merged([run.arrays().entries for run in runs])), sink)
+    last.merged_into = earlier, block.name
+    return block
 
 
 class _GroupForm:
@@ -230,13 +302,17 @@ def adopt_groups(adjacency: Adjacency, source: BlockSource) -> None:
             group.runs = runs
 
 
-def _stored_runs(runs: tuple[AdjacencyRun, ...], source: BlockSource) -> tuple[AdjacencyRun, ...]:
-    for count in range(len(runs), 1, -1):
-        known = runs[count - 1].merged_into
-        if known is not None and known[0] == runs[: count - 1] and known[1].locate(source):
-            runs = (_run_in(known[1], sum([run.size for run in runs[:count]])), *runs[count:])
-            break
-    return tuple([_stored_run(run, source) for run in runs])
+def _stored_runs(runs: Runs, source: BlockSource) -> Runs:
+    adopted, stop = [], len(runs)
+    while stop:
+        run, start = runs[stop - 1], stop - 1
+        if (known := run.merged_into) is not None:
+            first, block = max(start - len(known[0]), 0), Block(known[1])
+            if known[0] == tuple(map(weakref.ref, runs[first:start])) and block.locate(source):
+                run, start = _run_in(block, _size_of(runs[first:stop])), first
+        adopted.append(_stored_run(run, source))
+        stop = start
+    return tuple(adopted[::-1])
 
 
 def _stored_run(run: AdjacencyRun, source: BlockSource) -> AdjacencyRun:

@@ -77,14 +77,20 @@ _TRANSACTIONS_PER_DIRECTORY = 16_384
 # writing
 
 
-def write_root(root: Root, sink: Sink, *, with_searches: bool = False) -> Steps[bytes]:
+def write_root(
+    root: Root,
+    sink: Sink,
+    *,
+    with_searches: bool = False,
+    defers_merges: Callable[[], bool] = lambda: False,
+) -> Steps[bytes]:
     """Write the blocks of ``root`` that ``sink`` lacks, and return the top block's name.
 
     ``sink.keep`` is called for every block that the root uses. ``root`` must not change until the
     generator ends, but its forks may. The generator may be abandoned after any step.
 
     Search and vector indexes are stored only ``with_searches``. Otherwise they are built again when
-    the root is opened.
+    the root is opened. While ``defers_merges()``, fewer adjacency runs are merged (``groups.py``).
 
     Raises:
         CorruptionError: a stored block that had to be read is damaged.
@@ -103,7 +109,7 @@ def write_root(root: Root, sink: Sink, *, with_searches: bool = False) -> Steps[
         yield from write_packs(root, sink, top)
     yield from write_cells(root, sink, top)
     for side in root.topology.sides():
-        yield from write_groups(side, sink, top)
+        yield from write_groups(side, sink, top, defers_merges)
     for index in root.schema.ordered:
         assert isinstance(index, RangeIndex)
         entries = root.exact_entries(index.info.name)

@@ -8,6 +8,7 @@ import numpy as np
 import pytest
 
 from rayft.graph.storage.adjacency import groups
+from rayft.graph.storage.adjacency.groups import is_tail
 from rayft.graph.storage.base.copies import COPIES
 from rayft.graph.storage.cells import chunked
 from rayft.graph.storage.cells.chunked import CHUNK_IDS, Chunked, Epoch, pieces
@@ -142,7 +143,7 @@ def test_a_hub_is_not_rewritten_for_each_new_relationship() -> None:
         write_set.create_relationships(ids, "R", np.zeros(100, np.int64), ids % 10, {})
         root.apply(write_set)
     group = root.topology.outgoing.groups[0]
-    sizes = [run.size for run in group.runs[: len(group.runs) - group.has_tail]]
+    sizes = [run.size for run in group.runs[: len(group.runs) - is_tail(group.runs[-1].size)]]
     assert len(sizes) <= 6
     assert all(older > 2 * newer for older, newer in pairwise(sizes))
     _, numbers, neighbours = root.expand(np.array([0]), "out")

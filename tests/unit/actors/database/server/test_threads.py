@@ -56,7 +56,7 @@ class FakeMachine:
         self.replica.raise_format(formats.NEWEST)
         self.reading = SimpleNamespace(is_in_use=False)
         self.writer = SimpleNamespace(work_seconds=0.0)
-        self.room = SimpleNamespace(disk_trouble="")
+        self.room = SimpleNamespace(disk_trouble="", memory_trouble="")
         self.runs: list[list[int]] = []
         self.puts_off = False
         self.archiving = SimpleNamespace(lost=0)

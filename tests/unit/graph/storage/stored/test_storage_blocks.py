@@ -20,6 +20,7 @@ from neo4j.time import Date
 
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.adjacency import groups
+from rayft.graph.storage.adjacency.groups import is_tail
 from rayft.graph.storage.base.blocks import DirectoryReader, block_name
 from rayft.graph.storage.base.copies import COPIES
 from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
@@ -408,7 +409,7 @@ def test_reading_single_nodes_takes_little_memory_for_the_newest_relationships()
     root.apply(write_set)
     root = BlockStore().reopened(root)
     outgoing = root.topology.outgoing
-    assert all(group.has_tail for group in outgoing.groups.values())
+    assert all(is_tail(group.runs[-1].size) for group in outgoing.groups.values())
     tracemalloc.start()
     try:
         for number, node in enumerate(sources.tolist()):
@@ -433,6 +434,43 @@ def test_adoption_lets_go_of_blocks_that_have_moved() -> None:
     gc.collect()
     assert not any(place() for place in places)
     assert answers(root, 1) == expected
+
+
+@pytest.mark.parametrize("seed", range(2))
+def test_deferred_merges_change_no_answer_and_keep_no_old_block(
+    monkeypatch: pytest.MonkeyPatch, seed: int
+) -> None:
+    monkeypatch.setattr(groups, "_TAIL_MAX", 8)
+    monkeypatch.setattr("rayft.graph.storage.stored.groups._MERGED_MAX", 12_000)
+    store, rng, twin = BlockStore(), Random(seed), people()
+    root = store.reopened(people())
+
+    def write() -> None:
+        write_set, nodes = WriteSet(), np.array(rng.sample(range(NODES), rng.choice((3, 300))))
+        ids = np.arange(len(nodes)) + twin.next_relationship_id
+        write_set.create_relationships(ids, rng.choice("RS"), nodes, nodes[::-1], {})
+        gone = np.array(rng.sample(range(twin.next_relationship_id), 20))
+        write_set.delete_relationships(gone[twin.table.mask(gone)])
+        root.apply(write_set)
+        twin.apply(write_set)
+
+    for _ in range(25):
+        write()
+        captured, store.defers_merges = root.fork(), rng.random() < 0.9
+        write()
+        if rng.random() < 0.2:
+            BlockStore().write(root)  # a backup merges all runs, but nobody adopts its blocks
+        store.write(captured)
+        adopt(root, store)
+    assert answers(root, 1) == answers(twin, 1) == answers(store.reopened(root), 1)
+    del captured
+    BlockStore().write(root)
+    store.write(root)
+    places = [weakref.ref(held) for held in store.blocks.values()]
+    move_blocks(store, store.used)
+    adopt(root, store)
+    gc.collect()
+    assert not any(place() for place in places)
 
 
 def test_chunks_that_were_edited_during_a_move_let_go_of_the_old_places() -> None:

@@ -1,0 +1,110 @@
+"""Counts the bytes that checkpoints write and move while relationships are loaded at random."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import numpy as np
+import pytest
+
+from rayft.actors.database.storage import merging
+from rayft.actors.database.storage.disk import FileDisk
+from rayft.actors.database.storage.snapshots import SnapshotMeta, SnapshotStore
+from rayft.graph.storage.adjacency.runs import AdjacencyRun
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.stored import groups
+from rayft.graph.storage.stored.roots import adopt
+from rayft.graph.storage.write_set import WriteSet
+
+pytestmark = pytest.mark.extended(needs="large data")
+
+NODES, BATCH = 4 * 4_096, 4_000
+
+
+class Load:
+    """Loads a graph as a server does: one more batch arrives while each checkpoint is written."""
+
+    def __init__(self, folder: Path, skew: float = 1.0) -> None:
+        self.store = SnapshotStore(FileDisk(folder))
+        self.root = Root.empty()
+        self.written_bytes = self.file_bytes_max = self.runs_max = self.heap_bytes_max = 0
+        self._index = 0
+        self._skew = skew
+        self._random = np.random.default_rng(1)
+        write_set = WriteSet()
+        write_set.create_nodes(np.arange(NODES), ("N",), {})
+        self.root.apply(write_set)
+
+    def run(self, checkpoints: int) -> Load:
+        for _ in range(checkpoints):
+            self.add_batch()
+            self.checkpoint(is_loading=True)
+        self.checkpoint(is_loading=False)
+        return self
+
+    def add_batch(self) -> None:
+        write_set = WriteSet()
+        ids = np.arange(BATCH) + self.root.relationship_count
+        sources = self._random.integers(NODES, size=BATCH)
+        targets = (NODES * self._random.random(BATCH) ** self._skew).astype(np.int64)
+        write_set.create_relationships(ids, "R", sources, targets, {})
+        self.root.apply(write_set)
+
+    def checkpoint(self, *, is_loading: bool) -> None:
+        captured = self.root.fork()
+        if is_loading:
+            self.add_batch()
+        self._index += 1
+        meta = SnapshotMeta(self._index, 1, "", "")
+        written = self.store.write(meta, {0: captured}, defers_merges=lambda: is_loading)
+        adopt(self.root, written.checkpoint)
+        self.written_bytes += written.new_bytes + written.moved_bytes
+        file_bytes = sum(file.size for file in written.checkpoint.files.values())
+        self.file_bytes_max = max(self.file_bytes_max, file_bytes)
+        self.runs_max = max(self.runs_max, *map(len, self.runs()))
+        heap_bytes = sum(run.heap_bytes for runs in self.runs() for run in runs)
+        self.heap_bytes_max = max(self.heap_bytes_max, heap_bytes)
+
+    def runs(self) -> list[tuple[AdjacencyRun, ...]]:
+        return [group.runs for side in self.root.topology.sides() for group in side.groups.values()]
+
+    def check_lists(self) -> None:
+        """Compare the adjacency lists in memory and in the files with the relationship table."""
+        ids = np.arange(self.root.relationship_count)
+        _, sources, targets = self.root.table.ends(ids)
+        stored = self.store.read(self.store.names()[-1])[1][0].open()
+        for root in (self.root, stored):
+            for direction, near, far in (("out", sources, targets), ("in", targets, sources)):
+                order = near.argsort(kind="stable")
+                found = root.expand(np.arange(NODES), direction)
+                assert all(map(np.array_equal, found, (near[order], order, far[order])))
+
+
+@pytest.fixture(autouse=True)
+def small_files(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(merging, "SMALL_BYTES", 40 * BATCH)
+
+
+@pytest.mark.parametrize(("checkpoints", "times_max"), [(12, 3.7), (48, 4.4)])
+def test_a_load_writes_each_byte_a_few_times(
+    tmp_path: Path, checkpoints: int, times_max: float
+) -> None:
+    load = Load(tmp_path).run(checkpoints)
+    size = load.store.blocks.base.size
+    assert load.written_bytes <= times_max * size
+    assert load.file_bytes_max <= 2.2 * size
+    assert load.runs_max <= 12
+    assert load.heap_bytes_max <= 250 * BATCH
+    assert max(map(len, load.runs())) <= 2  # one run and the tail
+    load.check_lists()
+
+
+def test_no_merge_takes_all_lists_of_hubs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(groups, "_MERGED_MAX", 10 * BATCH)
+    load = Load(tmp_path, skew=8).run(24)
+    assert max(run.size for runs in load.runs() for run in runs) <= 10 * BATCH
+    assert max(map(len, load.runs())) <= 8
+    load.check_lists()
+    before = load.written_bytes
+    load.checkpoint(is_loading=False)
+    assert load.written_bytes - before < load.store.blocks.base.size // 100
