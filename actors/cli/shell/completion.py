@@ -32,7 +32,9 @@ _WORD: Final = re.compile(
 )
 _USE: Final = re.compile(r"(?:^(?P<bare>:use)|\bUSE(?:\s+DATABASE)?)\s+(?P<word>[\w.@`-]*)$", re.I)
 _BRANCH: Final = re.compile(
-    r"\b(?:(?:MERGE|RESET|DROP)\s+BRANCH|BRANCH\s+CONFLICTS)\s+(?P<word>[\w.@`-]*)$", re.I
+    r"\b(?:(?:MERGE|UPDATE|RESET|DROP)\s+BRANCH|BRANCH\s+(?:CONFLICTS|STATUS))\s+"
+    r"(?P<word>[\w.@`-]*)$",
+    re.I,
 )
 _INSIDE: Final = re.compile(r"""(?:[^'"]|'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*")*""", re.DOTALL)
 

@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
 from functools import partial
 from itertools import count
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 import rayft
 from rayft.actors.cli.mcp.answers import AnswerLimits
 from rayft.actors.cli.mcp.branch_updates import BranchUpdates
+from rayft.actors.cli.mcp.command import mcp as command
 from rayft.actors.cli.mcp.rights import Grants
 from rayft.actors.cli.mcp.tools import AgentTools
 from tests.unit.actors.database.gateway.commands.test_roles_over_bolt import started_site
@@ -180,3 +183,22 @@ def test_an_agent_that_is_given_the_past_stays_there(db: rayft.Database) -> None
     db.query("CREATE ()")
     for branch in (None, "agent"):
         assert ask(AgentTools(past, branch, LIMITS, 60), COUNT) == '{"n": 2}\n1 row.'
+
+
+@pytest.mark.parametrize("flag", ["", "files", "functions"])
+def test_each_flag_grants_its_own_right(
+    opened: rayft.Database, monkeypatch: pytest.MonkeyPatch, flag: str
+) -> None:
+    pytest.importorskip("mcp")
+    allowed = []
+
+    def try_both(tools: AgentTools, **_: object) -> SimpleNamespace:
+        for right, statement in (("files", LOAD), ("functions", "RETURN my.Next(1)")):
+            with suppress(rayft.QueryError):
+                ask(tools, statement)
+                allowed.append(right)
+        return SimpleNamespace(run=lambda: None)
+
+    monkeypatch.setattr("rayft.actors.cli.mcp.server.mcp_server", try_both)
+    assert command([opened.serve(port=0), *[f"--allow_{flag}"] * bool(flag)]) == 0
+    assert "".join(allowed) == flag

@@ -117,10 +117,11 @@ def test_with_asyncio(db: rayft.Database) -> None:
     async def work() -> list[str]:
         async with await db.abranch() as trial:
             await trial.aquery("CREATE (:Item {price: 4})")
+            await trial.aupdate()
             await trial.areset()
             await trial.aquery("CREATE (:Item {price: 5})")
             changes = [row["change"] async for row in await trial.adiff()]
-            await trial.amerge()
+            await trial.amerge(state=(await trial.areview()).state)
         return changes
 
     assert (asyncio.run(work()), prices(db)) == (["created"], [1, 5])
@@ -179,6 +180,7 @@ def test_the_shell(
     for text, expected in {
         ":use neo": (3, ["neo4j", "neo4j@trial"]),
         "USE neo4j@": (6, ["`neo4j@trial`"]),
+        "UPDATE BRANCH tr": (2, ["`neo4j@trial`"]),
         "merge branch tr": (2, ["`neo4j@trial`"]),
         "SHOW BRANCHE": (7, ["BRANCHES"]),
     }.items():
