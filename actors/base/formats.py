@@ -72,6 +72,7 @@ __all__ = [
     "OLDEST_PEER_RELEASE",
     "SIGHTINGS",
     "ZONE_OFFSETS",
+    "ZONE_RULES",
     "appendable",
     "installed_version",
     "outdated_text",
@@ -116,6 +117,9 @@ SIGHTINGS = 11
 
 # From this format on, a branch can be updated, and a merge can name the state that was reviewed.
 BRANCH_REVIEWS = 12
+
+# From this format on, a migration of date-times begins by fixing its rules, and covers triggers.
+ZONE_RULES = 12
 
 
 def require(needed: int, in_force: int, what: str) -> None:

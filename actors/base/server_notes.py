@@ -32,6 +32,7 @@ class NoteKind(StrEnum):
     MEMORY = "memory"
     STANDBY = "standby"  # this standby lags behind its source, or cannot follow it
     STUCK = "stuck"  # background work, a gateway, an index or a function needs attention
+    PROGRESS = "progress"  # how far some background work is; nothing needs attention
     AUTHENTICATION = "authentication"  # the server asks for no password
 
 
@@ -50,6 +51,7 @@ _NO_OBSTACLES = (
     NoteKind.SLOW,
     NoteKind.STANDBY,
     NoteKind.STUCK,
+    NoteKind.PROGRESS,
     NoteKind.AUTHENTICATION,
 )
 # Release 0.3.0 reports notes as text without a kind, so the kind is inferred from how the text

@@ -363,7 +363,7 @@ def _problems(members: Iterable[Row], leader: int | None) -> Iterable[str]:
         elif row["role"] == "joining":
             yield f"{server} is joining"
         for note in notes_of_row(row):
-            if note.kind != NoteKind.AUTHENTICATION:
+            if note.kind not in (NoteKind.AUTHENTICATION, NoteKind.PROGRESS):
                 yield f"{server}: {note.text}"
 
 

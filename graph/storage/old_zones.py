@@ -6,52 +6,71 @@ To *restate* a value is to write it again, which stores the offset that it has i
 
 from __future__ import annotations
 
+import zlib
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
+from functools import cached_property
+from operator import is_not
 from typing import Any, NamedTuple
 
 import numpy as np
+import pytz  # type: ignore[import-untyped]
+from msgspec import msgpack, structs
 from neo4j.time import DateTime
 
 from rayft.graph.storage.base.distinct import distinct
-from rayft.graph.storage.base.value_codec import encode_value
+from rayft.graph.storage.base.value_codec import read_value, write_value
 from rayft.graph.storage.base.zone_codec import (
     RULELESS,
+    PresumedZone,
     UnknownZone,
+    Verbatim,
     ZoneRules,
     installed_rules,
     may_name_zones,
     old_zone_names,
     reading_by,
+    zone_by,
 )
 from rayft.graph.storage.capture.change_capture import restated_capture
+from rayft.graph.storage.cells.heap import Heap
 from rayft.graph.storage.cells.stored_values import ValuePage
 from rayft.graph.storage.cells.tagged_cells import OBJECT, TaggedCells
+from rayft.graph.storage.cells.temporal_cells import uncached_cells
+from rayft.graph.storage.index.range_building import doubt_steps
+from rayft.graph.storage.index.sorted_entries import NO_ENTRIES, Doubt
 from rayft.graph.storage.index_check import IndexCheck
-from rayft.graph.storage.schema import NODE
+from rayft.graph.storage.schema import NODE, Schema
 from rayft.graph.storage.store import Root
+from rayft.graph.storage.triggers import Backlog, Trigger, TriggerDefinition, Triggers
 from rayft.graph.storage.write_set import SetNodeProperty, SetRelationshipProperty, WriteSet
 from rayft.graph.storage.write_set_codec import decode, encode
 from rayft.graph.values.nested.float_lists import FloatLists
-from rayft.graph.values.temporal.values import zone_name
-from rayft.graph.values.temporal.vector import ZONE, TemporalType, TemporalVector
+from rayft.graph.values.temporal.values import time_of_ticks, zone_name
+from rayft.graph.values.temporal.vector import OFFSET, ZONE, TemporalType, TemporalVector
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = [
+    "FixedRules",
     "Restatement",
     "check_index",
-    "check_zoned_indexes",
+    "doubt_indexes",
+    "doubt_past_indexes",
     "has_objects",
     "has_old_values",
     "object_pages",
     "restate_by",
     "restated_change",
+    "restated_definition",
+    "restated_triggers",
     "restatement",
+    "settling_steps",
 ]
 
 _STEP_ROWS = 2_048  # drawn: 1..16
 # In a heap of embeddings, a page of equally long values of this size or more is not searched.
 _EMBEDDING_BYTES_MIN = 256
+_TIMELESS = frozenset((str, int, float))
 
 
 class Restatement(NamedTuple):
@@ -105,30 +124,124 @@ def _zones_in(value: Any) -> Iterator[Any]:
         yield value.tzinfo
     elif type(value) in (list, tuple, dict):
         members = value.values() if type(value) is dict else value
-        if not {str, int, float}.issuperset(map(type, members)):
+        if not _TIMELESS.issuperset(map(type, members)):
             for member in members:
                 yield from _zones_in(member)
 
 
+class FixedRules:
+    """The rules by which a graph's old values are read, whatever rules are installed."""
+
+    def __init__(self, rules: ZoneRules) -> None:
+        self.rules = rules
+
+    @staticmethod
+    def installed() -> FixedRules:
+        return FixedRules(installed_rules(pytz.all_timezones))
+
+    @staticmethod
+    def unpack(data: bytes) -> FixedRules:
+        """The inverse of ``packed``."""
+        files = msgpack.decode(zlib.decompress(data), type=list[tuple[bytes, list[str]]])
+        return FixedRules({name: file for file, names in files for name in names})
+
+    @cached_property
+    def packed(self) -> bytes:
+        """The rules in a compact form: about 100 kB for all zones."""
+        names: dict[bytes, list[str]] = {}
+        for name, file in self.rules.items():
+            names.setdefault(file, []).append(name)
+        return zlib.compress(msgpack.encode(list(names.items())))
+
+    @cached_property
+    def differing(self) -> ZoneRules:
+        """Those of the rules that are not the installed ones."""
+        installed = installed_rules(self.rules)
+        return {name: file for name, file in self.rules.items() if installed.get(name) != file}
+
+
 def restate_by(root: Root, rules: ZoneRules) -> None:
-    """Give the old values in the blocks of ``root`` the offsets that ``rules`` have for them."""
-    if installed_rules(rules) == rules:
+    """Give the old values of ``root`` in the zones of ``rules`` the offsets that these have.
+
+    The indexes keep their keys, which are probably from these very rules, and are doubted. The cost
+    is high, so pass only rules that are not installed.
+    """
+    if not rules:
         return
+    root.changes = root.changes.with_zone_rules(rules)
     stored = root.fork()
+    keys = set()
+    root.schema = Schema()
+    try:
+        for step in _restating_steps(stored, rules):
+            root.apply(WriteSet([step], is_checked=True))
+            keys.add(step.key)
+    finally:
+        root.schema = stored.schema
+    names = [one.info.name for one in root.schema.ordered if keys.intersection(one.info.top_keys)]
+    root.ranges = {**root.ranges, **{name: root.ranges[name].doubted(Doubt()) for name in names}}
+
+
+def _restating_steps(
+    root: Root, rules: ZoneRules
+) -> Iterator[SetNodeProperty | SetRelationshipProperty]:
     for of_nodes in (True, False):
-        scan = stored.scan_nodes if of_nodes else stored.scan_relationships
+        table = root.node_columns if of_nodes else root.relationship_columns
+        concerned = {id(one.heap) for one in table.heap_owners() if _may_have(one, rules)}
+        scan = root.scan_nodes if of_nodes else root.scan_relationships
         setting = SetNodeProperty if of_nodes else SetRelationshipProperty
-        start: int | None = 0
+        start = 0 if concerned else None
         while start is not None:
             ids, start = scan(None, start, _STEP_ROWS)
-            for key, owner, holders, numbers in _objects(stored, ids, of_nodes):
-                with reading_by(rules):
-                    meant = owner.heap.peek(numbers)
-                pairs = zip(meant, owner.heap.peek(numbers), strict=True)
-                rows = np.flatnonzero([encode_value(a) != encode_value(b) for a, b in pairs])
-                if len(rows):
-                    step = setting(holders[rows], key, Vector.from_values(meant[rows].tolist()))
-                    root.apply(WriteSet([step], is_checked=True))
+            for key, owner, holders, numbers in _objects(root, ids, of_nodes):
+                if len(numbers) and id(owner.heap) in concerned:
+                    rows, values = _misread(owner.heap, numbers, rules)
+                    if len(rows):
+                        yield setting(holders[rows], key, values)
+
+
+def _may_have(owner: TaggedCells, rules: ZoneRules) -> bool:
+    """Whether a heap may have old values in the zones of ``rules``."""
+    if not owner.counts[OBJECT]:
+        return False
+    if owner.heap.count > max(owner.heap.parts()[1], 1):  # some of its values are in memory
+        return True
+    return any(old_zone_names(page.block.read()) & rules.keys() for page in _pages([owner]))
+
+
+def _misread(heap: Heap, numbers: IntArray, rules: ZoneRules) -> tuple[IntArray, Vector]:
+    """Find the values that may have other offsets by ``rules``. Returns their rows and them."""
+    if numbers.max() < heap.parts()[1] and (read := uncached_cells(heap, numbers)) is not None:
+        with reading_by(rules):
+            meant = uncached_cells(heap, numbers)
+        assert meant is not None
+        rows = np.flatnonzero(meant.cells[:, OFFSET] != read.cells[:, OFFSET])
+        return rows, meant.take(rows)
+    with reading_by(Verbatim.AS_STORED):
+        values = heap.peek(numbers).tolist()
+    restated = [_by_rules(value, rules) for value in values]
+    rows = np.flatnonzero(list(map(is_not, restated, values)))
+    return rows, Vector.from_values([restated[row] for row in rows.tolist()])
+
+
+def _by_rules(value: Any, rules: ZoneRules) -> Any:
+    """Correct the presumed offsets in a value. Returns the same object if it has none."""
+    if isinstance(value, DateTime):
+        zone = value.tzinfo
+        if not isinstance(zone, PresumedZone) or zone.key not in rules:
+            return value
+        ticks = value.time().ticks
+        meant = zone_by(rules, zone.key, value.to_ordinal(), ticks)
+        return DateTime.combine(value.date(), time_of_ticks(ticks, meant))
+    if type(value) not in (list, dict):
+        return value
+    members = value.values() if type(value) is dict else value
+    if _TIMELESS.issuperset(map(type, members)):
+        return value
+    restated = [_by_rules(member, rules) for member in members]
+    if not any(map(is_not, restated, members)):
+        return value
+    return dict(zip(value, restated, strict=True)) if type(value) is dict else restated
 
 
 def _objects(
@@ -156,6 +269,46 @@ def restated_change(record: bytes, rules: ZoneRules) -> bytes:
     with reading_by(rules):
         write_set = decode(record)
         return encode(replace(write_set, capture=restated_capture(write_set.capture)))
+
+
+def restated_triggers(triggers: Triggers, rules: ZoneRules) -> Triggers:
+    """Restate the parameters and the waiting runs of triggers. Only ``rules`` decide the result."""
+    return Triggers({name: _restated_trigger(one, rules) for name, one in triggers.by_name.items()})
+
+
+def _restated_trigger(trigger: Trigger, rules: ZoneRules) -> Trigger:
+    backlog = Backlog()
+    for page in trigger.backlog.pages:
+        for firing in page:
+            events = _restated_values(firing.events, rules)
+            backlog = backlog.with_last(structs.replace(firing, events=events))
+    if backlog.size_bytes == trigger.backlog.size_bytes:  # an offset would have added bytes
+        backlog = trigger.backlog
+    definition = restated_definition(trigger.definition, rules)
+    return structs.replace(trigger, definition=definition, backlog=backlog)
+
+
+def restated_definition(definition: TriggerDefinition, rules: ZoneRules) -> TriggerDefinition:
+    """Restate the parameters of a trigger."""
+    parameters = tuple(_restated_values(data, rules) for data in definition.parameters)
+    return structs.replace(definition, parameters=parameters)
+
+
+def _restated_values(data: bytes, rules: ZoneRules) -> bytes:
+    """Restate encoded values that lie end to end."""
+    if not old_zone_names(data):
+        return data
+    out = bytearray()
+    start = 0
+    with reading_by(Verbatim.AS_STORED):
+        while start < len(data):
+            value, end = read_value(data, start)
+            if (restated := _by_rules(value, rules)) is value:
+                out += data[start:end]
+            else:
+                write_value(out, restated)
+            start = end
+    return bytes(out)
 
 
 # searching
@@ -198,16 +351,37 @@ def has_old_values(root: Root) -> bool:
     return any(old_zone_names(page.block.read()) for page in object_pages(root))
 
 
-def check_zoned_indexes(root: Root) -> None:
-    """Check the indexes on stored date-times, whose keys may come from other rules.
-
-    A wrong index is built again before its next use. Raises ``CorruptionError``.
-    """
+def _zoned_indexes(root: Root) -> Iterator[str]:
+    """The indexes on stored date-times, whose keys may come from other rules."""
     for index in root.schema.ordered:
         info = index.info
         owners = [one for key in info.top_keys for one in _owners(root, key, info.entity == NODE)]
-        if any(may_name_zones(page.block.read()) for page in _pages(owners)):
-            check_index(root, info.name)
+        is_empty = root.ranges[info.name] is NO_ENTRIES
+        if not is_empty and any(may_name_zones(page.block.read()) for page in _pages(owners)):
+            yield info.name
+
+
+def doubt_indexes(root: Root) -> None:
+    """Have the indexes on stored date-times checked at their next use, here or in a related root.
+
+    Raises ``CorruptionError``.
+    """
+    for name in _zoned_indexes(root):
+        root.ranges[name].lineage.doubt = Doubt()
+
+
+def doubt_past_indexes(root: Root, doubts: dict[str, Doubt]) -> None:
+    """Like ``doubt_indexes``, for this root alone. Equal roots share ``doubts``, and so a check."""
+    doubted = [name for name, entries in root.ranges.items() if entries.lineage.doubt is not None]
+    for name in {*doubted, *_zoned_indexes(root)}:
+        entries = root.ranges[name].doubted(doubts.setdefault(name, Doubt()))
+        root.ranges = {**root.ranges, name: entries}
+
+
+def settling_steps(root: Root) -> Iterator[None]:
+    """Check the doubted indexes of an unchanging root in short steps."""
+    for index in root.schema.ordered:
+        yield from doubt_steps(root, index, root.ranges[index.info.name])
 
 
 def check_index(root: Root, name: str) -> None:

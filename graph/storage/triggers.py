@@ -19,6 +19,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from rayft.graph.errors import ConflictError, CorruptionError, ErrorText
+from rayft.graph.storage.base.zone_codec import old_zone_names
 
 __all__ = [
     "NO_TRIGGERS",
@@ -219,8 +220,12 @@ class Triggers:
         """Return a copy in which unchanged triggers have their backlogs from ``earlier``."""
         by_name = dict(self.by_name)
         for name, then in earlier.by_name.items():
-            now = by_name.get(name)
-            if now and now.definition == replace(then.definition, owner=now.definition.owner):
+            if (now := by_name.get(name)) is None:
+                continue
+            definition = replace(then.definition, owner=now.definition.owner)
+            if any(map(old_zone_names, definition.parameters)):  # they have got offsets since
+                definition = replace(definition, parameters=now.definition.parameters)
+            if now.definition == definition:
                 by_name[name] = replace(now, backlog=then.backlog)
         return Triggers(by_name)
 

@@ -244,11 +244,19 @@ class ServerDatabase:
         """The graph with all writes so far. Its first use opens or creates the graph."""
         root = open_graph(self.record, self._stored(), self._borrow_index)
         if self.record.number in self._databases.unmigrated:
-            old_zones.check_zoned_indexes(root)
+            old_zones.doubt_indexes(root)
+            if (fixed := self._databases.fixed_rules.get(self.record.number)) is not None:
+                old_zones.restate_by(root, fixed.differing)
         self._databases.open[self] = None
         self._opened_ids = _used_ids(root)
         self._databases.note_backlog(self, root)
         return root
+
+    @property
+    def old_zone_rules(self) -> Mapping[str, bytes]:
+        """The rules for date-times that wait for their offsets, if they have been fixed."""
+        fixed = self._databases.fixed_rules.get(self.record.number)
+        return {} if fixed is None else fixed.rules
 
     def _stored(self) -> StoredRoot | None:
         """The graph to open; None for an empty one."""
@@ -380,6 +388,7 @@ class ServerDatabase:
         self._databases.open.pop(self, None)
         self._databases.backlogged.pop(self, None)
         self._databases.unmigrated.pop(self.record.number, None)
+        self._databases.fixed_rules.pop(self.record.number, None)
         self._databases.unsaved[self.record.number] = None
         if self.base is not None:
             self.base.drop()
@@ -652,6 +661,11 @@ class Databases:
         return found if isinstance(found, ServerDatabase) else self.system
 
     @property
+    def fixed_rules(self) -> dict[int, old_zones.FixedRules]:
+        """The rules for the old date-times of those ``unmigrated`` graphs that have got them."""
+        return self.pasts.fixed_rules
+
+    @property
     def dropped_count(self) -> int:
         """A counter that rises whenever a database or a part of its history is discarded."""
         return self._dropped_count + self.pasts.shelf.removed_count + self.restored_count
@@ -723,6 +737,23 @@ class Databases:
             for one in filter(None, (database, database.base)):
                 self.unmigrated.setdefault(one.record.number, set())
             self.pasts.note_old_zones(database.record.number, UNMIGRATED, {})
+
+    def note_copied(self, database: ServerDatabase, source: int, index: int | None) -> None:
+        """Have a graph migrated that is a copy of old date-times, by the rules of their source.
+
+        The source is the number of a database, and ``index`` that of its past state, if any.
+        """
+        past = self.pasts.get(source)
+        is_old = past is not None and index is not None and past.has_old_zones(index)
+        if not is_old and source not in self.unmigrated:
+            return
+        fixed = self.fixed_rules.get(source)
+        if past is not None and past.zone_rules and (fixed or source not in self.unmigrated):
+            fixed = old_zones.FixedRules({**(fixed.rules if fixed else {}), **past.zone_rules})
+        self.note_unmigrated([database])
+        if fixed is not None:
+            for one in filter(None, (database, database.base)):
+                self.fixed_rules[one.record.number] = fixed
 
     def note_backlog(self, database: ServerDatabase, root: Root) -> None:
         """Record whether triggers have a backlog, so that a new leader need not open each graph."""
@@ -872,10 +903,8 @@ class Databases:
                     self._fork(database, origin())
                 except DamageError:
                     self.suspend(database)
-                past = None if record.parent is None else self.pasts.get(record.parent)
-                is_old = past is not None and change.as_of and past.has_old_zones(change.as_of)
-                if is_old or record.parent in self.unmigrated:
-                    self.note_unmigrated([database])
+                if record.parent is not None:
+                    self.note_copied(database, record.parent, change.as_of or None)
             # Keep the current graph fields: a write may have changed them since the leader decided
             # this change.
             now = database.record

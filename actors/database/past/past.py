@@ -43,6 +43,7 @@ from rayft.actors.database.storage.roots import StoredRoot
 from rayft.graph.storage import ttl
 from rayft.graph.storage.base.zone_codec import Verbatim, reading_by
 from rayft.graph.storage.cdc.change_log import ChangeLog
+from rayft.graph.storage.index.sorted_entries import Doubt
 from rayft.graph.storage.projections import ProjectionCatalog
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.triggers import NO_TRIGGERS, Fail
@@ -155,6 +156,8 @@ class Past:
         # ``zone_rules`` (``state_machine/zone_migration.py``).
         self.old_until: int | None = None
         self.zone_rules: dict[str, bytes] = {}
+        # The checks of the indexes in such states, by the log index at which their period starts.
+        self.doubts: dict[int, dict[str, Doubt]] = {}
         self.stopwatch = Stopwatch()  # this server's measure of the time since ``aged_ms``
         self.sizes: dict[int, int] = {}  # each period's bytes, keyed by its serial (``space.py``)
         self.measured = b""  # the ``stored_name`` at which ``sizes`` was measured
@@ -262,6 +265,7 @@ class Past:
         if not self.has_old_zones(self.periods[0].start.log_index):
             self.old_until = None
             self.zone_rules = {}
+            self.doubts = {}
         self.clock_steps = tuple(s for s in self.clock_steps if s.log_index >= oldest.log_index)
         self.stays = tuple(s for s in self.stays if s.last + s.shift >= self.oldest.log_index)
 

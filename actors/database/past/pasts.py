@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from itertools import islice
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from rayft.actors.database.databases.directory import DatabaseRecord
 from rayft.actors.database.databases.positions import PastPosition
@@ -16,6 +16,9 @@ from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.roots import Roots
 from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.storage.store import Root
+
+if TYPE_CHECKING:
+    from rayft.graph.storage.old_zones import FixedRules
 
 __all__ = ["Pasts"]
 
@@ -33,6 +36,8 @@ class Pasts:
         self.shelf = Shelf()
         self.damaged: set[int] = set()  # the databases whose histories could not be loaded
         self.lost: set[int] = set()  # the databases whose damaged histories were given up
+        # The rules of the graphs whose date-times wait for their offsets, and of their histories.
+        self.fixed_rules: dict[int, FixedRules] = {}
         self._by_number: dict[int, Past] = {}
         self._unsaved: dict[Past, None] = {}  # an ordered set
         # The LRU cache of rebuilt states, newest last. A value says whether the state was used
@@ -85,6 +90,7 @@ class Pasts:
         if (past := self.to_change(number)) is not None:
             past.old_until = until
             past.zone_rules = {**rules, **past.zone_rules}
+            past.doubts = {}
             self._built = {state: used for state, used in self._built.items() if state.past != past}
 
     def note_clock_step(self, time_ms: int, step_ms: int) -> None:
@@ -143,7 +149,16 @@ class Pasts:
         assert root is not None, "a period has its root until it is forgotten"
         journal = past.journal_of(period)
         return Recipe(
-            past, position, root, start, journal, end or past.latest, present, period.shift
+            past,
+            position,
+            root,
+            start,
+            journal,
+            end or past.latest,
+            present,
+            period.shift,
+            self.fixed_rules.get(past.number),
+            is_retained=start is period.start,
         )
 
     def root_at(self, record: DatabaseRecord, index: int, present: Root) -> Root:

@@ -21,7 +21,7 @@ from rayft.actors.database.storage.roots import StoredRoot, opened
 from rayft.bolt import status as codes
 from rayft.graph.branches.sharing import index_from
 from rayft.graph.errors import GraphError
-from rayft.graph.storage.base.zone_codec import reading_by
+from rayft.graph.storage.base.zone_codec import ZoneRules, reading_by
 from rayft.graph.storage.store import Root
 
 if TYPE_CHECKING:
@@ -65,6 +65,8 @@ class Recipe(Struct, frozen=True):
     end: Mark  # the start of the state that follows the journal's last state
     present: Root  # the committed graph
     shift: int  # the offset of the journal's log indexes
+    fixed_rules: old_zones.FixedRules | None  # while the database waits for its migration
+    is_retained: bool  # whether ``root`` is that of the period, and not of a state that was built
 
     def build(self, check: Callable[[], None] = lambda: None) -> PastState:
         """Replay the journal up to the position. ``check`` is called often, and may raise."""
@@ -73,10 +75,12 @@ class Recipe(Struct, frozen=True):
         root = opened(self.root, partial(index_from, self.present)).fork()
         root.database = self.present.database
         start, end = self.start, self.end
-        rules = self.past.zone_rules
+        rules: ZoneRules = {}
         if is_old := self.past.has_old_zones(start.log_index):
-            old_zones.restate_by(root, rules)
-            old_zones.check_zoned_indexes(root)
+            rules = self._differing_rules()
+            if self.is_retained:
+                old_zones.restate_by(root, rules)
+                old_zones.doubt_past_indexes(root, self.past.doubts.setdefault(start.log_index, {}))
         for mark, record in records(journal_in(self.journal), self.shift):
             if not self.position.includes(*mark[:2]):
                 end = mark
@@ -91,6 +95,13 @@ class Recipe(Struct, frozen=True):
                     root.apply(write_set)
                 start = mark
         return PastState(self.past, root, start, end)
+
+    def _differing_rules(self) -> ZoneRules:
+        """The rules for old date-times, where they are not the installed ones."""
+        own = self.past.zone_rules
+        fixed = self.fixed_rules.differing if self.fixed_rules else {}
+        others = {name: file for name, file in fixed.items() if name not in own}
+        return {**others, **old_zones.FixedRules(own).differing}
 
 
 class RetentionWindow(NamedTuple):

@@ -186,7 +186,7 @@ class CommandQueue:
             self._databases, self._writer, self._replica.take_lead
         )
         version = self._replica.version
-        has_advanced = self.migration.step(self._runtime.clock())
+        has_advanced = self.migration.step(self._runtime.clock(), self._replica.format)
         if self._replica.version != version:
             self._proposed = self._replica.version
         return has_advanced

@@ -82,6 +82,7 @@ __all__ = [
     "TransactionId",
     "Transactions",
     "UsersChanged",
+    "ZoneRulesFixed",
     "ZonesMigrated",
     "ZonesRestated",
     "class_of",
@@ -117,6 +118,8 @@ _TRANSACTIONS = tuple(
 )
 # The format that introduced each kind of entry, if it is newer than ``formats.OLDEST_PEER``.
 FIRST_FORMATS: dict[int, int] = {
+    46: formats.ZONE_RULES,
+    47: formats.ZONE_RULES,
     50: formats.BRANCH_REVIEWS,
 }
 _HEAD = struct.Struct("<BB")
@@ -340,6 +343,13 @@ class LogArchived(Struct, frozen=True):
     time_ms: int  # when the entry at ``index`` was proposed, in milliseconds since 1970
 
 
+class ZoneRulesFixed(Struct, frozen=True):
+    """The log command that says by which rules some graphs' old date-times are read."""
+
+    graphs: tuple[int, ...]
+    rules: bytes  # ``FixedRules.packed``
+
+
 class ZonesRestated(Struct, frozen=True):
     """The log command that gives date-times the leader's offsets (``zone_migration.py``)."""
 
@@ -352,6 +362,7 @@ class ZonesMigrated(Struct, frozen=True):
 
     rules: dict[str, bytes]  # for their pasts and their captured changes
     graphs: tuple[int, ...]
+    with_triggers: bool = False  # whether the rules restate their triggers, too
 
 
 Command = (
@@ -377,6 +388,7 @@ Command = (
     | RestorePart
     | RestoreEnded
     | RestoreDropped
+    | ZoneRulesFixed
     | ZonesRestated
     | ZonesMigrated
 )
@@ -441,6 +453,7 @@ _WRITE_SETS = _PayloadField(
     lambda parts: b"".join([_COUNT.pack(len(part)) + part for part in parts]),
     lambda data: _parts_from(bytes(data), 0),
 )
+_MIGRATED = {"rules": _packed(dict[str, bytes]), "graphs": _packed(tuple[int, ...])}
 _ENDED = {"restore": _RESTORE, "size": _U64, "transaction": _WHO}
 
 # Maps each entry kind to its command class and its fields in order. If a class has several kinds,
@@ -471,7 +484,9 @@ _LAYOUTS: dict[int, tuple[Any, dict[str, _PayloadField]]] = {
     42: (MoveAdvanced, {"transit": _packed(Transit), "manifest": _packed(MoveManifest)}),
     43: (JobsChanged, {"transaction": _WHO, "change": _json(JobsChange)}),
     44: (ZonesRestated, {"graph": _packed(int), "write_set": _BYTES}),
-    45: (ZonesMigrated, {"rules": _packed(dict[str, bytes]), "graphs": _packed(tuple[int, ...])}),
+    45: (ZonesMigrated, _MIGRATED),
+    46: (ZoneRulesFixed, {"graphs": _packed(tuple[int, ...]), "rules": _BYTES}),
+    47: (ZonesMigrated, {**_MIGRATED, "with_triggers": _packed(bool)}),
     50: (BranchUpdated, {"renewal": _RENEWAL, "write_sets": _WRITE_SETS}),
 }
 

@@ -18,7 +18,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from functools import partial
 from itertools import repeat
 from typing import TYPE_CHECKING, Any
@@ -79,6 +79,7 @@ from rayft.actors.database.state_machine.log_commands import (
     TransactionId,
     Transactions,
     UsersChanged,
+    ZoneRulesFixed,
     ZonesMigrated,
     ZonesRestated,
 )
@@ -93,6 +94,7 @@ from rayft.actors.raft.ready import Role, SoftState
 from rayft.graph.branches.sharing import index_from, unfilled_index
 from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.storage import ttl
+from rayft.graph.storage.base.zone_codec import marking_old_values
 from rayft.graph.storage.cdc.change_log import ChangeLog, LogSettings
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.writes.packed_changes import decode_logged
@@ -364,7 +366,10 @@ class Replica:
         self._applying = (database.record.number,)
         if not database.is_suspended:
             try:
-                apply_logged(database.head, write_sets)
+                root = database.head
+                is_old = self.format < formats.ZONE_OFFSETS
+                with marking_old_values() if is_old else nullcontext():
+                    apply_logged(root, write_sets)
                 self._show_head(database)
                 return
             except DamageError:
@@ -414,8 +419,15 @@ class Replica:
             if command.branches is not None:
                 self._restore_branches(self._numbered(command.database), command.branches)
             is_image = bool(self.restore_parts.parts)
-            zone_entries.note_arrival(self.databases, self._numbered(command.database), is_image)
+            zone_entries.note_arrival(
+                self.databases,
+                self._numbered(command.database),
+                is_image=is_image,
+                is_checked=ours and not command.capture,
+            )
             self.restore_parts.clear()
+        elif isinstance(command, ZoneRulesFixed):
+            self._fix_zone_rules(command, ours=ours)
         elif isinstance(command, ZonesRestated | ZonesMigrated):
             self._migrate_zones(command, ours=ours)
         elif isinstance(command, JobsChanged | StandbyReported | LogArchived):
@@ -475,6 +487,14 @@ class Replica:
             self.databases.note_unmigrated([branch])
         self._begin_past(branch.record.number)
 
+    def _fix_zone_rules(self, command: ZoneRulesFixed, *, ours: bool) -> None:
+        for database in zone_entries.fix_rules(self.databases, command):
+            number = database.record.number
+            if not ours:  # the leader has these rules installed
+                with self._unless_damaged(self._numbered(max(number, ~number))):
+                    if zone_entries.read_by_fixed_rules(self.databases, database) and number >= 0:
+                        self._show_head(database)
+
     def _migrate_zones(self, command: ZonesRestated | ZonesMigrated, *, ours: bool) -> None:
         self.databases.restated_count += isinstance(command, ZonesRestated)
         numbers = [command.graph] if isinstance(command, ZonesRestated) else command.graphs
@@ -487,7 +507,7 @@ class Replica:
                     if self.pasts.get(number) is not None:
                         self.migrated_past_index = self.applied_index
                     if command.rules and not is_applied:
-                        database.head.changes = database.head.changes.with_zone_rules(command.rules)
+                        zone_entries.give_rules(database.head, command)
                         self._show_head(database)
                     continue
                 if not is_applied:
@@ -618,8 +638,7 @@ class Replica:
                     database.head = _adopted(root, database)
                     self._show_head(database)
             if (past := self.pasts.to_change(change.reset[0])) is not None:
-                if past.has_old_zones(change.reset[1]):
-                    self.databases.note_unmigrated([database])
+                self.databases.note_copied(database, *change.reset)
                 past.retain(
                     index, self._time_ms, database.view(), with_triggers=self.past_has_triggers
                 )
@@ -723,7 +742,7 @@ class Replica:
                 else:
                     past.arrive(source, manifest.index, index)
                     past.retain(index, self._time_ms, database.view(), with_triggers=True)
-        zone_entries.note_arrival(databases, family[0], is_image=False)
+        zone_entries.note_arrival(databases, family[0])
 
     # ----------------------------------------------------------------- leading
 
@@ -883,6 +902,8 @@ class Replica:
             first["suspended"] = sorted(self.databases.suspended)
         if self.databases.unmigrated:
             first["unmigrated"] = sorted(self.databases.unmigrated)
+        if self.databases.fixed_rules and self.format >= formats.ZONE_RULES:
+            first["zone_rules"] = zone_entries.stored_rules(self.databases)
         if self.pasts.lost:
             first["lost_pasts"] = sorted(self.pasts.lost)
         # Copy the keys, because a reading thread may open a graph meanwhile.
@@ -916,6 +937,9 @@ class Replica:
         self.pasts.restore(self.databases.directory, lost)
         unmigrated = meta.databases[0].get("unmigrated", ()) if meta.databases else ()
         self.databases.unmigrated = {number: set() for number in unmigrated}
+        self.databases.fixed_rules.clear()
+        if meta.databases and (stored_rules := meta.databases[0].get("zone_rules")):
+            zone_entries.load_rules(self.databases, stored_rules)
         if meta.log_format < formats.ZONE_OFFSETS:
             self.databases.note_unmigrated(self.databases)
         self._fragments.clear()

@@ -210,6 +210,8 @@ class StateMachine:
             own.append(ServerNote(NoteKind.MEMORY, text))
         own += self.jobs.notes()
         own += _stuck_notes(self.stuck())
+        if (migration := self.commands.migration) is not None and (text := migration.progress()):
+            own.append(ServerNote(NoteKind.PROGRESS, text))
         reported = self.reported_problems()
         for peer, (at, notes) in list(self._peer_findings.items()):
             if notes and self._clock() - at < UNHEALTHY_SECONDS:

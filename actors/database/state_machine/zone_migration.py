@@ -1,10 +1,12 @@
 """The leader's part in giving offsets to the date-times that releases up to 0.9.0 have stored.
 
-Until then, each server reads such values by its own rules. The leader goes through each graph in
-``Databases.unmigrated``, and logs its date-times with named zones as it reads them, a few thousand
-in an entry. That changes nothing in the leader's graph, so it needs no locks, meets no conflict,
-fires no trigger and is not captured. A graph's last entry has the rules by which its past and its
-captured changes are read from then on. A new leader begins the unfinished graph again.
+The first entry fixes the rules: those of the leader, for all zones, so that no graph need be read
+for it. From then on, every server reads old values by these rules, whichever it has installed. The
+leader then goes through each graph in ``Databases.unmigrated``, and logs its date-times with named
+zones as it reads them, a few thousand in an entry. That changes nothing in the leader's graph, so
+it needs no locks, meets no conflict, fires no trigger and is not captured. A graph's last entry has
+the rules by which its past and its captured changes are read from then on. A new leader begins the
+unfinished graph again.
 """
 
 from __future__ import annotations
@@ -12,19 +14,32 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from itertools import islice
 
+from rayft.actors.base import formats
 from rayft.actors.base.confinement import MACHINE, any_thread, confined_to
 from rayft.actors.base.logs import log
 from rayft.actors.database.execution.database import Databases, ServerDatabase
 from rayft.actors.database.past.journal import journal_in
 from rayft.actors.database.state_machine.commit.writer import Writer
-from rayft.actors.database.state_machine.log_commands import ZonesMigrated, ZonesRestated, encode
+from rayft.actors.database.state_machine.log_commands import (
+    ZoneRulesFixed,
+    ZonesMigrated,
+    ZonesRestated,
+    encode,
+)
+from rayft.actors.database.state_machine.zone_entries import give_rules
 from rayft.actors.database.storage.roots import opened
 from rayft.graph.branches.sharing import unfilled_index
 from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.storage import write_set_codec
 from rayft.graph.storage.base.zone_codec import installed_rules, old_zone_names
 from rayft.graph.storage.cdc.change_log import ChangeLog
-from rayft.graph.storage.old_zones import has_objects, object_pages, restatement
+from rayft.graph.storage.old_zones import (
+    FixedRules,
+    has_objects,
+    object_pages,
+    restatement,
+    settling_steps,
+)
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 
@@ -52,6 +67,9 @@ class ZoneMigration:
         self._database: ServerDatabase | None = None  # the graph whose ``_steps`` are under way
         self._steps: Iterator[bool] = iter(())
         self._exchanged_version = 0
+        self._format = 0  # of the log
+        self._done_ids = 0  # how many ids of ``_database`` have been gone through
+        self._all_ids = 0
         self._retry_at: dict[int, float] = {}
         self._troubles: dict[int, str] = {}
 
@@ -61,11 +79,24 @@ class ZoneMigration:
         waiting = self._databases.unmigrated
         return [text for number, text in list(self._troubles.items()) if number in waiting]
 
-    def step(self, now: float) -> bool:
+    @any_thread
+    def progress(self) -> str:
+        """Say how far the migration is; empty if no graph with date-times is being migrated."""
+        if (database := self._database) is None:
+            return ""
+        percent = min(100 * self._done_ids // max(self._all_ids, 1), 99)
+        text = f"the date-times of an earlier release in {database.name} are {percent} % migrated"
+        waiting = sum(number >= 0 for number in list(self._databases.unmigrated))
+        return f"{text} (databases and branches to go: {waiting})"
+
+    def step(self, now: float, log_format: int) -> bool:
         """Propose at most one entry, and return whether anything was done.
 
         All commands that were proposed before must be settled.
         """
+        self._format = log_format
+        if log_format >= formats.ZONE_RULES and self._fix_rules():
+            return True
         database = self._database
         if database is None:
             return self._begin(now)
@@ -87,6 +118,15 @@ class ZoneMigration:
         self._database = None
         return True
 
+    def _fix_rules(self) -> bool:
+        """Propose the installed rules for the graphs that have none, if there are any."""
+        waiting, fixed = self._databases.unmigrated, self._databases.fixed_rules
+        if len(fixed) >= len(waiting):
+            return False
+        graphs = tuple(sorted(waiting.keys() - fixed.keys()))
+        self._writer.propose(encode(ZoneRulesFixed(graphs, FixedRules.installed().packed)))
+        return True
+
     def _is_ready(self, database: ServerDatabase, now: float) -> bool:
         number = database.record.number
         owner = self._databases.get(max(number, ~number))
@@ -104,6 +144,7 @@ class ZoneMigration:
         plain = []
         for database in islice((d for d in waiting if self._is_ready(d, now)), _GRAPHS_AT_ONCE):
             if self._may_have_date_times(database):
+                self._done_ids = 0
                 self._database = database
                 self._exchanged_version = database.exchanged_version
                 self._steps = self._migrate(database)
@@ -118,13 +159,19 @@ class ZoneMigration:
             root = database.recent_root()
         except CorruptionError:
             return True
-        return has_objects(root) or bool(root.changes.size or database.record.past_seconds)
+        has_history = root.changes.size or database.record.past_seconds
+        return has_objects(root) or bool(has_history or root.triggers.by_name)
 
     def _migrate(self, database: ServerDatabase) -> Iterator[bool]:
         """Take one step for each item, which says whether the step could be taken."""
+        node_ids = database.head.next_node_id
+        self._all_ids = node_ids + database.head.next_relationship_id
+        for _ in settling_steps(database.head.fork()):
+            yield True
         for of_nodes in (True, False):
             start: int | None = 0
             while start is not None:
+                self._done_ids = start if of_nodes else node_ids + start
                 step = restatement(database.head, start, of_nodes=of_nodes)
                 write_set = step.write_set
                 if unknown := step.unknown_zones:
@@ -133,16 +180,20 @@ class ZoneMigration:
                 yield not write_set.steps or self._propose(database, write_set)
                 if not write_set.steps or self._databases.restated_count > applied_count:
                     start = step.next_id
+        self._done_ids = self._all_ids
         names: set[str] = set()
         for data in self._history(database):
             names |= old_zone_names(data)
             yield True
         rules = installed_rules(names)
+        if (fixed := self._databases.fixed_rules.get(database.record.number)) is not None:
+            rules |= {name: fixed.rules[name] for name in sorted(names) if name in fixed.rules}
+        with_triggers = bool(rules) and self._format >= formats.ZONE_RULES
+        migrated = ZonesMigrated(rules, (database.record.number,), with_triggers)
         if rules:
             root = database.head.fork()
-            root.changes = root.changes.with_zone_rules(rules)
+            give_rules(root, migrated)
             self._set_head(database, root)
-        migrated = ZonesMigrated(rules, (database.record.number,))
         self._writer.propose(encode(migrated), written=[database] if rules else [])
         log.info("date-times have their offsets", database=database.name)
 
@@ -173,15 +224,19 @@ class ZoneMigration:
         self._databases.exchange_count += 1
 
     def _history(self, database: ServerDatabase) -> Iterator[bytes | memoryview]:
-        """Yield the encoded values of a graph's captured changes and of its past, in pieces."""
+        """Yield the encoded values of a graph's captured changes, triggers and past."""
         yield from _pieces(database.head.changes)
+        yield from database.head.triggers.parts()
         if (past := self._databases.pasts.get(database.record.number)) is None:
             return
         seen: set[bytes] = set()
         for period in past.periods:
             yield from _pieces(journal_in(past.journal_of(period)))
-            stored = past.roots_of(period)[0]
-            for page in () if stored is None else object_pages(opened(stored, unfilled_index)):
+            if (stored := past.roots_of(period)[0]) is None:
+                continue
+            root = opened(stored, unfilled_index)
+            yield from root.triggers.parts()
+            for page in object_pages(root):
                 if page.block.name not in seen:
                     seen.add(page.block.name)
                     yield page.block.read()

@@ -39,7 +39,7 @@ from rayft.actors.tools.backup.files import BackupRefused
 from rayft.actors.tools.backup.saved import SavedBackup
 from rayft.actors.tools.backup.scratch import Scratch
 from rayft.graph.errors import CorruptionError, GraphError
-from rayft.graph.storage.old_zones import check_zoned_indexes, has_old_values
+from rayft.graph.storage.old_zones import doubt_indexes, has_old_values
 from rayft.graph.storage.store import Root
 
 __all__ = ["ReplayedBackup"]
@@ -84,7 +84,7 @@ class ReplayedBackup(Replica):
         listed = sorted((one for one in records if one.number >= 0), key=lambda one: one.number)
         self.databases.restore(directory.with_records(listed), roots, suspended=lacking)
         for root in filter(has_old_values, roots.values()):
-            check_zoned_indexes(root)
+            doubt_indexes(root)
         scratch.graphs = {}
         if manifest:
             self.users = decode_access(manifest.access)

@@ -42,10 +42,12 @@ from rayft.actors.tools.transfer.id_table import NOWHERE
 from rayft.actors.tools.transfer.typed_lists import list_text
 from rayft.actors.tools.transfer.typed_text import DEFAULT_READING, parse_scalar, type_of
 from rayft.graph.cypher.syntax.literals import quoted_name
+from rayft.graph.errors import GraphError
 from rayft.graph.library.procedures.bulk_procedures import FIND_NODES, SEVERAL, encode_column
 from rayft.graph.library.procedures.key_checks import KeyCheck, KeyRule, end_codes
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.number_vectors import NumberVector, is_driver_vector
+from rayft.graph.values.temporal.values import date_time_of_instant, epoch_nanos, named_zone
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["SEVERAL", "Existing", "ExistingMatches", "has_first_nodes"]
@@ -72,6 +74,7 @@ _KEY_FORMS: Final = {
     "duration": re.compile("P"),
     "point": re.compile(r"\{"),
 }
+_OFFSET_AND_ZONE: Final = re.compile(r"(.+T.+(?:Z|[+-]\d\d:\d\d))\[(.+)]")
 
 _FIND: Final = f"CALL {FIND_NODES}($label, $key, $values) YIELD ids RETURN ids"
 _FIND_EACH: Final = f"UNWIND $calls AS c CALL {FIND_NODES}(c[0], c[1], c[2]) YIELD ids RETURN ids"
@@ -402,6 +405,11 @@ def _values(text: str, kind: str) -> list[Any]:
     for one in kinds + ["uuid"] * (len(text) == 36 and text[8] == "-"):
         with suppress(ValueError):
             values.append(parse_scalar(text, one, DEFAULT_READING))
+    if "datetime" in kinds and len(values) == 1 and (found := _OFFSET_AND_ZONE.fullmatch(text)):
+        # The offset is from the server's rules, which this client lacks.
+        with suppress(ValueError, GraphError):
+            instant = epoch_nanos(parse_scalar(found[1], "datetime", DEFAULT_READING))
+            values.append(date_time_of_instant(instant, named_zone(found[2])))
     if kind != "string":
         with suppress(ValueError):
             values.append(bytes.fromhex(text))

@@ -21,7 +21,7 @@ from __future__ import annotations
 import re
 import struct
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from contextvars import ContextVar
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from enum import Enum, auto
@@ -48,15 +48,19 @@ __all__ = [
     "NAME_AND_OFFSET",
     "RULELESS",
     "OldZone",
+    "PresumedZone",
     "UnknownZone",
     "Verbatim",
     "ZoneRules",
     "installed_rules",
+    "marking_old_values",
     "may_name_zones",
+    "old_rules",
     "old_zone_names",
     "read_zone",
     "reading_by",
     "write_zone",
+    "zone_by",
 ]
 
 # The rules of some zones, each as a TZif file (RFC 9636), by name.
@@ -83,7 +87,15 @@ class Verbatim(Enum):
     AS_RELEASED = auto()
 
 
-class OldZone(PinnedZone):
+class _Marking(Enum):
+    PRESUMED = auto()
+
+
+class PresumedZone(PinnedZone):
+    """The zone of an old value whose offset is from the installed rules, and may be corrected."""
+
+
+class OldZone(PresumedZone):
     """The zone of an old value that is to be encoded as it was."""
 
 
@@ -91,7 +103,10 @@ class UnknownZone(OldZone):
     """The zone of an old value for which no rules are installed. Its offset counts as 0."""
 
 
-_reading: ContextVar[ZoneRules | Verbatim | None] = ContextVar("zone_reading", default=None)
+_reading: ContextVar[ZoneRules | Verbatim | _Marking | None] = ContextVar(
+    "zone_reading", default=None
+)
+_presumed_zone = lru_cache(maxsize=1024)(PresumedZone)
 _verbatim_zone = lru_cache(maxsize=1024)(OldZone)
 _unknown_zone = lru_cache(maxsize=64)(UnknownZone)
 
@@ -172,12 +187,28 @@ def _old_zone(name: str, ordinal: int, ticks: int) -> tzinfo:
     reading = None if name in RULELESS else _reading.get()
     day = ordinal or UNIX_EPOCH_ORDINAL
     if isinstance(reading, Mapping) and name in reading:
-        return _zone_at(name, _offset_in(_parsed(reading[name]), day, ticks), ordinal, ticks)
+        return zone_by(reading, name, ordinal, ticks)
     if (zone := installed_zone(name)) is None:
         return _unknown_zone(name, 0)
     if isinstance(reading, Verbatim):
         return _verbatim_zone(name, _offset_in(zone, day, ticks))
+    if reading is _Marking.PRESUMED:
+        return _presumed_zone(name, _offset_in(zone, day, ticks))
     return zone
+
+
+def zone_by(rules: ZoneRules, name: str, ordinal: int, ticks: int) -> tzinfo:
+    """Return a zone with this name that has the offset which ``rules`` give to a local time."""
+    seconds = _offset_in(_parsed(rules[name]), ordinal or UNIX_EPOCH_ORDINAL, ticks)
+    return _zone_at(name, seconds, ordinal, ticks)
+
+
+def old_rules(name: str) -> Zone | None:
+    """The rules by which the old values of a zone are being decoded; None if there are none."""
+    reading = _reading.get()
+    if isinstance(reading, Mapping) and name in reading:
+        return _parsed(reading[name])
+    return installed_zone(name)
 
 
 @lru_cache(maxsize=1024)
@@ -186,13 +217,18 @@ def _parsed(rules: bytes) -> Zone:
 
 
 @contextmanager
-def reading_by(rules: ZoneRules | Verbatim) -> Iterator[None]:
+def reading_by(rules: ZoneRules | Verbatim | _Marking) -> Iterator[None]:
     """Decode old values by ``rules``. Meanwhile, no value may enter the cache of a live graph."""
     token = _reading.set(rules)
     try:
         yield
     finally:
         _reading.reset(token)
+
+
+def marking_old_values() -> AbstractContextManager[None]:
+    """Decode old values by the installed rules, and give them a ``PresumedZone``."""
+    return reading_by(_Marking.PRESUMED)
 
 
 def installed_rules(names: Iterable[str]) -> dict[str, bytes]:

@@ -26,6 +26,8 @@ from rayft.graph.storage.base.zone_codec import (
     NAME_AND_OFFSET,
     RULELESS,
     OldZone,
+    PresumedZone,
+    old_rules,
 )
 from rayft.graph.storage.cells.heap import Heap, ObjectArray
 from rayft.graph.values.arrays import stable_order
@@ -55,7 +57,14 @@ from rayft.graph.values.temporal.vector_fields import is_ordinary
 from rayft.graph.values.temporal.zone_offsets import local_offsets
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
-__all__ = ["add_temporals", "decoded_cells", "encoded_cells", "known_records", "temporal_cells"]
+__all__ = [
+    "add_temporals",
+    "decoded_cells",
+    "encoded_cells",
+    "known_records",
+    "temporal_cells",
+    "uncached_cells",
+]
 
 Bytes = npt.NDArray[np.uint8]
 
@@ -93,6 +102,15 @@ def temporal_cells(heap: Heap, numbers: IntArray) -> TemporalVector | None:
     objects = heap.values
     source = (objects, numbers.copy()) if isinstance(objects, np.ndarray) else None
     return _of_records(type, records, present, source)
+
+
+def uncached_cells(heap: Heap, numbers: IntArray) -> TemporalVector | None:
+    """Like ``temporal_cells``, for values in stored pages and without nulls. Nothing is cached."""
+    type = temporal_type(heap.peek(numbers[:1])[0])
+    records = None if type is None else _records(heap, numbers)
+    if type is None or records is None:
+        return None
+    return _of_records(type, records, np.ones(len(numbers), np.bool_))
 
 
 def known_records(heap: Heap, start: int, stop: int) -> Bytes | None:
@@ -242,26 +260,34 @@ def _zones(
     for group, first in enumerate(firsts):
         record = records[first].tobytes()
         value, end = read_value(record, 0)
-        if isinstance(getattr(value, "tzinfo", None), OldZone):
+        if isinstance(getattr(value, "tzinfo", None), PresumedZone):
             return None
         has_offset = record[start] != NAME_ALONE
         if temporal_type(value) is not type or (has_offset and encode_value(value) != record[:end]):
             return None
         rows = np.flatnonzero(groups == group) if len(firsts) > 1 else slice(None)
-        seconds = offset_seconds(value) or 0
         name = zone_name(value.tzinfo) if type is TemporalType.ZONED_DATETIME else None
-        rules = installed_zone(name) if name and name not in RULELESS else None
-        cells[rows, OFFSET] = seconds
-        cells[rows, ZONE] = zones.setdefault(rules or value.tzinfo, len(zones))
-        if rules is None:
+        cells[rows, OFFSET] = offset_seconds(value) or 0
+        if name is None or name in RULELESS:
+            cells[rows, ZONE] = zones.setdefault(value.tzinfo, len(zones))
             continue
-        by_rules = local_offsets(rules, cells[rows, DAY], cells[rows, TICKS])
-        if not has_offset:
-            cells[rows, OFFSET] = by_rules
-        elif (by_rules != seconds).any():
-            pinned = zones.setdefault(pinned_zone(name, seconds), len(zones))
-            cells[rows, ZONE] = np.where(by_rules == seconds, zones[rules], pinned)
+        if not has_offset and (rules := old_rules(name)) is not None:
+            cells[rows, OFFSET] = local_offsets(rules, cells[rows, DAY], cells[rows, TICKS])
+        cells[rows, ZONE] = _named_zones(name, cells[rows], zones)
     return tuple(zones)
+
+
+def _named_zones(name: str, cells: IntArray, zones: dict[tzinfo | None, int]) -> IntArray:
+    """Return the number in ``zones`` of a zone that has each row's offset, and add new zones."""
+    offsets = cells[:, OFFSET]
+    numbers = np.full(len(cells), -1)
+    if (rules := installed_zone(name)) is not None:
+        agrees = local_offsets(rules, cells[:, DAY], cells[:, TICKS]) == offsets
+        numbers[agrees] = zones.setdefault(rules, len(zones))
+    for seconds in distinct(offsets[numbers < 0]).tolist():
+        pinned = zones.setdefault(pinned_zone(name, seconds), len(zones))
+        numbers[(numbers < 0) & (offsets == seconds)] = pinned
+    return numbers
 
 
 def _are_equal(rows: Bytes) -> bool:

@@ -3,6 +3,7 @@
 Whoever finds that entries disagree with their graph marks their ``Lineage`` as wrong. That reaches
 all roots whose entries have the same origin: views, open transactions and branches. None of them
 uses those entries again. Each builds its own at its next lookup (``IndexReads.exact_entries``).
+Entries that may be wrong have a ``Doubt``, and are compared with the graph at their first lookup.
 """
 
 from __future__ import annotations
@@ -24,6 +25,7 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = [
     "FINDINGS",
+    "doubt_steps",
     "entries_of",
     "entry_batches",
     "note_duplicate",
@@ -33,6 +35,8 @@ __all__ = [
 
 # Entities read at a time while an index is filled.
 _SCAN_ROWS = 16_384  # drawn: 1..16
+# Entities read in one step of ``doubt_steps``.
+_COMPARED_ROWS = 4_096  # drawn: 1..16
 # The number of duplicate keys that are remembered for each index. A later check finds the others.
 _DUPLICATES_MAX = 100
 # One index is rebuilt at a time, which limits the memory, and lets equal roots share the result.
@@ -73,11 +77,13 @@ def entries_of(root: IndexedGraph, index: Index) -> SortedEntries:
     return entries
 
 
-def entry_batches(root: IndexedGraph, index: Index) -> Iterator[tuple[list[bytes], IntArray]]:
+def entry_batches(
+    root: IndexedGraph, index: Index, rows: int = 0
+) -> Iterator[tuple[list[bytes], IntArray]]:
     """Scan ``root``, and yield batches of (index keys, entity ids) for a range index."""
     start = 0 if root.live_max(index) else None
     while start is not None:
-        ids, start = root.scan_members(index.info, start, _SCAN_ROWS)
+        ids, start = root.scan_members(index.info, start, rows or _SCAN_ROWS)
         if len(ids):
             yield without_missing(root.entry_keys(index, ids), ids)
 
@@ -87,6 +93,29 @@ def without_missing(keys: list[Any], ids: IntArray) -> tuple[list[bytes], IntArr
     if all(keys):
         return keys, ids
     return list(filter(None, keys)), ids[np.array(list(map(bool, keys)), dtype=np.bool_)]
+
+
+def doubt_steps(root: IndexedGraph, index: Index, entries: SortedEntries) -> Iterator[None]:
+    """Settle the doubt about ``entries`` in short steps: clear it, or mark them as wrong.
+
+    ``root`` must not change meanwhile. The steps end early if another thread settles the doubt.
+    """
+    lineage = entries.lineage
+    if (doubt := lineage.doubt) is None:
+        return
+    count = 0
+    for keys, ids in () if doubt.is_cleared else entry_batches(root, index, _COMPARED_ROWS):
+        if lineage.doubt is None or not entries.has_all(keys, ids):
+            count = -1
+            break
+        count += len(ids)
+        yield
+    if count == entries.size:
+        doubt.is_cleared = True
+    elif not doubt.is_cleared:
+        lineage.is_wrong = True
+        FINDINGS.count += 1
+    lineage.doubt = None
 
 
 def rebuilt_entries(

@@ -252,27 +252,27 @@ def _tightened(vector: Vector) -> Vector:
 def _date_time_keys(vector: TemporalVector) -> list[bytes | None] | None:
     """The ``equality_key`` of each date-time, made without objects.
 
-    Returns None for other values, and for nulls and zones that change their offset.
+    Returns None for other temporal values.
     """
-    offsets = [None if zone is None else zone.utcoffset(None) for zone in vector.zones]
-    if (
-        vector.type is not TemporalType.ZONED_DATETIME
-        or None in offsets
-        or vector.null_mask().any()
-    ):
+    if vector.type is not TemporalType.ZONED_DATETIME:
         return None
     instant_bytes, offset_bytes = _TEMPORAL_BYTES[semantics.ZONED_DATETIME]
-    seconds = [int(offset.total_seconds()) for offset in offsets if offset is not None]
-    ends = [
-        _integer(offset, offset_bytes) + string_prefix(zone_name(zone) or "") + _STOP
-        for offset, zone in zip(seconds, vector.zones, strict=True)
-    ]
     tag = _TAGS[semantics.ZONED_DATETIME]
+    names = [string_prefix(zone_name(zone) or "") + _STOP for zone in vector.zones]
+    # The instant and the offset, as ``_integer`` encodes them, form one big integer.
+    size, shift = instant_bytes + offset_bytes, 8 * offset_bytes
+    bias = (1 << (8 * size - 1)) + (1 << (shift - 1))
     return [
-        tag
-        + _integer(day * NANOS_PER_DAY + ticks - seconds[zone] * NANOS_PER_SECOND, instant_bytes)
-        + ends[zone]
-        for day, ticks, _, zone in vector.cells.tolist()
+        None
+        if is_null
+        else tag
+        + (
+            ((day * NANOS_PER_DAY + ticks - offset * NANOS_PER_SECOND) << shift) + offset + bias
+        ).to_bytes(size)
+        + names[zone]
+        for day, ticks, offset, zone, is_null in zip(
+            *vector.cells.T.tolist(), vector.null_mask().tolist(), strict=True
+        )
     ]
 
 

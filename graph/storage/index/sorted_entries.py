@@ -37,7 +37,7 @@ from rayft.graph.storage.index.runs import (
 from rayft.graph.storage.index.sort_keys import END, equality_keys, plain_numbers
 from rayft.graph.values.vector import IntArray, Vector
 
-__all__ = ["NO_ENTRIES", "Lineage", "MissingEntryError", "SortedEntries"]
+__all__ = ["NO_ENTRIES", "Doubt", "Lineage", "MissingEntryError", "SortedEntries"]
 
 # The maximum number of recent entries. Each single-entry write copies their list.
 _RECENT_MAX = 256  # drawn: 2..16
@@ -59,13 +59,20 @@ class MissingEntryError(Exception):
     """An index lacks an entry that is to be removed, and so disagrees with its graph."""
 
 
+class Doubt:
+    """The need to compare entries with their graph. Openings of equal data may share one."""
+
+    is_cleared = False
+
+
 class Lineage:
     """What is known about all entries that descend from one build, or one opening, of an index."""
 
-    __slots__ = ("duplicates", "is_rebuilt", "is_wrong", "replacement")
+    __slots__ = ("doubt", "duplicates", "is_rebuilt", "is_wrong", "replacement")
 
     def __init__(self) -> None:
         self.is_wrong = False  # some of them have disagreed with their graph
+        self.doubt: Doubt | None = None  # they are compared with their graph before the next use
         self.is_rebuilt = False  # they have replaced wrong ones, which nobody has reported yet
         self.duplicates: tuple[bytes, ...] = ()  # keys that have broken a uniqueness constraint
         # The pieces of the last root that has replaced wrong entries, and its new entries.
@@ -100,6 +107,14 @@ class SortedEntries:
         self.lineage = lineage or Lineage()
         self.stored: tuple[bytes, ...] = ()
         self._recent_runs: list[Part] | None = None  # ``recent`` as runs, cached for bulk lookups
+
+    def doubted(self, doubt: Doubt) -> SortedEntries:
+        """Return the same entries in a lineage of their own, which has ``doubt``."""
+        entries = SortedEntries(self.parts, self.recent, self.size, self.changes)
+        entries.lineage.doubt = doubt
+        entries.lineage.duplicates = self.lineage.duplicates
+        entries.stored = self.stored
+        return entries
 
     # writes: an added entry must be absent, and removing an absent one raises ``MissingEntryError``
 

@@ -22,7 +22,7 @@ from rayft.graph.storage.base.nested_values import column_at
 from rayft.graph.storage.cells.properties import Properties
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.point_keys import Box, find_points
-from rayft.graph.storage.index.range_building import FINDINGS, rebuilt_entries
+from rayft.graph.storage.index.range_building import FINDINGS, doubt_steps, rebuilt_entries
 from rayft.graph.storage.index.ranges import RangeIndex, RangeShape
 from rayft.graph.storage.index.search_entries import Parts, SearchIndex, joined_ids
 from rayft.graph.storage.index.segments import DamagedSegmentError
@@ -122,6 +122,9 @@ class IndexReads(Reads):
     def exact_entries(self, name: str) -> SortedEntries:
         """The entries of a range index, which are built again first if they have proved wrong."""
         entries = self.ranges[name]
+        if entries.lineage.doubt is not None and not entries.lineage.is_wrong:
+            for _ in doubt_steps(self.fork(), self.schema.indexes[name], entries):
+                pass
         if entries.lineage.is_wrong:
             index = self.schema.indexes[name]
             frozen = self.fork()  # nobody changes the pieces of this fork in place
@@ -142,8 +145,9 @@ class IndexReads(Reads):
 
     def rebuild_wrong_indexes(self) -> None:
         """Build again all range indexes that have proved wrong."""
-        for name in list(self.ranges):
-            self.exact_entries(name)
+        for name, entries in list(self.ranges.items()):
+            if entries.lineage.is_wrong:
+                self.exact_entries(name)
 
     # equality
 
@@ -176,7 +180,7 @@ class IndexReads(Reads):
     def index_lookup_one(self, index: IndexInfo, values: Sequence[Any]) -> list[int]:
         """Return the sorted ids of the entities whose indexed properties equal ``values``."""
         entries = self.ranges.get(index.name)
-        if entries is None or entries.lineage.is_wrong:
+        if entries is None or entries.lineage.is_wrong or entries.lineage.doubt is not None:
             owner = self.serving_index(index)
             return self.lookup_key(
                 owner, equality_key(values) if owner.ordered else owner.key(values)

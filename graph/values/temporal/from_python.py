@@ -5,11 +5,23 @@ from __future__ import annotations
 from datetime import UTC, date, datetime, time, timedelta, timezone
 from zoneinfo import ZoneInfo
 
+import pytz  # type: ignore[import-untyped]
 from neo4j.time import Date, DateTime, Duration, Time
 
-from rayft.graph.values.temporal.values import PinnedZone, date_time_of_instant
+from rayft.graph.values.temporal.values import (
+    NANOS_PER_SECOND,
+    PinnedZone,
+    date_time_of_instant,
+    epoch_nanos,
+    fixed_zone,
+    installed_zone,
+    offset_seconds,
+    pinned_zone,
+    time_of_ticks,
+    zone_name,
+)
 
-__all__ = ["PYTHON_TEMPORALS", "temporal_from_python"]
+__all__ = ["PYTHON_TEMPORALS", "as_parameter", "at_offset", "temporal_from_python"]
 
 PYTHON_TEMPORALS = (date, time, timedelta)  # a datetime is a date, too
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
@@ -31,6 +43,31 @@ def temporal_from_python(
     if hasattr(value, "to_pydatetime"):
         return _date_time(value.to_pydatetime(warn=False), getattr(value, "nanosecond", 0))
     return _date_time(value, 0)
+
+
+def as_parameter(value: DateTime) -> DateTime:
+    """Return the value that a date-time becomes as a parameter (``bolt/hydration.py``).
+
+    In a named zone, only its instant counts. The offset is from the installed rules, and that of
+    local mean time is rounded to minutes, as ``pytz`` does.
+    """
+    name = zone_name(value.tzinfo)
+    if name is None or name == "UTC" or name not in pytz.all_timezones_set:
+        return value
+    nanos = epoch_nanos(value)
+    exact = date_time_of_instant(nanos, installed_zone(name))
+    if not (offset_seconds(exact) or 0) % 60 or exact.year <= 1:
+        return exact
+    instant = _EPOCH + timedelta(seconds=nanos // NANOS_PER_SECOND)
+    rounded = instant.astimezone(pytz.timezone(name)).utcoffset() or timedelta()
+    return at_offset(value, name, int(rounded.total_seconds()))
+
+
+def at_offset(value: DateTime, name: str, seconds: int) -> DateTime:
+    """Return the same instant in the zone ``name``, with the offset ``seconds``."""
+    local = date_time_of_instant(epoch_nanos(value), fixed_zone(seconds))
+    clock = time_of_ticks(local.time().ticks, pinned_zone(name, seconds))
+    return DateTime.combine(local.date(), clock)
 
 
 def _date_time(value: datetime, nanoseconds: int) -> DateTime:

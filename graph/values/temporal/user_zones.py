@@ -12,12 +12,14 @@ from typing import Any
 import pytz  # type: ignore[import-untyped]
 from neo4j.time import DateTime
 
+from rayft.graph.values.temporal.from_python import as_parameter, at_offset
 from rayft.graph.values.temporal.values import (
     PinnedZone,
     Zone,
+    date_time_of_instant,
+    epoch_nanos,
     installed_zone,
     offset_seconds,
-    pinned_zone,
     time_of_ticks,
 )
 
@@ -70,15 +72,13 @@ def _user_zone(name: str, seconds: int, is_pinned: bool) -> tzinfo:
 
 
 def with_engine_zone(value: DateTime) -> DateTime:
-    """Undo ``with_user_zone`` for a function's result."""
-    zone: tzinfo | None = value.tzinfo
-    if isinstance(zone, _UserZone):
-        zone = installed_zone(zone.key)
-    elif isinstance(zone, _PinnedUserZone):
-        zone = pinned_zone(zone.key, offset_seconds(value) or 0)
-    else:
-        return value
-    return DateTime.combine(value.date(), time_of_ticks(value.time().ticks, zone))
+    """Undo ``with_user_zone`` for a function's result. Treat other zones as a parameter's."""
+    zone = value.tzinfo
+    if isinstance(zone, _UserZone):  # arithmetic may have led to a time that the clocks skip
+        return date_time_of_instant(epoch_nanos(value), installed_zone(zone.key))
+    if isinstance(zone, _PinnedUserZone):
+        return at_offset(value, zone.key, offset_seconds(value) or 0)
+    return value if isinstance(zone, Zone | PinnedZone) else as_parameter(value)
 
 
 def with_user_zone(value: DateTime) -> DateTime:

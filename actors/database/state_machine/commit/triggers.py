@@ -20,10 +20,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from msgspec.structs import replace
 
+from rayft._lazy_modules import LazyModule
 from rayft.actors.base import limits
 from rayft.actors.database.auth.confinement import impersonates
 from rayft.actors.database.databases.stalls import Cause
@@ -58,12 +59,18 @@ from rayft.graph.errors import (
 from rayft.graph.library.triggers.event_codec import METADATA, decode_events, encode_events
 from rayft.graph.library.triggers.events import EventFinder, Events
 from rayft.graph.library.triggers.statements import body_of
+from rayft.graph.storage.base.zone_codec import reading_by
 from rayft.graph.storage.capture.touched import Touched
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.triggers import Dequeue, Drop, Enqueue, Fail, Firing, Trigger
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.writes.validate import check_connected
 from rayft.graph.transactions.read_set import ReadSet, read_set_of
+
+if TYPE_CHECKING:
+    from rayft.graph.storage import old_zones
+else:
+    old_zones = LazyModule("rayft.graph.storage.old_zones")
 
 __all__ = ["Firer", "Supervision", "TriggerFailed", "defers_checks"]
 
@@ -350,7 +357,8 @@ class Firer:
             user = self.users.request_of(who, firing.token_roles)
             if supervision.before_rows is not None:
                 supervision.before_rows(len(firing.events) // 8)
-            events = decode_events(firing.events)
+            with reading_by(context.database.old_zone_rules):
+                events = decode_events(firing.events)
             (metadata,) = events.pop(METADATA, [b""])
             own = self._context_of(context, trigger, user, supervision, metadata)
             hidden = own.limits.restrictions
@@ -366,7 +374,11 @@ class Firer:
     def _run(
         self, context: RequestContext, fired: _Fired, root: Root, *, is_partial: bool = False
     ) -> WriteSet:
-        own, body = fired.context, body_of(fired.trigger.definition)
+        own = fired.context
+        definition = fired.trigger.definition
+        if rules := context.database.old_zone_rules:
+            definition = old_zones.restated_definition(definition, rules)
+        body = body_of(definition)
         prepared = own.engine.prepare(body.text)
         self._guard.check_rights(own.user, own.database, rights_for(prepared))
         work = own.new_transaction(root, context.database.ids, explicit=is_partial, shared=False)

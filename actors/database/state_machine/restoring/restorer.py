@@ -24,9 +24,11 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
+from typing import TYPE_CHECKING
 
 from msgspec import Struct, field, structs
 
+from rayft._lazy_modules import LazyModule
 from rayft.actors.base import limits
 from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.base.logs import log
@@ -69,6 +71,11 @@ from rayft.bolt.packer import Packer
 from rayft.graph.branches.sharing import unfilled_index
 from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.storage.store import Root
+
+if TYPE_CHECKING:
+    from rayft.graph.storage import old_zones
+else:
+    old_zones = LazyModule("rayft.graph.storage.old_zones")
 
 __all__ = ["Restorer"]
 
@@ -282,7 +289,9 @@ class Restorer:
             try:
                 for top in upload.tops:  # every server must be able to open the branches, too
                     gathered.branch(top, unfilled_index)
-                found: Root | Exception = gathered.graph(check)
+                root = gathered.graph(check)
+                _check_zoned_indexes(root)
+                found: Root | Exception = root
             except Exception as error:
                 found = error
             self.loaded.append(partial(self._exchange, context, upload, found))
@@ -405,6 +414,14 @@ def _check_target(database: ServerDatabase, asked: BeginRestore) -> None:
         "and constraints) and would be overwritten. To allow that, restore with --replace",
         codes.REQUEST_INVALID,
     )
+
+
+def _check_zoned_indexes(root: Root) -> None:
+    """Check the indexes on old date-times now, so that no write has to wait for that."""
+    if old_zones.has_old_values(root):
+        old_zones.doubt_indexes(root)
+        for name in list(root.ranges):
+            root.exact_entries(name)
 
 
 def _is_lost(database: ServerDatabase) -> bool:

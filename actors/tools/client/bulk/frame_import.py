@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
+from contextvars import copy_context
 from dataclasses import replace
 from typing import Any, Final
 
@@ -18,6 +19,7 @@ import numpy as np
 from rayft.actors.tools.client.bulk.batch_writer import BatchWriter, Refusal
 from rayft.actors.tools.client.bulk.import_summary import ImportSummary
 from rayft.actors.tools.client.bulk.progress import notebook_progress
+from rayft.actors.tools.client.bulk.server_zones import ServerZones
 from rayft.actors.tools.client.query_runner import QueryRunner
 from rayft.actors.tools.data_frames.frame import Frame, FrameError
 from rayft.actors.tools.data_frames.networkx_tables import Elements, edge_tables, node_tables
@@ -40,7 +42,7 @@ from rayft.actors.tools.transfer.refresh.run import RefreshOptions, check_ends, 
 from rayft.actors.tools.transfer.refresh.summary import RefreshSummary
 from rayft.actors.tools.transfer.table_import import import_tables, unique_keys
 from rayft.actors.tools.transfer.tables.csv_columns import NATIVE, ImportColumn
-from rayft.actors.tools.transfer.tables.frame_tables import FrameTable, plain_cells
+from rayft.actors.tools.transfer.tables.frame_tables import Adjust, FrameTable, plain_cells
 from rayft.actors.tools.transfer.tables.native_values import PLAIN_TYPES, native_value
 from rayft.actors.tools.transfer.tables.table import Table
 from rayft.graph.cypher.syntax.literals import quoted_name
@@ -71,7 +73,7 @@ def import_nodes(
     runner: QueryRunner, source: Any, label: str | Sequence[str], key: Any, append: bool
 ) -> ImportSummary:
     """Import the rows of a frame as nodes, for ``Database.import_nodes``."""
-    frame, labels = _KeyedFrame(source), _labels(label)
+    frame, labels = _KeyedFrame(source, _zones(runner)), _labels(label)
     if frame.is_blank:
         return ImportSummary()
     mapping = _node_mapping(frame, labels, key)
@@ -84,7 +86,7 @@ def refresh_nodes(
     runner: QueryRunner, source: Any, label: str | Sequence[str], key: Any, options: RefreshOptions
 ) -> RefreshSummary:
     """Synchronize a label's nodes with the rows of a frame, for ``Database.refresh_nodes``."""
-    frame = _KeyedFrame(source)
+    frame = _KeyedFrame(source, _zones(runner))
     mapping = _node_mapping(frame, _labels(label), key)
     if not mapping.key:
         raise _refused("key must name the column or columns that identify a node")
@@ -117,7 +119,7 @@ def import_relationships(
 ) -> ImportSummary:
     """Import the rows of a frame as relationships, for ``Database.import_relationships``."""
     _check_relationships(kind, missing_nodes)
-    frame = _KeyedFrame(source)
+    frame = _KeyedFrame(source, _zones(runner))
     if frame.is_blank:
         return ImportSummary()
     with _database(runner) as database:
@@ -139,7 +141,7 @@ def refresh_relationships(
 ) -> RefreshSummary:
     """Synchronize a relationship type with a frame, for ``Database.refresh_relationships``."""
     _check_relationships(kind, missing_nodes)
-    frame = _KeyedFrame(source)
+    frame = _KeyedFrame(source, _zones(runner))
     with _database(runner) as database, notebook_progress(frame.row_count) as progress:
         check_ends(database, [_reference(database, frame, one, create=False) for one in ends])
         table, mapping, count = _relationship_table(database, frame, kind, ends, key, missing_nodes)
@@ -196,19 +198,21 @@ def import_networkx(
         if name is not None:
             _check_names(what, [name])
     with _database(runner) as database:
-        tables = _networkx_tables(graph, label, kind, key, stores_nested(database))
+        tables = _networkx_tables(
+            graph, label, kind, key, stores_nested(database), ServerZones(database).adjusted
+        )
         return _import(database, tables, append=key is None)
 
 
 def _networkx_tables(
-    graph: Any, label: str | None, kind: str | None, key: str | None, nested: bool
+    graph: Any, label: str | None, kind: str | None, key: str | None, nested: bool, adjust: Adjust
 ) -> Mapped:
     nodes = node_tables(graph, label, key)
     ids = _node_ids(nodes, key)
     tables: Mapped = []
     for labels, elements in nodes.items():
         own = {} if key else {_NUMBER: [ids[node] for node in elements.names]}
-        frame = _KeyedFrame(_frame_of(elements, "node", own, nested))
+        frame = _KeyedFrame(_frame_of(elements, "node", own, nested), adjust)
         columns = frame.keys(key or _NUMBER)
         mapping = TableMapping(labels, key=columns, space="", columns=frame.columns([_NUMBER]))
         tables.append((frame.table(nested, name=f"the nodes :{':'.join(labels)}"), mapping))
@@ -218,14 +222,15 @@ def _networkx_tables(
         edges = _frame_of(elements, "edge", {_START: starts, _END: ends}, nested)
         columns = () if graph.is_multigraph() else (_START, _END)
         mapping = TableMapping(type=name, key=columns, start=start, end=end)
-        tables.append((FrameTable(f"the edges :{name}", edges, nested), mapping))
+        tables.append((FrameTable(f"the edges :{name}", edges, nested, adjust), mapping))
     return tables
 
 
 class _KeyedFrame:
     """Wraps a frame, and caches and validates its key columns. Methods raise ``FrameError``."""
 
-    def __init__(self, source: Any) -> None:
+    def __init__(self, source: Any, adjust: Adjust) -> None:
+        self._adjust = adjust
         self._frame = source if isinstance(source, Frame) else Frame.of(source)
         if "" in self._frame.readers:
             raise _refused("a column or attribute has no name; rename or drop it")
@@ -253,7 +258,7 @@ class _KeyedFrame:
 
     def _read_key(self, name: str) -> None:
         try:
-            values = plain_cells(self._frame, name, 0, self.row_count)
+            values = plain_cells(self._frame, name, 0, self.row_count, self._adjust)
         except ValueError as error:
             raise _refused(str(error)) from None
         if isinstance(values, TypedCells) and values.vector.kind is Kind.INT:
@@ -340,7 +345,7 @@ class _KeyedFrame:
         }
 
     def table(self, nested: bool, kept: BoolArray | None = None, name: str = "the frame") -> Table:
-        return FrameTable(name, self._frame.with_columns(self._keys), nested, kept)
+        return FrameTable(name, self._frame.with_columns(self._keys), nested, self._adjust, kept)
 
 
 def _whole(column: str, number: float) -> float | int | None:
@@ -432,6 +437,12 @@ def _frame_of(
             except ValueError as error:
                 raise _refused(f"the attribute {name!r} of the {what} {owner!r}: {error}") from None
     return Frame({}, len(elements.names)).with_columns({**columns, **more})
+
+
+def _zones(runner: QueryRunner) -> Adjust:
+    """Return a function that gives the date-times among some cells the server's offsets."""
+    # A writer takes over the calling coroutine's work, which is for the one that writes the rows.
+    return ServerZones(copy_context().run(BatchWriter, runner)).adjusted
 
 
 @contextmanager

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 import numpy as np
@@ -15,19 +15,25 @@ from rayft.actors.tools.transfer.tables.csv_blocks import TableBlock, take_recor
 from rayft.actors.tools.transfer.tables.table import Table, block_rows
 from rayft.graph.values.vector import BoolArray
 
-__all__ = ["FrameTable", "plain_cells"]
+__all__ = ["Adjust", "FrameTable", "plain_cells"]
+
+Adjust = Callable[[list[Any]], list[Any]]
 
 
 class FrameTable(Table):
-    """A data frame as a table: all its rows, or those that ``kept`` marks."""
+    """A data frame as a table: all its rows, or those that ``kept`` marks.
+
+    ``adjust`` gets the cells of each column that is not typed, and returns those to import.
+    """
 
     def __init__(
-        self, name: str, frame: Frame, nested: bool, kept: BoolArray | None = None
+        self, name: str, frame: Frame, nested: bool, adjust: Adjust, kept: BoolArray | None = None
     ) -> None:
         super().__init__(name, name, (), frame.row_count)
         self.allows_nested = nested
         self.header = list(frame.readers)  # spaces in these names are significant
         self._frame = frame
+        self._adjust = adjust
         self._kept = kept
 
     def blocks(self) -> Iterator[TableBlock]:
@@ -39,12 +45,14 @@ class FrameTable(Table):
 
     def _columns(self, start: int, stop: int) -> list[Sequence[Any]]:
         try:
-            return [plain_cells(self._frame, name, start, stop) for name in self.header]
+            return [
+                plain_cells(self._frame, name, start, stop, self._adjust) for name in self.header
+            ]
         except ValueError as error:
             raise FileProblem(f"{self.origin}: {error}") from None
 
 
-def plain_cells(frame: Frame, name: str, start: int, stop: int) -> Sequence[Any]:
+def plain_cells(frame: Frame, name: str, start: int, stop: int, adjust: Adjust) -> Sequence[Any]:
     """Read a slice of a frame's column, converted to graph values. Raises ``ValueError``."""
     cells = frame.cells(name, start, stop)
-    return cells if isinstance(cells, TypedCells) else list(plain(cells))
+    return cells if isinstance(cells, TypedCells) else adjust(list(plain(cells)))

@@ -96,7 +96,7 @@ def test_no_write_is_proposed_before_the_format_is_raised():
     leader.machine.sweep(machines.now)
     machines.settle()
     kinds = [log_commands.class_of(entry.data) for entry in machines.log[2:]]
-    assert kinds == [FormatRaised, None] and leader.take()[1].status is Status.DONE
+    assert kinds[:2] == [FormatRaised, None] and leader.take()[1].status is Status.DONE
 
 
 @pytest.mark.parametrize(

@@ -1,7 +1,7 @@
 """Directories and backups of release 0.9.0, on servers whose rules for time zones differ.
 
-``tests/servers/installations/record.py`` says what they hold. In January 2027, Vancouver has the
-offset -08:00 by the old rules, and -07:00 by the new ones.
+The scripts ``tests/servers/installations/record*.py`` say what they hold. In January 2027,
+Vancouver has the offset -08:00 by the old rules, and -07:00 by the new ones.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from io import BytesIO
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 import pytz
@@ -19,18 +20,23 @@ from bolt_cluster import BoltCluster
 from little_cluster import LittleCluster, Server
 
 import rayft
+from rayft.actors.base.server_notes import NoteKind, is_obstacle
 from rayft.actors.cli.main import main
 from rayft.actors.database.state_machine.commands import CommandQueue
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.database.state_machine.trigger_backlogs import TriggerBacklogs
+from rayft.actors.database.state_machine.zone_migration import ZoneMigration
 from rayft.actors.database.storage.disk import FileDisk
 from rayft.graph.storage import old_zones
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.index.range_building import entries_of
 from rayft.graph.storage.index.sort_keys import END
+from rayft.graph.storage.index.sorted_entries import SortedEntries
 from rayft.graph.values.temporal import values as temporal
 
 pytestmark = pytest.mark.extended(needs="whole servers")
 
-ARCHIVE = Path(__file__).parents[4] / "servers/installations/old_zones.tar.xz"
+RECORDED = Path(__file__).parents[4] / "servers/installations"
 AT = "datetime('2027-01-15T09:00[America/Vancouver]')"
 TEXTS = {
     "old": "2027-01-15T09:00:00-08:00[America/Vancouver]",
@@ -95,9 +101,10 @@ class Site:
 
 @pytest.fixture
 def site(tmp_path, monkeypatch):
-    with tarfile.open(ARCHIVE) as archive:
-        archive.extraction_filter = getattr(tarfile, "data_filter", None)
-        archive.extractall(tmp_path)
+    for name in ("old_zones", "old_columns"):
+        with tarfile.open(RECORDED / f"{name}.tar.xz") as archive:
+            archive.extraction_filter = getattr(tarfile, "data_filter", None)
+            archive.extractall(tmp_path)
     site = Site(tmp_path)
     monkeypatch.setattr(pytz, "open_resource", site.open_resource)
     monkeypatch.setattr(old_zones, "_STEP_ROWS", 16)
@@ -210,7 +217,7 @@ def test_a_graph_that_waits_for_its_migration_has_exact_indexes_and_sound_backup
 
 
 def test_a_new_leader_completes_the_migration(site):
-    cluster = led_by(site, "whole", "old", "old", "old")
+    cluster = led_by(site, "whole", "old", "new", "new")
     first = cluster.servers[1]
     assert cluster.pass_time(5, lambda: first.machine.replica.databases.restated_count)
     assert first.machine.replica.databases.unmigrated
@@ -221,6 +228,117 @@ def test_a_new_leader_completes_the_migration(site):
     migrate(cluster)
     with site.opened("whole", "new") as (_, ask):
         assert ask(FIRST) == ask(FIRST, "diary@draft") == [TEXTS["old"]]
+
+
+def offsets_of_columns(ask, database: str = "neo4j") -> list[str]:
+    """The different offsets in a graph of ``record_columns.py``. Its indexes must find them."""
+    for label in ("Early", "Late"):
+        match = f"MATCH (n:{label})"
+        found = ask(f"{match} MATCH (m:{label} {{at: n.at}}) RETURN count(m)", database)
+        assert found == ask(f"{match} RETURN count(n)", database)
+    values = "MATCH (n)-[r]->() UNWIND [n.at, n.list[0], r.at] AS at"
+    return ask(f"{values} WITH at WHERE at IS NOT NULL RETURN DISTINCT at.offset", database)
+
+
+def check_history_of_columns(ask) -> None:
+    for bookmark in ask("CALL rayft.past.states() YIELD bookmark", "neo4j"):
+        assert offsets_of_columns(ask, f"neo4j@{bookmark}") == ["-08:00"]
+    captured = ask(
+        "CALL db.cdc.earliest() YIELD id AS start CALL db.cdc.query(start) YIELD event "
+        "UNWIND [event.state.before, event.state.after] AS state "
+        "UNWIND [state.properties.at, state.properties.list[0]] AS at RETURN at.offset",
+        "neo4j",
+    )
+    assert {*captured} == {None, "-08:00"}
+
+
+def test_the_past_that_release_0_10_has_migrated_keeps_its_columns(site):
+    with site.opened("migrated", "new", 1) as (bolt, ask):
+        check_history_of_columns(ask)
+        (state,) = ask(
+            "CALL rayft.past.states() YIELD bookmark, nodes WHERE nodes = 160 RETURN bookmark",
+            "neo4j",
+        )
+        ask("RESET DATABASE neo4j TO $state", "neo4j", state=state)
+        bolt.do(lambda: migrate(bolt.cluster))
+        assert offsets_of_columns(ask) == ["-08:00"]
+
+
+@pytest.mark.parametrize("is_saved", [False, True])
+@pytest.mark.parametrize("runs_triggers_first", [False, True])
+def test_the_first_entry_fixes_the_rules(site, monkeypatch, is_saved, runs_triggers_first):
+    copies = "MATCH (n:Copy) RETURN n.at.offset"
+    with monkeypatch.context() as unmigrated, monkeypatch.context() as untriggered:
+        unmigrated.setattr(ZoneMigration, "_begin", lambda *_: False)
+        untriggered.setattr(TriggerBacklogs, "turn", lambda _: None)
+        with site.opened("columns", "old", 1) as (_, ask):
+            ask("FREE MEMORY" if is_saved else "CREATE ()", "neo4j")
+        with site.opened("columns", "new", 1) as (bolt, ask):
+            assert offsets_of_columns(ask) == offsets_of_columns(ask, "neo4j@draft") == ["-08:00"]
+            check_history_of_columns(ask)
+            if runs_triggers_first:
+                untriggered.undo()
+                bolt.do(lambda: bolt.cluster.pass_time(2))
+                assert ask(copies, "neo4j") == ["-08:00"] * 40
+            unmigrated.undo()
+            bolt.do(lambda: migrate(bolt.cluster))
+            ask("FREE MEMORY", "neo4j")
+    with site.opened("columns", "new", 1) as (bolt, ask):
+        bolt.do(lambda: migrate(bolt.cluster))
+        assert not bolt.cluster.servers[1].machine.replica.databases.fixed_rules
+        assert offsets_of_columns(ask) == offsets_of_columns(ask, "neo4j@draft") == ["-08:00"]
+        assert ask("CALL rayft.branch.diff()", "neo4j@draft") == []
+        check_history_of_columns(ask)
+        assert ask(copies, "neo4j") == ["-08:00"] * 40
+        assert ask("MATCH (n:Copy) RETURN DISTINCT n.given.offset", "neo4j") == ["-08:00"]
+
+
+def test_a_reset_that_is_half_migrated_keeps_the_rules_of_the_past(site, monkeypatch):
+    with site.opened("columns", "old", 1) as (bolt, ask):
+        bolt.do(lambda: migrate(bolt.cluster))
+        monkeypatch.setattr(CommandQueue, "migrate_graphs", lambda _: False)
+        oldest = ask("CALL rayft.past.states() YIELD bookmark", "neo4j")[-1]
+        ask("CREATE BRANCH early FROM neo4j AS OF $oldest", "neo4j", oldest=oldest)
+        ask("RESET DATABASE neo4j TO $oldest", "neo4j", oldest=oldest)
+        ask("FREE MEMORY", "neo4j")
+    with site.opened("columns", "new", 1) as (_, ask):
+        assert offsets_of_columns(ask) == offsets_of_columns(ask, "neo4j@early") == ["-08:00"]
+
+
+def test_the_leader_reports_its_progress(site, monkeypatch):
+    cluster = FirstLeads(disks=site.disks("whole", "old", "old", "old"))
+    machine = cluster.servers[1].machine
+    migrate_graphs = CommandQueue.migrate_graphs
+    notes = set()
+
+    def noting(queue: CommandQueue) -> bool:
+        notes.update(machine.unhealthy().get(1, ()))
+        return migrate_graphs(queue)
+
+    monkeypatch.setattr(CommandQueue, "migrate_graphs", noting)
+    migrate(cluster)
+    assert {note.kind for note in notes} == {NoteKind.PROGRESS}
+    assert not any(map(is_obstacle, notes))
+    assert len({note.text for note in notes if "in diary are" in note.text}) > 2
+    assert not machine.unhealthy()
+
+
+def test_old_past_states_check_an_index_once_and_only_if_it_is_used(site, monkeypatch):
+    with site.opened("migrated", "old", 1) as (_, ask):
+        compared = []
+        has_all = SortedEntries.has_all
+
+        def counting(entries, keys, owners):
+            compared.extend(keys)
+            return has_all(entries, keys, owners)
+
+        monkeypatch.setattr(SortedEntries, "has_all", counting)
+        states = ask("CALL rayft.past.states() YIELD bookmark", "neo4j")[-3:]
+        ask("MATCH (n) RETURN count(n)", f"neo4j@{states[0]}")
+        assert not compared
+        for state in states:
+            assert ask(f"MATCH (n:Early {{at: {AT}}}) RETURN n.i", f"neo4j@{state}") == [0]
+        assert len(compared) == 40
 
 
 def test_a_leader_that_lacks_a_zone_says_so_and_loses_nothing(site):
@@ -249,6 +367,28 @@ def test_a_restored_backup_is_migrated(site, backup):
     with site.opened("empty", "old", 1) as (bolt, ask):
         assert ask(FIRST) == [TEXTS["new"]]
         bolt.do(lambda: migrate(bolt.cluster))
+
+
+def test_no_server_checks_an_index_while_it_applies_a_restore(site, monkeypatch):
+    for number in (1, 2, 3):
+        (site.folder / f"empty/server_{number}").mkdir(parents=True)
+    apply = Replica.apply
+
+    def without_checks(replica, entry):
+        with patch.object(SortedEntries, "has_all", None):
+            return apply(replica, entry)
+
+    monkeypatch.setattr(Replica, "apply", without_checks)
+    monkeypatch.setattr(CommandQueue, "migrate_graphs", lambda _: False)
+    with site.opened("empty", "new") as (bolt, _):
+        with rayft.connect(f"bolt://{bolt.address()}") as db:
+            db.restore(site.folder / "diary.backup")
+        bolt.do(lambda: bolt.cluster.pass_time(1))
+        for server in bolt.cluster.servers.values():
+            assert server.ended is None
+            root = server.machine.replica.databases.named("diary").view()
+            scanned = entries_of(root, root.schema.indexes["one"])
+            assert list(root.exact_entries("one").items(b"", END)) == list(scanned.items(b"", END))
 
 
 def test_what_readers_see_after_the_rules_have_changed(site):
