@@ -9,13 +9,32 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-__all__ = ["HostReports", "host_items", "host_reports", "hosts_apart"]
+__all__ = [
+    "APPLIED_INDEX",
+    "BUILDING_INDEX",
+    "DECLINED_RESTARTS",
+    "REBUILDING_INDEX",
+    "START_PROBLEM",
+    "HostReports",
+    "host_items",
+    "host_reports",
+    "hosts_apart",
+]
+
+START_PROBLEM = "start_problem"  # why the host would not come back from a restart
+DECLINED_RESTARTS = "declined_restarts"  # how often that has made it ignore RESTART SERVER
+# A server adds these items itself, by which a rolling restart knows that it has caught up.
+APPLIED_INDEX = "applied_index"
+BUILDING_INDEX = "building_index"  # the progress of an index that cannot be searched yet
+REBUILDING_INDEX = "rebuilding_index"  # the same, if the server has lacked it since its start
 
 SHOWN_ITEMS = (
     "ray_cluster",  # the id of the host's Ray cluster
     "ray_apart",  # why the host passed over the hosts with lower ids when it started
     "ray_head_lost",  # why the head that the host has joined is of no use now
     "host_problem",  # what is wrong with Ray's temporary directory
+    START_PROBLEM,
+    DECLINED_RESTARTS,
 )
 
 HostReports = Mapping[int, Mapping[str, str]]  # by server id

@@ -34,6 +34,7 @@ from rayft.actors.cli.command_client import (
     CommandOutcomeUnknown,
     Failed,
     HostPort,
+    NoAnswer,
     NotNow,
     address_option,
     connected,
@@ -398,9 +399,10 @@ def _transfer(server_id: int | None, group: int, address: str) -> None:
 def _restart(server_id: int | None, rolling: bool, timeout: float, address: str) -> None:
     """Restart SERVER_ID, or all servers with --rolling, while the cluster stays online.
 
-    A leader transfers the leadership first. The command starts only if all servers are up. With
-    --rolling, each server must have caught up before the next one restarts. If the cluster has
-    several groups, each host restarts its servers in all groups.
+    A leader transfers the leadership first. The command starts only if all servers are up, and
+    stops none that would not start again. With --rolling, each server must have caught up and built
+    its indexes before the next one restarts. If the cluster has several groups, each host restarts
+    its servers in all groups.
     """
     if rolling == (server_id is not None):
         raise click.UsageError("Name a server, or use --rolling to restart all of them.")
@@ -416,14 +418,16 @@ class _Running:
     def __init__(self, address: str) -> None:
         self._address = address
         self._answered = False
+        self._has_items = False  # whether SHOW STORAGE INFO has ever succeeded
         self._groups: dict[int, int] = {}  # for each host, a group in which it is a member
 
     def rows(self) -> list[dict[str, Any]] | None:
         try:
             with _asking(self._address) as ask:
                 rows, problems = _rows_of_all_groups(ask)
-            if problems:
-                raise NotNow(problems[0])
+                if problems:
+                    raise NotNow(problems[0])
+                self._add_items(ask, rows)
         except (Failed, CommandOutcomeUnknown):
             if self._answered:
                 return None
@@ -432,6 +436,20 @@ class _Running:
         members = (row for row in reversed(rows) if row["role"] in MEMBERS)
         self._groups = {row["id"]: row.get("group", FIRST_GROUP) for row in members}
         return rows
+
+    def _add_items(self, ask: StatementSender, rows: list[dict[str, Any]]) -> None:
+        """Give each row its server's items of SHOW STORAGE INFO, if the user may see them."""
+        for group in {row.get("group") for row in rows}:
+            ask_group = ask if group is None else partial(ask, group=group)
+            try:
+                storage = ask_group("SHOW STORAGE INFO")
+            except Failed as error:
+                if self._has_items or isinstance(error, NotNow | NoAnswer):
+                    raise
+                return
+            self._has_items = True
+            for row in (row for row in rows if row.get("group") == group):
+                row["items"] = {item: value for one, item, value in storage if one == row["id"]}
 
     def hosts(self) -> HostReports:
         storage: list[list[Any]] = []

@@ -10,7 +10,7 @@ from dataclasses import asdict, dataclass, field, replace
 from types import MappingProxyType
 from typing import Any
 
-from rayft.actors.base.host_report import host_reports, hosts_apart
+from rayft.actors.base.host_report import REBUILDING_INDEX, START_PROBLEM, host_reports, hosts_apart
 from rayft.actors.base.server_notes import NoteKind, notes_of_row
 from rayft.actors.base.zones import ZoneTolerance, worst_of, zone_tolerance
 from rayft.actors.database.statements.refused_writes import refusal_text
@@ -222,12 +222,19 @@ def status_of(
 def _with_hosts(status: ClusterStatus, used: Mapping[tuple[int, str], Any]) -> ClusterStatus:
     """Add what the supervisors report about their hosts."""
     reports = host_reports((*key, value) for key, value in used.items())
-    problems = [
-        f"server {server_id}: {report['host_problem']}"
+    found = [
+        f"server {server_id}: {report[item]}"
         for server_id, report in reports.items()
-        if "host_problem" in report
+        for item in ("host_problem", START_PROBLEM)
+        if item in report
     ]
-    return replace(status, problems=(*status.problems, *problems), apart=hosts_apart(reports))
+    found += [
+        f"server {server_id} {text}, and cannot search it yet"
+        for (server_id, item), text in used.items()
+        if item == REBUILDING_INDEX
+    ]
+    problems = tuple(dict.fromkeys([*status.problems, *found]))  # secrets report some, too
+    return replace(status, problems=problems, apart=hosts_apart(reports))
 
 
 def together(groups: Mapping[int, ClusterStatus]) -> dict[int, ClusterStatus]:

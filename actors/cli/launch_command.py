@@ -17,10 +17,13 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from rayft.actors.base.config import is_loopback
 from rayft.actors.base.errors import DirectoryRefused, RayftError
+from rayft.actors.cli.subcommand import PROGRAM
 from rayft.actors.launch.help_page import program_name
 from rayft.actors.launch.leftovers import end_descendants, reap_children
 from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, LaunchPlan, check, parse
-from rayft.actors.launch.preflight import check_host
+from rayft.actors.launch.preflight import check_host, check_room
+from rayft.actors.launch.ray_token import HELD_TOKEN, held_token
+from rayft.actors.launch.start_check import FULL_REHEARSAL, REHEARSAL, STARTED_ANEW, StartCheck
 from rayft.actors.platform.prctl import adopt_orphans
 
 if TYPE_CHECKING:
@@ -38,13 +41,20 @@ HEAD_POLL_SECONDS = 1.0
 START_END_SECONDS_MAX = 5.0
 # How long the head that a starting host has chosen may be silent.
 HEAD_SECONDS_MAX = 10.0
-STARTED_ANEW = "RAYFT_STARTED_ANEW"  # this variable holds the reason for a command's re-exec
-RAY_FAILURE = "RAYFT_RAY_FAILURE"  # this one says why the start before the re-exec has failed
+RAY_FAILURE = "RAYFT_RAY_FAILURE"  # this variable says why the start before the re-exec has failed
 
 
 def run_servers(arguments: list[str]) -> None:
     """Run the servers that the flags describe, and exit when they have stopped."""
-    environment = {name: value for name, value in os.environ.items() if name != RAY_FAILURE}
+    passing = RAY_FAILURE, HELD_TOKEN
+    environment = {name: value for name, value in os.environ.items() if name not in passing}
+    # A program that has called ``main`` with arguments of its own must not be run again.
+    is_command = sys.argv[1:] == arguments
+    command = [sys.executable, *sys.orig_argv[1:]] if is_command else [*PROGRAM, *arguments]
+    next_start = NextStart(command, environment)
+    is_rehearsal = environment.get(STARTED_ANEW) in (REHEARSAL, FULL_REHEARSAL)
+    if STARTED_ANEW in environment:
+        _check_working_directory()
     options = parse(arguments)
     plan = check(options)
     for warning in plan.warnings:
@@ -65,9 +75,11 @@ def run_servers(arguments: list[str]) -> None:
         else:
             reap_children()
         if options.check_only:
+            if is_rehearsal:
+                _rehearse_host(plan, is_full=environment[STARTED_ANEW] == FULL_REHEARSAL)
             print(f"all is well: {_how_many(plan)} can start. Nothing was started or written.")
             return
-        end = launch(plan, shutdown, partial(_start_apart, environment))
+        end = launch(plan, shutdown, next_start)
     except RayftError as error:
         if shutdown.ended_early:
             # The stop signal has also reached our child processes, which explains the error.
@@ -75,7 +87,7 @@ def run_servers(arguments: list[str]) -> None:
         print(f"{program_name()}: {error}", file=sys.stderr)
         sys.exit(FAILURE_STATUS)
     if end in _ANEW:
-        _start_anew({**environment, STARTED_ANEW: end.name})
+        next_start.run(end)
     # Ray's threads may still be winding down; everything of ours is stopped.
     exit_at_once(FAILURE_STATUS if end is End.LOST else 0)
 
@@ -92,22 +104,29 @@ def _give_up_start() -> NoReturn:
     exit_at_once(0)
 
 
-def _start_apart(environment: dict[str, str], failure: str) -> NoReturn:
-    """Give up a start that Ray's head or its tables have spoiled, and begin a Ray of our own."""
-    report("starting anew ...")
-    _start_anew({**environment, STARTED_ANEW: End.RENEWAL.name, RAY_FAILURE: failure})
+@dataclass(frozen=True, slots=True)
+class NextStart:
+    """The command that replaces this process at a restart, so that the installed version runs."""
 
+    command: list[str]
+    environment: dict[str, str]  # as this process has received it
 
-def _start_anew(environment: dict[str, str]) -> NoReturn:
-    """Replace this process by the same command, so that the installed version runs."""
-    with suppress(OSError):
-        sys.stdout.flush()
-    end_descendants()
-    for name in os.listdir("/dev/fd") if os.path.exists("/dev/fd") else ():
-        if int(name) > 2:
-            with suppress(OSError):
-                os.set_inheritable(int(name), False)  # some of Ray's descriptors are inheritable
-    os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], environment)  # noqa: S606
+    def run_apart(self, failure: str) -> NoReturn:
+        """Give up a start that Ray's head or its tables have spoiled, and begin our own Ray."""
+        report("starting anew ...")
+        self.run(End.RENEWAL, **{RAY_FAILURE: failure})
+
+    def run(self, reason: End, **variables: str) -> NoReturn:
+        held = {} if reason is End.RESTART else held_token()
+        environment = {**self.environment, **held, **variables, STARTED_ANEW: reason.name}
+        with suppress(OSError):
+            sys.stdout.flush()
+        end_descendants()
+        for name in os.listdir("/dev/fd") if os.path.exists("/dev/fd") else ():
+            if int(name) > 2:
+                with suppress(OSError):
+                    os.set_inheritable(int(name), False)  # Ray leaves some inheritable
+        os.execve(self.command[0], self.command, environment)  # noqa: S606
 
 
 _STDOUT = sys.stdout
@@ -128,11 +147,12 @@ class End(Enum):
 
     STOPPED = auto()  # a stop was requested, or the servers were removed from their cluster
     LOST = auto()  # the server was refused, and must not rejoin in its current state
-    RENEWAL = auto()  # an operator has requested a restart, or the Ray node must be replaced
+    RESTART = auto()  # an operator has requested a restart
+    RENEWAL = auto()  # the Ray node must be replaced
     RAY_NODE_DIED = auto()  # this host's Ray node has ended, and all of its actors with it
 
 
-_ANEW = (End.RENEWAL, End.RAY_NODE_DIED)
+_ANEW = (End.RESTART, End.RENEWAL, End.RAY_NODE_DIED)
 
 
 @dataclass(slots=True)
@@ -146,7 +166,7 @@ class Shutdown:
     cut_off: bool = False  # Ray's head is of no use, so calls that need it would not return
 
 
-def launch(plan: LaunchPlan, shutdown: Shutdown, start_apart: Callable[[str], NoReturn]) -> End:
+def launch(plan: LaunchPlan, shutdown: Shutdown, next_start: NextStart) -> End:
     """Start everything in the plan, stay until ``shutdown.stopped`` is set, and stop it again."""
     from rayft.actors.launch import ray_node
     from rayft.actors.platform import ray_patches
@@ -168,7 +188,7 @@ def launch(plan: LaunchPlan, shutdown: Shutdown, start_apart: Callable[[str], No
     sys.stdout = open(os.devnull, "w", encoding="utf-8")  # noqa: SIM115
     try:
         if plan.mode == "one":
-            end = _run_host(plan, shutdown, start_apart)
+            end = _run_host(plan, shutdown, next_start)
         else:
             end = _run_all(plan, shutdown, embedded=embedded)
     finally:
@@ -199,19 +219,20 @@ def _run_all(plan: LaunchPlan, shutdown: Shutdown, *, embedded: bool) -> End:
         ray_node.stop_ray()
 
 
-def _run_host(plan: LaunchPlan, shutdown: Shutdown, start_apart: Callable[[str], NoReturn]) -> End:
+def _run_host(plan: LaunchPlan, shutdown: Shutdown, next_start: NextStart) -> End:
     """Run this host's Ray node, and its one server."""
     from rayft.actors.launch import ray_node
     from rayft.actors.launch.host_ray import HostRay
 
     member = plan.servers[0].member
     stopped = shutdown.stopped
+    start_check = _start_check(plan, next_start, stopped)
     host = HostRay(plan, stopped, report)
     failure = os.environ.get(RAY_FAILURE, "")
     if not host.choose(is_restart=STARTED_ANEW in os.environ, failure=failure):
         return End.STOPPED
     if host.head is not None:
-        arguments = host.head, shutdown, start_apart
+        arguments = host.head, shutdown, next_start.run_apart
         threading.Thread(target=_watch_start, args=arguments, daemon=True).start()
     node: RayNode | None = None
     end = End.STOPPED
@@ -219,7 +240,8 @@ def _run_host(plan: LaunchPlan, shutdown: Shutdown, start_apart: Callable[[str],
         node = host.start()
         _on_signals(shutdown)  # Ray's start has replaced the handler of SIGTERM
         if not stopped.is_set() and not _is_removed(plan):
-            end = _supervise(plan, {member.server_id: node.node_id}, shutdown, node, host)
+            nodes = {member.server_id: node.node_id}
+            end = _supervise(plan, nodes, shutdown, node, host, start_check)
         is_first = member == plan.coordination.members[0]
         if is_first and node.is_head and end is End.STOPPED and not stopped.is_set():
             end = _stay_as_head(member.server_id, node, shutdown)
@@ -232,7 +254,7 @@ def _run_host(plan: LaunchPlan, shutdown: Shutdown, start_apart: Callable[[str],
         report(str(error))
         if node is not None:
             node.stop()
-        start_apart(f"its last start has failed ({str(error).splitlines()[-1].strip()})")
+        next_start.run_apart(f"its last start has failed ({str(error).splitlines()[-1].strip()})")
     finally:
         host.close()
         is_cut_off = shutdown.cut_off or bool(host.head and host.head.look())
@@ -241,6 +263,45 @@ def _run_host(plan: LaunchPlan, shutdown: Shutdown, start_apart: Callable[[str],
         if node is not None:
             node.stop(politely=not is_cut_off)
     return end
+
+
+def _start_check(plan: LaunchPlan, next_start: NextStart, stopped: threading.Event) -> StartCheck:
+    from rayft.actors.database.rpc.host_secrets import tls_folder_files
+    from rayft.actors.platform.process_memory import is_scarce
+
+    paths = [plan.servers[0].directory, *tls_folder_files(plan.durability_directory)]
+    is_ample = not is_scarce(0, len(plan.servers))
+    return StartCheck(
+        next_start.command, next_start.environment, paths, stopped, has_spare_memory=is_ample
+    )
+
+
+def _check_working_directory() -> None:
+    try:
+        os.getcwd()
+    except OSError:
+        remedy = "Stop the server, and start it from another one."
+        sys.exit(f"{program_name()}: the working directory was deleted. {remedy}")
+
+
+def _rehearse_host(plan: LaunchPlan, *, is_full: bool) -> None:
+    """Take the steps of ``_run_host`` that change nothing. Raises ``RayftError``."""
+    from rayft.actors.database.rpc.host_secrets import check_certificate
+    from rayft.actors.database.storage.data_directory import DataDirectory
+    from rayft.actors.launch import ray_node
+
+    server = plan.servers[0]
+    if not DataDirectory.holds_identity(server.directory):
+        raise RayftError(f"{server.directory} does not hold its data any more. Put it back.")
+    check_room(plan.durability_directory)
+    ray_node.prepare_node(plan.durability_directory)
+    ray_node.check_own_address(server.member)
+    check_certificate(ray_node.address_of(server.member.host))
+    if is_full:
+        from rayft.actors.launch import host_ray, supervisor  # noqa: F401
+        from rayft.actors.platform import preloaded  # noqa: F401
+
+        host_ray.HostRay(plan, threading.Event(), report).check_heads()
 
 
 def _watch_start(
@@ -285,6 +346,7 @@ def _supervise(
     shutdown: Shutdown,
     node: RayNode | None,
     host: HostRay | None = None,
+    start_check: StartCheck | None = None,
 ) -> End:
     """Run the servers until ``shutdown.stopped`` is set or none is left."""
     from rayft.actors.launch import ray_node
@@ -292,8 +354,17 @@ def _supervise(
 
     local = set(nodes.values()) == {ray_node.this_node()}
     ground = partial(getattr, node, "alive") if node is not None else lambda: True
-    supervisor = Supervisor(plan, nodes, report, local=local, ground=ground, host=host)
-    supervisor.stopping = stopped = shutdown.stopped
+    stopped = shutdown.stopped
+    supervisor = Supervisor(
+        plan,
+        nodes,
+        report,
+        local=local,
+        ground=ground,
+        host=host,
+        start_check=start_check,
+        stopping=stopped,
+    )
     supervisor.start()
     shutdown.settled.set()
     if stopped.is_set():
@@ -330,7 +401,7 @@ def _supervise(
             supervisor.stop()
     shutdown.cut_off = supervisor.cut_off
     if supervisor.renewal:
-        return End.RENEWAL
+        return End.RESTART if supervisor.is_renewal_requested else End.RENEWAL
     lost = [s for s, verdict in supervisor.verdicts.items() if verdict["kind"] != "removed"]
     return End.LOST if len(lost) == len(plan.servers) else End.STOPPED
 

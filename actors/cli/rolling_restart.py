@@ -5,10 +5,11 @@ supervises that server transfers its leadership, lets clients finish, and restar
 its gateway. A command that was started with ``--server_id`` also re-executes itself, so it runs the
 version that is installed by then: that is how a cluster is upgraded.
 
-The restart begins only if the cluster is healthy, and the leader comes last. The next server
-restarts when the previous one is back with a new ``incarnation`` and has reached the leader's log
-index of that moment. A timeout aborts the procedure with a message; the other servers go on
-serving.
+The restart begins only if the cluster is healthy and each host would start again, and the leader
+comes last. The next server restarts when the previous one is back with a new ``incarnation``, has
+applied the leader's log of that moment, and has built its indexes. A timeout aborts the procedure
+with a message, and so does a host that declines after it has rehearsed its start
+(``launch/start_check.py``). The other servers go on serving.
 
 A host joins only the Ray of a host with a lower id (``launch/head_choice.py``). So hosts in
 several Ray clusters restart in the order of their ids. If the leader comes back with a new Ray
@@ -21,14 +22,24 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial
 from typing import Any, Protocol
 
-from rayft.actors.base.host_report import HostReports, hosts_apart
+from rayft.actors.base.host_report import (
+    APPLIED_INDEX,
+    BUILDING_INDEX,
+    DECLINED_RESTARTS,
+    START_PROBLEM,
+    HostReports,
+    hosts_apart,
+)
 from rayft.actors.base.server_notes import ANSWERING, NoteKind, joined, notes_of_row, obstacles
 
 __all__ = ["MEMBERS", "ClusterPort", "NotHealthy", "restart_servers"]
 
 POLL_SECONDS = 0.5
+# How long a host may take to notice that the operator has just repaired its files.
+NOTICE_SECONDS_MAX = 15.0
 MEMBERS = ("leader", "follower", "learner", "witness")
 _HANDING_OVER = "; it leads, and transfers the leadership first"
 
@@ -45,7 +56,8 @@ class ClusterPort(Protocol):
     def rows(self) -> Sequence[Row] | None:
         """Return the rows of SHOW SERVERS, or None if the cluster does not answer.
 
-        If the cluster has several groups, each row also has the key ``group``.
+        If the cluster has several groups, each row also has the key ``group``. The key ``items``
+        has the server's items of SHOW STORAGE INFO, unless the user may not see those.
         """
 
     def hosts(self) -> HostReports:
@@ -82,27 +94,38 @@ def restart_servers(
     for warning in _slow_servers(rows):
         say(f"{warning}. Writes may be slow while another server restarts.")
     done: list[int] = []
+
+    def wait_until(
+        find_problem: Callable[[Sequence[Row]], str], limit: float, failure: str
+    ) -> Sequence[Row]:
+        """Poll until ``find_problem`` finds none. ``failure`` follows it in the error."""
+        deadline = clock() + limit
+        problem = "the cluster does not answer"
+        while True:
+            if (found := cluster.rows()) is not None and not (problem := find_problem(found)):
+                return found
+            if clock() > deadline:
+                raise NotHealthy(f"{problem.rstrip('.')}{failure}")
+            pause(POLL_SECONDS)
+
+    unfit = partial(_start_problem, {server_id} if server_id else hosts)
+    if unfit(rows):
+        rows = wait_until(unfit, NOTICE_SECONDS_MAX, ". Nothing was restarted.")
     for host in [server_id] if server_id else _in_turn(cluster, hosts, leaders):
+        if obstacle := _obstacle(host, rows):
+            say(f"waiting: {obstacle}")
+            failure = f", so server {host} was not restarted. {_done_text(done)}"
+            rows = wait_until(partial(_obstacle, host), seconds, failure)
         before = [row for row in rows if row["id"] == host and row["role"] in MEMBERS]
         leads = any(row["role"] == "leader" for row in before)
         say(f"server {host}: restarting" + _HANDING_OVER * leads)
         cluster.restart(host)
-        deadline = clock() + seconds
-        problem = f"server {host} has not come back"
-        targets: dict[str, int] = {}
-        while True:
-            rows = cluster.rows()
-            if rows is not None:
-                problem = _host_not_back(rows, before, targets) or _problem_of_any(rows)
-                if not problem:
-                    break
-            if clock() > deadline:
-                raise NotHealthy(
-                    f"{problem}, {seconds:g} s after it was asked to restart. The servers after "
-                    f"it were not restarted. {_done_text(done)} Check that server's log. rayft "
-                    "servers shows the state of the others."
-                )
-            pause(POLL_SECONDS)
+        failure = (
+            f", {seconds:g} s after server {host} was asked to restart. The servers after it were "
+            f"not restarted. {_done_text(done)} Check that server's log. rayft servers shows the "
+            "state of the others."
+        )
+        rows = wait_until(partial(_host_not_back, before, {}, done), seconds, failure)
         done.append(host)
         found = next((new["version"] for new in rows if new["id"] == host and new["version"]), "")
         say(f"server {host}: back and caught up" + (f", version {found}" if found else ""))
@@ -148,15 +171,46 @@ def _problem_of_any(rows: Sequence[Row]) -> str:
     return next((group + problem for group, problem in problems if problem), "")
 
 
-def _host_not_back(rows: Sequence[Row], before: Sequence[Row], targets: dict[str, int]) -> str:
-    """Why a host has not caught up yet, or "". ``targets`` keeps each server's target index."""
+def _item(row: Row, name: str) -> Any:
+    return row.get("items", {}).get(name)
+
+
+def _start_problem(hosts: set[int], rows: Sequence[Row]) -> str:
+    """Why one of these hosts would not come back from a restart, or ""."""
+    unfit = (row for row in rows if row["id"] in hosts and _item(row, START_PROBLEM))
+    return next((f"server {row['id']}: {_item(row, START_PROBLEM)}" for row in unfit), "")
+
+
+def _obstacle(host: int, rows: Sequence[Row]) -> str:
+    """Why a host must not stop yet, or "". It may have an index that another one still builds."""
+    for group, own in _by_group(rows).items():
+        building = {row["id"]: text for row in own if (text := _item(row, BUILDING_INDEX))}
+        if building and host not in building and any(row["id"] == host for row in own):
+            return f"{group}server {min(building)} {building[min(building)]}"
+    return _problem_of_any(rows)
+
+
+def _host_not_back(
+    before: Sequence[Row], targets: dict[str, int], done: Sequence[int], rows: Sequence[Row]
+) -> str:
+    """Why a host has not caught up yet, or "". ``targets`` keeps each server's target index.
+
+    Raises ``NotHealthy`` if the host has declined the restart.
+    """
     groups = _by_group(rows)
     for group, (row,) in _by_group(before).items():
         own = groups.get(group, [])
+        for now in (one for one in own if one["id"] == row["id"]):
+            if _item(now, DECLINED_RESTARTS) not in (None, _item(row, DECLINED_RESTARTS)):
+                reason = _item(now, START_PROBLEM) or "the check of its start has failed"
+                raise NotHealthy(
+                    f"server {row['id']} keeps running, because {reason.rstrip('.')}. "
+                    f"{_done_text(done)}"
+                )
         targets[group] = targets.get(group) or _leaders_index(own, row)
         if problem := _not_back(own, row, targets[group]):
             return group + problem
-    return ""
+    return _problem_of_any(rows)
 
 
 def _done_text(done: Sequence[int]) -> str:
@@ -201,8 +255,11 @@ def _not_back(rows: Sequence[Row], before: Row, target: int) -> str:
         return f"{server} is not a member any more"
     if not _is_new_incarnation(row, before):
         return f"{server} has not come back"
-    if (row["match_index"] or 0) < target:
+    applied = _item(row, APPLIED_INDEX)  # servers up to release 0.10.0 do not report it
+    if (row["match_index"] or 0) < target or (applied is not None and applied < target):
         return f"{server} is back, but has not caught up"
-    if not row["bolt_address"]:
+    if not row["bolt_address"] or row.get("items") == {}:
         return f"{server} is back, but does not accept clients yet"
+    if building := _item(row, BUILDING_INDEX):
+        return f"{server} is back, but {building}"
     return ""

@@ -133,6 +133,11 @@ class HostRay:
             self._report(f"this host runs a Ray of its own: {self._choice.reason}")
         return True
 
+    def check_heads(self) -> None:
+        """Raise ``RayftError`` if ``choose`` would at a restart. This changes nothing."""
+        if not self._has_bridge:  # only these servers depend on a head
+            self._wait_for_head(0.0)
+
     def start(self) -> ray_node.RayNode:
         """Start the node, after ``choose``. Raises ``RayftError`` if it does not start."""
         head = replace(self._choice.head or self._member, rpc_port=self._head_port)

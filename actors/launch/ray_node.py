@@ -45,6 +45,7 @@ __all__ = [
     "NAMESPACE",
     "RayNode",
     "address_of",
+    "check_own_address",
     "connect_ray",
     "free_port",
     "is_running",
@@ -449,6 +450,15 @@ def wait_for_own_address(
             reported = problem
         if stopped.wait(0.5):
             return False
+
+
+def check_own_address(member: Member) -> None:
+    """Raise ``RayftError`` unless the server's address belongs to this host now."""
+    if not _can_bind(address := address_of(member.host)):
+        raise RayftError(
+            f"{address}, the address of server {member.server_id}, is not this host's. Correct the "
+            "coordination file, or the name's entry in DNS or /etc/hosts."
+        )
 
 
 def _can_bind(address: str) -> bool:

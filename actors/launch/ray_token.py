@@ -6,22 +6,34 @@ token beside its data (``auth_token`` in the durability directory), and starts R
 from then on. The token is passed in the environment, so that processes which start later are not
 affected if the file is replaced.
 
-The operator's settings (RAY_AUTH_MODE, RAY_AUTH_TOKEN, RAY_AUTH_TOKEN_PATH) take precedence.
+The operator's settings (RAY_AUTH_MODE, RAY_AUTH_TOKEN, RAY_AUTH_TOKEN_PATH) take precedence. The
+file of RAY_AUTH_TOKEN_PATH is read only at the start, too.
 """
 
 from __future__ import annotations
 
+import json
 import os
 import secrets
 from pathlib import Path
 
 from rayft.actors.base.errors import RayftError
 
-__all__ = ["NAME", "choose_token", "choose_token_for_embedded", "keep_token", "put_token_back"]
+__all__ = [
+    "HELD_TOKEN",
+    "NAME",
+    "choose_token",
+    "choose_token_for_embedded",
+    "held_token",
+    "keep_token",
+    "put_token_back",
+]
 
 # The name of the token's file in the durability directory.
 NAME = "auth_token"
 _MODE, _TOKEN, _TOKEN_PATH = "RAY_AUTH_MODE", "RAY_AUTH_TOKEN", "RAY_AUTH_TOKEN_PATH"
+# The variable by which a command that restarts unasked hands its token to the next start.
+HELD_TOKEN = "RAYFT_HOST_HELD_TOKEN"  # noqa: S105  # a variable's name
 
 
 def choose_token(directory: Path | None = None) -> None:
@@ -32,10 +44,16 @@ def choose_token(directory: Path | None = None) -> None:
     Raises:
         RayftError: there is none, and none can be made.
     """
+    if directory is not None and _is_on():
+        from rayft.actors.database.rpc.host_secrets import TOKEN_FILES  # it loads OpenSSL
+
+        files = _token_files(directory)
+        os.environ[TOKEN_FILES] = json.dumps([os.path.abspath(file) for file in files])
+        if found := os.environ.get(HELD_TOKEN) or _first_token(files):
+            os.environ[_TOKEN] = found
+        elif files and not _is_ours():
+            raise RayftError(f"{files[0]} cannot be read, or is empty. Correct {_TOKEN_PATH}.")
     if not _is_ours():
-        return
-    if directory is not None and (kept := _read(directory / NAME)):
-        os.environ[_TOKEN] = kept
         return
     home = _home_file()
     token = _read(home)
@@ -57,8 +75,15 @@ def choose_token(directory: Path | None = None) -> None:
 def keep_token(directory: Path) -> None:
     """Remember the token, now that this host's node has joined the cluster with it."""
     token = os.environ.get(_TOKEN, "")
-    if _is_on() and token and token != _read(directory / NAME):
+    if _is_on() and token and token != _read(directory / NAME) and HELD_TOKEN not in os.environ:
         _write(directory / NAME, token)
+
+
+def held_token() -> dict[str, str]:
+    """The variables that keep the running token at a re-exec, if its file would lock us out."""
+    from rayft.actors.database.rpc.host_secrets import token_lockout
+
+    return {HELD_TOKEN: os.environ[_TOKEN]} if token_lockout() else {}
 
 
 def put_token_back(directory: Path) -> bool:
@@ -82,6 +107,21 @@ def choose_token_for_embedded() -> None:
         choose_token()
     except RayftError:
         os.environ[_TOKEN] = secrets.token_hex(32)
+    if _is_on() and (found := _first_token(_token_files(None))):
+        os.environ[_TOKEN] = found
+
+
+def _token_files(directory: Path | None) -> list[Path]:
+    """The files in which a start looks for the token, in order; none if a variable has it."""
+    if os.environ.get(_TOKEN):
+        return []
+    if named := os.environ.get(_TOKEN_PATH):
+        return [Path(os.path.expanduser(named))]
+    return [_home_file()] if directory is None else [directory / NAME, _home_file()]
+
+
+def _first_token(files: list[Path]) -> str:
+    return next(filter(None, map(_read, files)), "")
 
 
 def _is_on() -> bool:

@@ -15,7 +15,8 @@ affect the host's other servers.
 
 ``RESTART SERVER`` stops a host's servers and gateway gracefully and starts them again. If this
 command runs one host of several, the supervisor instead ends with ``renewal`` set. Its caller then
-re-executes the command, which picks up a newly installed version.
+re-executes the command, which picks up a newly installed version. Nothing is stopped for a re-exec
+until that start has been rehearsed (``start_check.py``).
 """
 
 from __future__ import annotations
@@ -43,12 +44,14 @@ from rayft.actors.base.errors import (
     ServerRemoved,
     explain_disk_error,
 )
+from rayft.actors.base.host_report import DECLINED_RESTARTS, START_PROBLEM
 from rayft.actors.base.logs import log
 from rayft.actors.database.databases.catalog import NO_GROUPS, Catalog
 from rayft.actors.database.gateway.bolt_settings import BoltSettings
 from rayft.actors.database.gateway.gateway_actor import GatewayActor
 from rayft.actors.database.readers.sizing import gateways_afforded, gateways_wanted, usable_cores
 from rayft.actors.database.rpc.introduction import Introduction
+from rayft.actors.database.server.secrets_watch import SecretsWatch
 from rayft.actors.database.server.server_actor import ServerActor
 from rayft.actors.database.server.server_settings import ServerSettings
 from rayft.actors.database.storage.catalog_file import stored_catalog
@@ -60,9 +63,10 @@ from rayft.actors.launch.group_plans import group_plans
 from rayft.actors.launch.host_ray import HostRay
 from rayft.actors.launch.leftovers import wait_until_gone
 from rayft.actors.launch.options import LaunchPlan
-from rayft.actors.launch.ray_renewal import wait_for_renewal
+from rayft.actors.launch.ray_renewal import Renewals
 from rayft.actors.launch.readiness import OPEN_SECONDS_MAX, wait_until_applied
 from rayft.actors.launch.server_plan import ServerPlan
+from rayft.actors.launch.start_check import StartCheck
 from rayft.actors.platform.placement import on_node
 from rayft.actors.platform.process_memory import machine_bytes
 
@@ -114,6 +118,8 @@ class Supervisor:
         local: whether the servers run on this host (then they end when this process does).
         ground: returns whether this host's Ray node is running.
         host: the Ray of this host, if the command runs one server.
+        start_check: rehearses the next start of such a command.
+        stopping: when set, the command stops.
     """
 
     def __init__(
@@ -125,6 +131,8 @@ class Supervisor:
         local: bool,
         ground: Callable[[], bool] = lambda: True,
         host: HostRay | None = None,
+        start_check: StartCheck | None = None,
+        stopping: threading.Event | None = None,
     ) -> None:
         self._plan = plan
         self._nodes = nodes
@@ -165,6 +173,8 @@ class Supervisor:
         # Server id -> why that server has stopped permanently.
         self.verdicts: dict[int, dict[str, str]] = {}
         self.renewal = False  # whether the whole command is to be restarted
+        self.is_renewal_requested = False  # whether an operator has asked for that
+        self._declined_restarts = 0
         self.cut_off = False  # whether the command stops while Ray's head is of no use
         self._lock = threading.Lock()
         # Additional gateway processes start one at a time. Otherwise a starting server would queue
@@ -172,7 +182,20 @@ class Supervisor:
         self._sibling_start = threading.Lock()
         self._unborn: list[Any] = []  # handles of children that are being started
         self._threads: list[threading.Thread] = []
-        self.stopping = threading.Event()
+        self.stopping = stopping or threading.Event()
+        self._start_check = start_check
+        self._renewals = self._new_renewals(start_check) if start_check else None
+
+    def _new_renewals(self, start_check: StartCheck) -> Renewals:
+        bolt = self._plan.bolt
+        return Renewals(
+            self._plan.servers[0].member.server_id,
+            SecretsWatch((bolt.certificate_file, bolt.key_file)),
+            start_check,
+            lambda: [*self._introductions(), *self._neighbours.known()],
+            lambda: len(self._all_places()) > 1,
+            self.stopping,
+        )
 
     # ----------------------------------------------------------------- life
 
@@ -220,7 +243,9 @@ class Supervisor:
             self._neighbours.find(self._all_places())
             self._look_at_members()
             self._in_background(self._keep_searching)
-            self._in_background(self._renew_certificate)
+        if self._start_check and self._renewals:
+            self._in_background(self._start_check.watch, self._report)
+            self._in_background(self._await_renewal, self._renewals)
 
     def run(self, leader: tuple[int, int]) -> None:
         """Watch and replace the children until ``stopping`` is set.
@@ -533,6 +558,14 @@ class Supervisor:
         if self._host is None:
             return
         report = self._host.facts() | {"newest_actor": self._newest_actor}
+        if self._renewals:
+            has_gateway = any(not process for _, process in list(self._gateways))
+            report |= {
+                START_PROBLEM: self._renewals.start_problem(),
+                DECLINED_RESTARTS: str(self._declined_restarts or ""),
+                "wants_restart": "yes" * self._renewals.is_wanted,
+                "lacks_gateway": "yes" * (not has_gateway),
+            }
         if again or report != self._host_report:
             self._host_report = report
             for server in (one for one in self._introductions() if one.kind == "server"):
@@ -619,6 +652,7 @@ class Supervisor:
         try:
             self._try_to_make(maker, plan, wait)
         finally:
+            self._want_new_node(maker, plan, "")
             if maker == self._new_server and not plan.group:
                 self._starting.discard(plan.member.server_id)
             with self._lock:
@@ -629,8 +663,10 @@ class Supervisor:
     ) -> None:
         attempt = 0
         while not self.stopping.wait(wait) and self._is_wanted(plan):
-            if not self._can_create(maker == self._new_server):
-                return
+            if obstacle := self._ray_obstacle(maker == self._new_server):
+                self._want_new_node(maker, plan, obstacle)
+                wait = BACKOFF_SECONDS[2]
+                continue
             if plan.process and (plan.member.server_id, 0) not in self._gateways:
                 # The first gateway process starts first, since clients wait for it.
                 wait = BACKOFF_SECONDS[1]
@@ -645,26 +681,42 @@ class Supervisor:
                 wait = BACKOFF_SECONDS[min(attempt + 1, len(BACKOFF_SECONDS) - 1)]
                 if not self.stopping.is_set():
                     self._report(f"{error}")
-                if self._host and _is_rays_fault(error) and not (plan.group or plan.process):
-                    self._renew_node("Ray does not start processes any more")
+                is_rays = _is_rays_fault(error) and not plan.group
+                self._want_new_node(maker, plan, "Ray does not start processes any more" * is_rays)
                 if plan.group and isinstance(error, ServerRemoved):
                     return
             except Exception as error:
                 log.exception("cannot start a child", exc_info=error)
                 wait = BACKOFF_SECONDS[-1]
 
-    def _can_create(self, for_server: bool) -> bool:
-        """Wait until Ray can create an actor. If it cannot, request a restart, and return False.
+    def _ray_obstacle(self, for_server: bool) -> str:
+        """Wait a while for Ray's head, and return why Ray cannot create an actor, or "".
 
-        That restart stops everything on this host. So if only a gateway is missing, the head gets
+        A new Ray node stops everything on this host. So if only a gateway is missing, the head gets
         more time: clients can use another gateway meanwhile.
         """
         seconds = HEAD_SECONDS_MAX if for_server else HEAD_SECONDS_MAX_FOR_GATEWAY
         if self._head is not None and not self._head.answers_within(seconds):
-            self._renew_node("Ray's head is lost, and nothing can be started here without it")
-        elif self._host and self._deaths and (problem := self._host.node_problem()):
-            self._renew_node(problem)
-        return not self.stopping.is_set()
+            return "Ray's head is lost, and nothing can be started here without it"
+        return self._host.node_problem() if self._host and self._deaths else ""
+
+    def _want_new_node(
+        self, maker: Callable[[ServerPlan], None], plan: ServerPlan, reason: str
+    ) -> None:
+        """Ask for a restart of this host when that is safe, or withdraw the request with ""."""
+        if self._renewals is None or plan.process or self.stopping.is_set():
+            return  # a gateway's first process serves the clients of a missing sibling
+        repairs = self._renewals.repairs
+        if not reason:
+            repairs.pop((maker, plan.group), None)
+            return
+        if not repairs:
+            self._report(f"{reason}; this host restarts as soon as that is safe")
+        repairs[maker, plan.group] = reason
+
+    def _await_renewal(self, renewals: Renewals) -> None:
+        if reason := renewals.wait():
+            self._renew_node(reason)
 
     def _renew_node(self, reason: str) -> None:
         """Have the command start anew, with a new Ray node."""
@@ -683,11 +735,10 @@ class Supervisor:
         except RayError:
             return  # the child's watch call reports the failure
         server_id = child.introduction.server_id
-        self._report(f"server {server_id} restarts: an operator asks for it")
-        if self._search:
-            self.renewal = True
-            self.stopping.set()
+        if self._start_check and self._renewals:
+            self._in_background(self._restart_host, child, self._start_check, self._renewals)
             return
+        self._report(f"server {server_id} restarts: an operator asks for it")
         with self._lock:
             first = self._servers.pop(server_id, None)
             servers = [*filter(None, [first]), *self._take_further(server_id)]
@@ -695,16 +746,20 @@ class Supervisor:
             self._pending += len(servers) + len(gateways)
         self._in_background(self._renew, servers, gateways)
 
-    def _renew_certificate(self) -> None:
-        """Have this command restart when its Ray needs the renewed certificate."""
-
-        def actors() -> list[Introduction]:
-            return [*self._introductions(), *self._neighbours.known()]
-
-        server_id = self._plan.servers[0].member.server_id
-        bolt_files = self._plan.bolt.certificate_file, self._plan.bolt.key_file
-        if wait_for_renewal(server_id, bolt_files, actors, self.stopping):
-            self._renew_node("this host restarts, so that Ray reads the renewed certificate")
+    def _restart_host(self, asked: Child, check: StartCheck, renewals: Renewals) -> None:
+        """Carry out an operator's request for a restart, unless this host would not come back."""
+        server = f"server {asked.introduction.server_id}"
+        check.rehearse(is_planned_restart=True)
+        if self.stopping.is_set():
+            return
+        if problem := renewals.start_problem():
+            self._report(f"{server} is not restarted, because {problem}")
+            self._declined_restarts += 1
+            with suppress(RayError):
+                asked.restart = asked.introduction.handle.restart_wanted.remote(True)
+            return
+        self.is_renewal_requested = True
+        self._renew_node(f"{server} restarts: an operator asks for it")
 
     def _renew(self, servers: list[Child], gateways: list[Child]) -> None:
         """Stop a host's servers and gateways gracefully, and start them again."""

@@ -470,7 +470,9 @@ def is_ray_stop(process: int) -> bool:
     except psutil.Error:
         return False
     names = [os.path.basename(word) for word in words]
-    return "stop" in names and ("ray" in names or "ray.scripts.scripts" in names)
+    # A later "ray" is an argument, as in: rayft stop --durability_directory /data/ray
+    program = names[: names.index("stop")] if "stop" in names else []
+    return "ray" in program or "ray.scripts.scripts" in program
 
 
 def _as_child_of_daemon() -> None:

@@ -29,15 +29,20 @@ from rayft.actors.database.rpc.ray_registry import ray_token, uses_tls
 __all__ = [
     "OLD_TOKEN_FILE",
     "PLAINTEXT_FILE",
+    "TOKEN_FILES",
     "RayCertificate",
     "accepted_tokens",
     "allows_plaintext",
     "certificate_files",
     "check_certificate",
+    "is_plaintext_next",
     "is_tls_next",
     "next_token",
     "old_token",
     "ray_certificate",
+    "tls_folder_files",
+    "tls_lockout",
+    "token_lockout",
     "use_host_secrets",
 ]
 
@@ -53,6 +58,8 @@ _TLS_FILES = {
 _DIRECTORY = "RAYFT_HOST_DIRECTORY"
 _ADDRESS = "RAYFT_HOST_ADDRESS"
 _RAY_CERTIFICATE = "RAYFT_HOST_RAY_CERTIFICATE"
+TOKEN_FILES = "RAYFT_HOST_TOKEN_FILES"  # noqa: S105  # where a start looks for the token, as JSON
+_LOCKED_OUT = "which would lock it out"
 # The time that the hosts get for restarting in turn, if a certificate's life allows it.
 RENEWAL_SECONDS_MIN = 600.0
 
@@ -109,9 +116,14 @@ def certificate_files() -> CertificateFiles[HostCertificate]:
 _opened = lru_cache(maxsize=1)(host_certificate)
 
 
+def tls_folder_files(directory: Path) -> list[Path]:
+    """The certificate, the key and the authorities in a durability directory."""
+    return [directory / TLS_FOLDER / name for name in _TLS_FILES.values()]
+
+
 def _tls_paths() -> tuple[str, ...]:
     if is_tls_next():
-        return tuple(_path(f"{TLS_FOLDER}/{name}") for name in _TLS_FILES.values())
+        return tuple(map(str, tls_folder_files(Path(_path("")))))
     for name in _TLS_FILES:
         if not os.environ.get(name):
             raise RayftError(
@@ -134,6 +146,24 @@ def is_tls_next() -> bool:
     return not os.environ.get("RAY_USE_TLS") and os.path.isdir(_path(TLS_FOLDER))
 
 
+def is_plaintext_next() -> bool:
+    """Whether this host's TLS came from its durability directory, and the folder is gone."""
+    folder = _path(TLS_FOLDER)
+    is_from_folder = os.path.dirname(os.environ.get("RAY_TLS_SERVER_CERT", "")) == folder
+    return uses_tls() and bool(folder) and is_from_folder and not os.path.isdir(folder)
+
+
+def tls_lockout() -> str:
+    """Why the other hosts would refuse this host's TLS after its next start, or ""."""
+    if allows_plaintext():
+        return ""
+    if is_tls_next():
+        return f"it requires TLS from its next start on, {_LOCKED_OUT}: create {PLAINTEXT_FILE}"
+    if is_plaintext_next():
+        return f"it has no TLS from its next start on, {_LOCKED_OUT}: restore {_path(TLS_FOLDER)}"
+    return ""
+
+
 def allows_plaintext() -> bool:
     is_set = os.environ.get("RAYFT_ALLOW_PLAINTEXT", "").lower() in ("1", "true")
     return is_set or os.path.exists(_path(PLAINTEXT_FILE))
@@ -150,14 +180,36 @@ def accepted_tokens() -> list[str]:
 
 
 def old_token() -> str:
-    return os.environ.get("RAYFT_OLD_AUTH_TOKEN", "").strip() or _read(OLD_TOKEN_FILE)
+    return os.environ.get("RAYFT_OLD_AUTH_TOKEN", "").strip() or _read(_path(OLD_TOKEN_FILE))
 
 
 def next_token() -> str:
-    """The token in the durability directory, if it has been replaced since this host started."""
-    running = os.environ.get("RAY_AUTH_TOKEN", "").strip()
-    kept = _read("auth_token")
-    return kept if running and ray_token() and kept != running else ""
+    """The token of this host's next start, if its file has been replaced since the last one."""
+    running = _running_token()
+    found = next(filter(None, map(_read, _token_files())), "")
+    return found if running and found != running else ""
+
+
+def token_lockout() -> str:
+    """Why the other hosts would refuse this host's token after its next start, or ""."""
+    running = _running_token()
+    files = _token_files()
+    if running and files and TOKEN_FILES in os.environ and not any(map(_read, files)):
+        return f"it has no token for its next start, {_LOCKED_OUT}: restore {files[0]}"
+    if not next_token() or old_token() == running:
+        return ""
+    has_copy = _read(_path("auth_token")) == running
+    remedy = f"copy {_path('auth_token')} to" if has_copy else "put the present token into"
+    return f"it takes another token at its next start, {_LOCKED_OUT}: {remedy} {OLD_TOKEN_FILE}"
+
+
+def _running_token() -> str:
+    return ray_token() and os.environ.get("RAY_AUTH_TOKEN", "").strip()
+
+
+def _token_files() -> list[str]:
+    listed = os.environ.get(TOKEN_FILES)
+    return list(json.loads(listed)) if listed else [_path("auth_token")]
 
 
 def _path(name: str) -> str:
@@ -166,9 +218,9 @@ def _path(name: str) -> str:
     return os.path.join(directory, name) if directory else ""
 
 
-def _read(name: str) -> str:
+def _read(path: str) -> str:
     try:
-        with open(_path(name), encoding="utf-8") as file:
+        with open(path, encoding="utf-8") as file:
             return file.read().strip()
     except (OSError, ValueError):
         return ""

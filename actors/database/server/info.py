@@ -13,6 +13,7 @@ from rayft.actors.base import metrics
 from rayft.actors.base.addresses import ServerLocation
 from rayft.actors.database.admission.usage import Overload
 from rayft.actors.database.databases.directory import SYSTEM_DATABASE
+from rayft.actors.database.execution.failures import failure
 from rayft.actors.database.execution.state_parts import PARTS, pending_bytes
 from rayft.actors.database.readers.fleet import Fleet
 from rayft.actors.database.rpc.replies import Reply, Status
@@ -26,6 +27,7 @@ from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.raft.core import RaftCore
 from rayft.actors.raft.ready import Role
+from rayft.bolt import status as codes
 from rayft.bolt.packer import Packer
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.errors import GraphError
@@ -39,6 +41,7 @@ _PACKER = Packer()
 
 __all__ = [
     "acknowledged",
+    "not_restarting",
     "raft_info",
     "restarting",
     "server_status",
@@ -98,6 +101,12 @@ def restarting(request: Request, server_id: int) -> Reply:
     """The reply to RESTART SERVER, in the form of the replies to ``requests.Administer``."""
     text = f"server {server_id} is restarting; SHOW SERVERS shows when it is back"
     return Reply(request.id, Status.DONE, body=_PACKER.pack([["result"], [[text]]]))
+
+
+def not_restarting(request: Request, server_id: int, problem: str) -> Reply:
+    """The reply to RESTART SERVER on a host that would not come back."""
+    text = f"Server {server_id} is not restarted, because {problem.rstrip('.')}. Nothing was done."
+    return failure(request, GraphError(text, code=codes.DATABASE_UNAVAILABLE))
 
 
 def _about_all_databases(request: Request, machine: StateMachine) -> list[tuple[str, Any]]:

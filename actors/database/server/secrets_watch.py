@@ -24,7 +24,6 @@ from rayft.actors.database.rpc.ray_registry import ray_token, uses_tls
 __all__ = ["SecretsReport", "SecretsWatch"]
 
 _RESTART = "run rayft restart --rolling"
-_LOCKED_OUT = "which would lock it out"
 # The name and the remedy for each kind of certificate.
 _CERTIFICATES = {
     "bolt": ("its certificate for clients", "renew it"),
@@ -44,7 +43,7 @@ class SecretsReport:
     problems: list[str] = field(default_factory=list)
     transitions: list[str] = field(default_factory=list)
     needs_restart: bool = False  # see ``launch/ray_renewal.py``
-    can_restart: bool = True  # whether the host would come back with these secrets
+    start_problem: str = ""  # the first of the problems that would end a start
 
     def add(self, kind: str, validity: Validity, *, may_warn: bool = True) -> None:
         is_ending = may_warn and validity.is_ending(self.now)
@@ -56,7 +55,7 @@ class SecretsReport:
     def add_unusable(self, reason: object) -> None:
         if text := " ".join(str(reason).split()):
             self.problems.append(f"it could not start again: {text}")
-            self.can_restart = False
+            self.start_problem = self.start_problem or self.problems[-1]
 
     def storage_items(self) -> list[tuple[str, Any]]:
         rows = [
@@ -81,7 +80,8 @@ class SecretsWatch:
                 check(report)
             except RayftError as error:
                 report.add_unusable(error)
-        report.needs_restart &= report.can_restart
+        is_locked_out = host_secrets.token_lockout() or host_secrets.tls_lockout()
+        report.needs_restart &= not (report.start_problem or is_locked_out)
         return report
 
     def _check_bolt(self, report: SecretsReport) -> None:
@@ -89,18 +89,15 @@ class SecretsWatch:
             self._bolt = self._bolt or bolt_certificate(*self._bolt_files)
             self._bolt.refresh()
             report.add("bolt", self._bolt.loaded.validity)
+            if self._bolt.loaded.validity.expires < report.now:
+                report.start_problem = report.problems[-1]
             report.add_unusable(self._bolt.problem)
-            report.can_restart &= self._bolt.loaded.validity.expires > report.now
 
 
 def _check_token(report: SecretsReport) -> None:
     old = host_secrets.old_token()
-    if host_secrets.next_token() and old != ray_token().strip():
-        report.can_restart = False
-        report.problems.append(
-            f"it takes another token at its next start, {_LOCKED_OUT}: put the present token into "
-            f"{OLD_TOKEN_FILE}"
-        )
+    if lockout := host_secrets.token_lockout():
+        report.problems.append(lockout)
     elif old and old == ray_token().strip():
         report.transitions.append("still uses the old token")
     elif old:
@@ -111,14 +108,12 @@ def _check_plaintext(report: SecretsReport) -> None:
     if host_secrets.allows_plaintext():
         state = "also talks to hosts without TLS" if uses_tls() else "does not use TLS yet"
         report.transitions.append(f"{state} ({PLAINTEXT_FILE})")
-    elif host_secrets.is_tls_next():
-        report.problems.append(
-            f"it requires TLS from its next start on, {_LOCKED_OUT}: create {PLAINTEXT_FILE}"
-        )
+    elif lockout := host_secrets.tls_lockout():
+        report.problems.append(lockout)
 
 
 def _check_host(report: SecretsReport) -> None:
-    if not (uses_tls() or host_secrets.is_tls_next()):
+    if not (uses_tls() or host_secrets.is_tls_next()) or host_secrets.is_plaintext_next():
         return
     files = host_secrets.certificate_files()
     current = files.loaded

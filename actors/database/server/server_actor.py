@@ -104,9 +104,9 @@ class ServerActor:
         return self._process.watch()
 
     @ray.method(concurrency_group="watch")
-    def restart_wanted(self) -> None:
+    def restart_wanted(self, has_declined: bool = False) -> None:
         """Block until an operator asks for this server's restart (``RESTART SERVER``)."""
-        self._process.restart_wanted()
+        self._process.restart_wanted(has_declined)
 
     @ray.method(concurrency_group="control")
     def status(self) -> dict[str, Any] | None:

@@ -39,7 +39,7 @@ from rayft.actors.base.errors import (
     ServerRemoved,
 )
 from rayft.actors.base.formats import OLDEST_PEER, installed_version, outdated_text, skipped_text
-from rayft.actors.base.host_report import host_items
+from rayft.actors.base.host_report import APPLIED_INDEX, BUILDING_INDEX, START_PROBLEM, host_items
 from rayft.actors.base.installation import installation
 from rayft.actors.base.logs import configure_logs, event_file, log
 from rayft.actors.database.databases.catalog import Catalog
@@ -65,8 +65,10 @@ from rayft.actors.database.server.administration_server import (
 )
 from rayft.actors.database.server.assembly import Assembly
 from rayft.actors.database.server.environment import ServerEnvironment
+from rayft.actors.database.server.index_builds import IndexBuilds, begin_index_builds
 from rayft.actors.database.server.info import (
     acknowledged,
+    not_restarting,
     raft_info,
     restarting,
     server_status,
@@ -217,8 +219,10 @@ class ServerProcess:
             default = machine.replica.databases.default
             machine.watch.started_with(stored.size)
             warm_up(stored, default, machine_bytes(), usable_cores(), time.monotonic)
+            begin_index_builds(machine.replica.databases, time.monotonic)
 
     def _begin(self) -> None:
+        self._index_builds = IndexBuilds(self._assembly.core.last_index)
         self._secrets_watch = SecretsWatch(self._settings.bolt_files)
         self._secrets = self._secrets_watch.report(time.time())
         self._query_threads.start()
@@ -441,8 +445,13 @@ class ServerProcess:
         self._stopping.wait()
         return self._verdict
 
-    def restart_wanted(self) -> None:
-        """Block until an operator asks for this server's restart (``RESTART SERVER``)."""
+    def restart_wanted(self, has_declined: bool = False) -> None:
+        """Block until an operator asks for this server's restart (``RESTART SERVER``).
+
+        ``has_declined`` says that the supervisor has not carried out the last request.
+        """
+        if has_declined:
+            self._restart_wanted.clear()
         self._restart_wanted.wait()
 
     def gateway_silent(self, name: str) -> None:
@@ -460,10 +469,22 @@ class ServerProcess:
             self._catalog_file.catalog,
         )
         status["stopping"] = self._is_asked_to_stop or self._restart_wanted.is_set()
-        status["needs_restart"] = self._secrets.needs_restart
+        is_due = self._secrets.needs_restart and not self._start_problem()
+        status["needs_restart"] = is_due or bool(self._host_report.get("wants_restart"))
+        status["is_witness"] = self._assembly.is_witness
+        status[BUILDING_INDEX] = BUILDING_INDEX in dict(self._progress_items())
         if self._host_report:
             status["host"] = self._host_report
         return status | {"catalog": catalog.encode()} if catalog.version else status
+
+    def _start_problem(self) -> str:
+        return self._secrets.start_problem or self._host_report.get(START_PROBLEM, "")
+
+    def _progress_items(self) -> list[tuple[str, Any]]:
+        """How far this server has applied its log, and built the indexes of those entries."""
+        applied = self._assembly.core.applied_index
+        builds = self._index_builds.storage_items(self._assembly.replica.databases, applied)
+        return [(APPLIED_INDEX, applied), *builds]
 
     # ----------------------------------------------------------------- threads
 
@@ -472,6 +493,8 @@ class ServerProcess:
             self._assembly.sweep()
             self._channels.sweep()
             self._secrets = self._secrets_watch.report(time.time())
+            if self._index_builds.is_starting:
+                self._progress_items()
             if not self._settings.group:
                 self._follow_catalog()
             if not psutil.pid_exists(self._settings.supervisor_pid):
@@ -539,6 +562,8 @@ class ServerProcess:
             return acknowledged(request, list(map(str, self._catalog_file.dropped_directories())))
         server_id, machine = self._settings.server_id, self._assembly.machine
         if isinstance(request, requests.Restart):
+            if problem := self._start_problem():
+                return not_restarting(request, server_id, problem)
             log.info("an operator wants a restart")
             self._restart_wanted.set()
             return restarting(request, server_id)
@@ -549,7 +574,8 @@ class ServerProcess:
             self._assembly.fleet,
             [
                 *self._assembly.health.storage_items(),
-                *host_items(self._host_report),
+                *host_items({**self._host_report, START_PROBLEM: self._start_problem()}),
+                *self._progress_items(),
                 *self._secrets.storage_items(),
             ],
         )

@@ -31,9 +31,9 @@ from rayft.actors.database.storage.block_table import (
 from rayft.actors.database.storage.checkpoint_catalog import CheckpointCatalog
 from rayft.actors.database.storage.roots import StoredRoots
 from rayft.graph.errors import CorruptionError
-from rayft.graph.storage.base.blocks import NAME_BYTES, Shared
+from rayft.graph.storage.base.blocks import NAME_BYTES, DirectoryReader, Shared
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.stored.roots import VERSION, Lender, open_root, version_of
+from rayft.graph.storage.stored.roots import VERSION, Lender, open_root, searches_of, version_of
 
 __all__ = ["Checkpoint", "CheckpointManifest", "StoredGraph", "StoredGraphs"]
 
@@ -153,6 +153,10 @@ class StoredGraph:
     def open(self, lend: Lender | None = None) -> Root:
         checkpoint = self.checkpoint
         return open_root(self.top, checkpoint, checkpoint.shared, lend)
+
+    def has_searches(self) -> bool:
+        """Whether the graph lists search or vector indexes. Raises ``CorruptionError``."""
+        return searches_of(DirectoryReader(self.checkpoint, self.top)) is not None
 
     def is_outdated(self) -> bool:
         """Whether the graph is stored in an earlier version. Raises ``CorruptionError``."""

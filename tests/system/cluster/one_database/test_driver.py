@@ -427,6 +427,7 @@ def test_storage_info_of_all_servers(cluster: Cluster) -> None:
         "ttl_failures",
         "ttl_databases_expiring",
         "stuck",
+        "applied_index",
     }
     times = "sync", "sync_wait", "loop_delay", "majority_round_trip", "replication_wait"
     items |= {f"{time}_seconds" for time in times}

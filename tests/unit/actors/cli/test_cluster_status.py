@@ -211,3 +211,20 @@ def test_each_group_is_judged_by_its_own_zones() -> None:
         "Group 1 does not survive the loss of zone b.",
     ]
     assert "zone" not in in_zones("   ").summary
+
+
+def test_a_host_that_would_not_start_or_cannot_search_yet_needs_attention() -> None:
+    rows = [row(1, "leader"), row(2), row(3)]
+    building = "is building a vector index (3%)"
+    storage = [
+        (1, "start_problem", "it could not start again: no key"),
+        (1, "secret_problems", ["it could not start again: no key"]),
+        (2, "start_problem", "it would not start again: no file"),
+        (2, "building_index", building),  # a new index is no problem
+        (3, "rebuilding_index", building),
+    ]
+    assert status_of(rows, storage).problems == (
+        "server 1: it could not start again: no key",
+        "server 2: it would not start again: no file",
+        f"server 3 {building}, and cannot search it yet",
+    )

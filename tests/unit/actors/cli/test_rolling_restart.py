@@ -185,6 +185,64 @@ def test_a_server_that_does_not_come_back_ends_it(slow: dict[str, int], reason: 
     assert cluster.restarted == [2]
 
 
+class Reporting(Cluster):
+    """Servers with items of SHOW STORAGE INFO, which a function of the cluster's state gives."""
+
+    def __init__(self, items: Callable[[Reporting, int], dict[str, Any]]) -> None:
+        super().__init__(row(1, "leader"), row(2), row(3))
+        self._items = items
+        self.restarted_at: dict[int, float] = {}
+
+    def restart(self, server_id: int) -> None:
+        self.restarted_at[server_id] = self.seconds
+        super().restart(server_id)
+
+    def rows(self) -> list[dict[str, Any]] | None:
+        found = super().rows()
+        return found and [{**one, "items": self._items(self, one["id"])} for one in found]
+
+
+READY = {"applied_index": 100}
+BUILDING = READY | {"building_index": "is building a fulltext index (3%)"}
+UNFIT = READY | {"start_problem": "it would not start again: raft.json is gone."}
+
+
+@pytest.mark.parametrize("early", [BUILDING, {"applied_index": 99}, {}])
+def test_the_next_server_waits_until_the_last_one_can_search(early: dict[str, Any]) -> None:
+    def items(cluster: Reporting, server: int) -> dict[str, Any]:
+        return early if cluster.seconds < cluster.restarted_at.get(server, -99) + 20 else READY
+
+    cluster = Reporting(items)
+    cluster.run()
+    assert cluster.restarted_at == {2: 0, 3: 20, 1: 40}
+
+
+def test_only_a_server_that_cannot_search_restarts_during_a_build() -> None:
+    cluster = Reporting(lambda cluster, one: BUILDING if one == 3 else READY)
+    with pytest.raises(NotHealthy, match=r"server 3 is building .*3%.* 2 was not restarted"):
+        cluster.run(2)
+    with pytest.raises(NotHealthy, match="server 3 is back, but is building"):
+        cluster.run(3)
+    assert cluster.restarted == [3]
+
+
+def test_no_server_restarts_while_one_would_not_come_back() -> None:
+    cluster = Reporting(lambda cluster, one: UNFIT if one == 1 and cluster.seconds < 25 else READY)
+    with pytest.raises(NotHealthy, match=r"server 1: .*json is gone\. Nothing was restarted"):
+        cluster.run()
+    assert not cluster.restarted
+    cluster.run()  # the host notices the repair within the next seconds
+    assert cluster.restarted_at[2] == 25
+
+
+def test_a_host_that_declines_ends_it_at_once() -> None:
+    declined = UNFIT | {"declined_restarts": "1"}
+    cluster = Reporting(lambda cluster, one: declined if one in cluster.restarted[1:] else READY)
+    with pytest.raises(NotHealthy, match=r"server 3 keeps running, .* is gone\. Restarted: 2\."):
+        cluster.run()
+    assert cluster.seconds < 10
+
+
 def test_a_server_that_is_not_met_yet_is_asked_again(monkeypatch: pytest.MonkeyPatch) -> None:
     asked: list[RestartServer] = []
 

@@ -8,16 +8,15 @@ from pathlib import Path
 import pytest
 
 from rayft.actors.base.errors import RayftError
+from rayft.actors.database.rpc import host_secrets, ray_registry
 from rayft.actors.launch import ray_token
 from rayft.actors.launch.ray_token import choose_token, keep_token, put_token_back
 
 
 @pytest.fixture
 def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    for name in ("RAY_AUTH_TOKEN", "RAY_AUTH_TOKEN_PATH"):
-        monkeypatch.setenv(name, "")
-    monkeypatch.setenv("RAY_AUTH_MODE", "token")
-    monkeypatch.setenv("HOME", str(tmp_path / "home"))
+    given = {"RAY_AUTH_TOKEN": "", "RAY_AUTH_MODE": "token", "HOME": str(tmp_path / "home")}
+    monkeypatch.setattr(os, "environ", given)
     return tmp_path / "home" / ".ray" / "auth_token"
 
 
@@ -49,9 +48,7 @@ def test_a_token_is_kept_once_the_host_has_joined(home: Path, tmp_path: Path) ->
     assert not put_token_back(data)
 
 
-@pytest.mark.parametrize(
-    "given", [{"RAY_AUTH_TOKEN": "own"}, {"RAY_AUTH_TOKEN_PATH": "file"}, {"RAY_AUTH_MODE": "k8s"}]
-)
+@pytest.mark.parametrize("given", [{"RAY_AUTH_TOKEN": "own"}, {"RAY_AUTH_MODE": "k8s"}])
 def test_what_the_operator_sets_goes_first(
     home: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, given: dict[str, str]
 ) -> None:
@@ -61,6 +58,52 @@ def test_what_the_operator_sets_goes_first(
     choose_token(tmp_path)
     assert os.environ["RAY_AUTH_TOKEN"] == given.get("RAY_AUTH_TOKEN", "")
     assert not home.exists()
+
+
+@pytest.mark.parametrize("change", ["second", ""])
+def test_a_changed_file_affects_neither_new_processes_nor_a_repair(
+    home: Path, tmp_path: Path, change: str
+) -> None:
+    file = tmp_path / "mounted"
+    file.write_text("first\n")
+    (tmp_path / "auth_token").write_text("of an earlier start")
+    os.environ["RAY_AUTH_TOKEN_PATH"] = str(file)
+    host_secrets.use_host_secrets(tmp_path)
+    assert chosen(tmp_path) == "first"
+    keep_token(tmp_path)
+    assert not (host_secrets.token_lockout() or ray_token.held_token())
+
+    file.write_text(change)
+    assert ray_registry.ray_token() == "first"
+    assert "would lock it out" in host_secrets.token_lockout()
+    os.environ.update(ray_token.held_token())
+    assert chosen(tmp_path) == "first"
+    del os.environ[ray_token.HELD_TOKEN]
+    if change:
+        (tmp_path / "auth_token.old").write_text((tmp_path / "auth_token").read_text())
+        assert not host_secrets.token_lockout()
+        assert host_secrets.accepted_tokens() == ["first", "second"]
+        assert chosen(tmp_path) == "second"
+    else:
+        with pytest.raises(RayftError, match="mounted cannot be read"):
+            chosen(tmp_path)
+
+
+def test_a_lost_copy_is_noticed_if_the_home_has_another_token(home: Path, tmp_path: Path) -> None:
+    host_secrets.use_host_secrets(tmp_path)
+    chosen(tmp_path)
+    keep_token(tmp_path)
+    home.write_text("of another machine, by ray up")
+    assert not host_secrets.token_lockout()
+    (tmp_path / "auth_token").unlink()
+    assert "would lock it out" in host_secrets.token_lockout()
+
+
+def test_a_private_ray_keeps_its_token_too(home: Path) -> None:
+    ray_token.choose_token_for_embedded()
+    first = home.read_text()
+    home.write_text("of another machine, by ray up")
+    assert ray_registry.ray_token() == first
 
 
 def test_a_user_without_a_home(home: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -75,7 +75,11 @@ def test_a_record_is_true_while_it_is_locked(tmp_path: Path) -> None:
 
 def test_who_is_ray_stop() -> None:
     program = "import sys; print(flush=True); sys.stdin.read()"
-    for words, expected in ((["/usr/bin/ray", "stop"], True), (["systemd", "stop"], False)):
+    for words, expected in (
+        (["/usr/bin/ray", "stop"], True),
+        (["systemd", "stop"], False),
+        (["rayft", "stop", "--durability_directory", "/data/ray"], False),
+    ):
         process = subprocess.Popen(
             [sys.executable, "-c", program, *words], stdin=subprocess.PIPE, stdout=subprocess.PIPE
         )

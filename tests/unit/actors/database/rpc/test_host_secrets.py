@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
 import os
+import shutil
 import socket
 import threading
 import time
@@ -272,7 +274,7 @@ def test_a_second_authority_is_shown(data):
     assert (report().problems, report().transitions) == ([], ["trusts 2 certificate authorities"])
 
 
-@pytest.mark.parametrize("obstacle", ["", "expired", "missing", "token"])
+@pytest.mark.parametrize("obstacle", ["", "expired", "missing", "token", "rehearsal"])
 def test_a_host_restarts_by_itself_only_if_it_would_come_back(data, monkeypatch, obstacle):
     start_with_tls(data, days=(-1, 7))
     issue(data)
@@ -284,9 +286,22 @@ def test_a_host_restarts_by_itself_only_if_it_would_come_back(data, monkeypatch,
     if obstacle == "token":
         take_step(data, "a", "b", "")
     later = time.time() + 8 * DAY
-    assert SecretsWatch(bolt_files).report(later).needs_restart == (not obstacle)
+    assert SecretsWatch(bolt_files).report(later).needs_restart == (obstacle in ("", "rehearsal"))
 
-    clock = Mock(time=lambda: later, monotonic=Mock(side_effect=[0, 100]))
+    clock = Mock(time=lambda: later, monotonic=itertools.count(0, 100).__next__)
     monkeypatch.setattr(ray_renewal, "time", clock)
-    stopping = Mock(wait=Mock(side_effect=[False, False, True]), is_set=lambda: False)
-    assert ray_renewal.wait_for_renewal(1, bolt_files, list, stopping) == (not obstacle)
+    stopping = Mock(wait=Mock(side_effect=[False, False, True]))
+    check = Mock(problem="", rehearse=lambda **_: "would fail" * (obstacle == "rehearsal"))
+    renewals = ray_renewal.Renewals(
+        1, SecretsWatch(bolt_files), check, list, lambda: True, stopping
+    )
+    assert bool(renewals.wait()) == (not obstacle)
+
+
+def test_tls_is_switched_off_only_with_the_operators_word(data):
+    start_with_tls(data)
+    shutil.rmtree(data / "host_tls")
+    (problem,) = report().problems
+    assert "would lock it out" in problem
+    (data / "allow_plaintext").touch()
+    assert not report().problems
