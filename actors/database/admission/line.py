@@ -133,13 +133,10 @@ class Line(Generic[Work]):
         if self._turns >= self._oldest_turns(now - oldest[0].queued_at, jobs[0].rank):
             self._turns = 0
             return self._pop(oldest)
-        is_late = now - jobs[0].queued_at >= STANDING_SECONDS
-        return self._pop(jobs, newest=is_late and self._is_steady is False)
+        return self._pop(jobs, newest=self._is_steady is False)
 
     def _oldest_turns(self, wait_seconds: float, highest_rank: int) -> int:
         """One of how many turns goes to the oldest job, which has waited for ``wait_seconds``."""
-        if highest_rank >= FINISHING:
-            return OLDEST_TURNS
         if self._has_long_jobs and highest_rank >= rank_after(1) and not self.loses_clients:
             return 1
         is_patient = self._is_steady or 0 < 2 * self._patience < wait_seconds

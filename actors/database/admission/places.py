@@ -27,7 +27,7 @@ from operator import attrgetter
 from typing import Any, Generic, NamedTuple, TypeVar, cast
 
 from rayft.actors.database.admission.job import Job
-from rayft.actors.database.admission.levels import SLICE_SECONDS, History, Run, level_of
+from rayft.actors.database.admission.levels import SLICE_SECONDS, Run, level_of
 from rayft.actors.database.admission.line import Line
 from rayft.actors.database.admission.shares import Share
 
@@ -45,8 +45,6 @@ Work = TypeVar("Work")
 PLACES = 4
 # Below this level no job passes, because none keeps its place for more than 80 ms.
 PASSING_LEVEL_MIN = 3
-# One of this many passing slices goes round, so that a stream of short jobs starves no longer one.
-ROUND_TURNS = 8
 # A job is much shorter than another if it takes less than this part of the other's time.
 SHORTER_PART = 1 / 6
 # After a job has ended as predicted, only much shorter ones pass, for this multiple of its time.
@@ -55,7 +53,6 @@ ALIKE_RUNS = 2 * PLACES
 # much work, and a job's end also for the next job's time.
 SURGE_PASSING_PART = 1 / 32
 SURGE_SECONDS = 1.0
-SURGE_SECONDS_MAX = 4.0
 # All memory for queries weighs as much as this many threads.
 MEMORY_WEIGHT = 1_000
 # Memory is short once jobs hold this part of the memory for queries. The rest is left for the jobs
@@ -80,7 +77,7 @@ class LongJob(Job[Work]):
     is_asleep: bool = False
     share: Share[Places[Work]] | None = None  # set while it waits in a line, or has a place
     run: Run = field(default_factory=Run)
-    trial: History | None = None  # set during a trial: the history that has allowed it
+    is_trial: bool = False  # it has a slot on level 0, although it is predicted to be longer
 
 
 class MemoryShortage(NamedTuple):
@@ -118,8 +115,6 @@ class Places(Generic[Work]):
         self._surges_until = 0.0  # compared with ``_used``
         self._alike_until = 0.0  # compared with ``_used``
         self._shorter_seconds = 0.0  # until then, a job that has used more does not pass
-        self._passing_turns = 0
-        self._begins_newest = False
 
     def __len__(self) -> int:
         return len(self.line) + len(self.placed)
@@ -167,13 +162,8 @@ class Places(Generic[Work]):
     def _choose_passing(
         self, may_begin: bool, shortage: MemoryShortage | None
     ) -> LongJob[Work] | None:
-        self._passing_turns += 1
         candidates = [job for job in self._begun if not (shortage and shortage.holds_back(job))]
-        if self._passing_turns % ROUND_TURNS or not candidates:
-            job = min([*self.placed, *candidates], key=_USED)
-        else:
-            job = candidates[0]
-            self._begun[job] = self._begun.pop(job)
+        job = min([*self.placed, *candidates], key=_USED)
         # The more the waiting jobs hold, the further all must have come before another one begins.
         may_begin = may_begin and len(self._begun) < len(self.line)
         begin_seconds = self.weight * SLICE_SECONDS if may_begin else inf
@@ -182,9 +172,8 @@ class Places(Generic[Work]):
             return None
         if job.used < begin_seconds:
             return job
-        self._begins_newest = not self._begins_newest
-        unbegun = sorted([one for one in self.line if one not in self._begun], key=_QUEUED_AT)
-        job = cast("LongJob[Work]", unbegun[-1 if self._begins_newest else 0])
+        unbegun = [one for one in self.line if one not in self._begun]
+        job = cast("LongJob[Work]", min(unbegun, key=_QUEUED_AT))
         self._begun[job] = None
         return job
 
@@ -203,18 +192,14 @@ class Places(Generic[Work]):
 
     def note_end(self, seconds: float, level: int) -> None:
         """Learn from a job that was here, on ``level``, and has taken ``seconds`` in all."""
-        if level_of(seconds / SHORTER_PART) < level:
-            self._alike_until = 0.0
-            self._surges_until = 0.0
-        elif level_of(2 * seconds) >= level >= level_of(seconds / 2):
+        if level_of(2 * seconds) >= level >= level_of(seconds / 2):
             self._alike_until = self._used + ALIKE_RUNS * seconds
             self._shorter_seconds = SHORTER_PART * seconds
             if self.line.loses_clients:
                 self._note_surge(seconds)
 
     def _note_surge(self, job_seconds: float = 0.0) -> None:
-        seconds = min(SURGE_SECONDS + job_seconds, SURGE_SECONDS_MAX)
-        self._surges_until = max(self._surges_until, self._used + seconds)
+        self._surges_until = max(self._surges_until, self._used + SURGE_SECONDS + job_seconds)
 
     def discard(self, job: LongJob[Work]) -> None:
         """Remove a job from its place, or from the line."""
@@ -228,7 +213,6 @@ class Places(Generic[Work]):
         """Remove and return the line's abandoned jobs."""
         jobs = cast("list[LongJob[Work]]", self.line.remove(lambda job: job.is_abandoned(now), now))
         for job in jobs:
-            self._note_surge()
             job.share = None
             self._forget(job)
         return jobs

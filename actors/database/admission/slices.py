@@ -24,7 +24,7 @@ from collections import Counter
 from math import inf
 from typing import Generic, TypeVar
 
-from rayft.actors.database.admission.job import FINISHING, NOBODY, Tenant, rank_under_way
+from rayft.actors.database.admission.job import NOBODY, Tenant, rank_under_way
 from rayft.actors.database.admission.levels import TRIAL_PAUSE_SECONDS, Predictions, level_of
 from rayft.actors.database.admission.places import (
     PASSING_LEVEL_MIN,
@@ -43,9 +43,8 @@ Work = TypeVar("Work")
 # A tenant may have this many times the threads that are left, so some are always left for others.
 THREADS_MAX = 512
 THREADS_PER_FREE_THREAD = 4
-# A job keeps its thread after a trial. So a tenant that has this many threads gets no trials for a
-# level that has this weight (``Places.weight``).
-TRIAL_THREADS_MAX = 12
+# A job keeps its thread and its memory after a trial. So there is no trial for a level that has
+# this weight (``Places.weight``).
 TRIAL_WEIGHT_MAX = 48
 # A tenant that has this many threads begins jobs only in places, so that some are left for those.
 PASSING_THREADS_MAX = 256
@@ -134,8 +133,8 @@ class Slices(Generic[Work]):
 
     def wake(self, job: LongJob[Work], now: float) -> None:
         """Make a job that has slept wait for a place again."""
-        job.is_asleep, job.queued_at = False, now
-        job.rank = min(job.rank + 1, FINISHING)
+        job.is_asleep = False
+        job.queued_at = now
         self._queue(job, level_of(job.used))
 
     def end(self, job: LongJob[Work], seconds: float, now: float) -> None:
@@ -150,11 +149,6 @@ class Slices(Generic[Work]):
             self._predictions.add(job.tenant, job.statement, job.run)
             if share is not None:
                 share.leaf.note_end(job.used, job.level)
-            # Jobs that only just exceed a level spend most of their time there.
-            if job.run.level == job.level > (lower := level_of(job.used / 2)):
-                self._share_of(job, lower).leaf.note_end(job.used, lower)
-        if job.trial is not None:
-            job.trial.trial_at = -inf
         del self._begun[job]
         self._threads[job.tenant] -= 1
         if not self._threads[job.tenant]:
@@ -229,13 +223,13 @@ class Slices(Generic[Work]):
             if job.level or now < history.trial_at or not self._has_room_for_trial(job, level):
                 self._queue(job, level)
                 return False
-            job.trial, history.trial_at = history, now + TRIAL_PAUSE_SECONDS
+            job.is_trial = True
+            history.trial_at = now + TRIAL_PAUSE_SECONDS
         job.run.level = level
         return True
 
     def _has_room_for_trial(self, job: LongJob[Work], level: int) -> bool:
-        has_few_threads = self._threads[job.tenant] < TRIAL_THREADS_MAX
-        return has_few_threads or self._share_of(job, level).leaf.weight < TRIAL_WEIGHT_MAX
+        return self._share_of(job, level).leaf.weight < TRIAL_WEIGHT_MAX
 
     def _has_thread(self, tenant: Tenant) -> bool:
         return self._threads[tenant] < THREADS_PER_FREE_THREAD * (THREADS_MAX - len(self._begun))
@@ -248,9 +242,10 @@ class Slices(Generic[Work]):
 
     def _promote(self, job: LongJob[Work], now: float) -> None:
         self._leave(job)
-        if job.trial is None:
+        if not job.is_trial:
             job.rank = rank_under_way(job.rank)
-        job.trial, job.queued_at = None, now
+        job.is_trial = False
+        job.queued_at = now
         self._queue(job, job.run.level)
 
     def _leave(self, job: LongJob[Work]) -> None:

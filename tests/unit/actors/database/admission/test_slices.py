@@ -291,6 +291,66 @@ def test_a_short_job_passes_reports_that_make_memory_short(reports, cost, statem
     assert processor.finishes([processor.add(cost, statement)], 1 + 8 * (1 + reports) * cost)
 
 
+def start_endless(count):
+    processor = Processor()
+    for _ in range(count):
+        processor.add(1e6)
+    processor.run(30)
+    return processor
+
+
+def test_a_short_job_that_holds_the_most_memory_is_not_held_back():
+    processor = start_endless(4)
+    assert processor.finishes([add_allocating(processor, 0.01, 0.3, 0.4)], 2)
+
+
+def test_what_an_ended_burst_has_shown_does_not_delay_a_job_in_the_next():
+    processor = Processor()
+    assert processor.finishes([processor.add(1.0) for _ in range(8)], 20)
+    for _ in range(8):
+        processor.add(1.2)
+    processor.run(1)
+    assert processor.finishes([processor.add(0.25)], 3)
+
+
+def test_probes_end_while_the_probed_jobs_hold_much_memory():
+    processor = Processor()
+    for _ in range(60):
+        processor.add(30.0, owner=transaction(0.02))
+        processor.run(0.3)
+    assert processor.most_begun <= 30
+
+
+def test_a_long_call_outside_of_the_slots_does_not_delay_later_short_jobs():
+    processor = start_endless(4)
+    processor.run(400)
+    caller = processor.add(1e6)
+    processor.run(0.1)
+    while processor.slices.next(processor.now) is not caller:
+        processor.run(SLICE_SECONDS)
+    processor.slices.charge(caller, 5.0, processor.now, ends_slice=True)
+    assert processor.finishes([processor.add(0.2)], 1)
+
+
+@pytest.mark.parametrize(
+    ("cost", "has_transactions", "rounds_max"), [(0.015, True, 2), (0.5, False, 2.4)]
+)
+def test_no_one_of_a_fixed_number_of_clients_waits_for_many_rounds(
+    cost, has_transactions, rounds_max
+):
+    processor = Processor()
+    jobs = [None] * 12
+    runs = [0] * len(jobs)
+    while processor.now < 3 + 60 * cost:
+        for client, job in enumerate(jobs):
+            if job is None or job in processor.took:
+                runs[client] += job is not None
+                statements = runs[client] * (client % 2) * has_transactions
+                jobs[client] = processor.add(cost, rank=rank_after(statements))
+        processor.run(SLICE_SECONDS)
+    assert max(processor.took.values()) <= rounds_max * len(jobs) * cost
+
+
 def test_short_jobs_do_not_pay_for_a_long_call_in_the_first_slice_of_another():
     processor = Processor()
     processor.add(1e6, "report")
