@@ -7,26 +7,37 @@ from dataclasses import dataclass
 from math import inf
 from typing import Generic, NamedTuple, Protocol, TypeVar
 
-__all__ = ["FINISHING", "NEW", "NOBODY", "Job", "Owner", "Tenant", "rank_after", "rank_under_way"]
+__all__ = [
+    "FINISHING",
+    "NEW",
+    "NOBODY",
+    "Job",
+    "Owner",
+    "Tenant",
+    "priority_after",
+    "priority_under_way",
+]
 
 Work = TypeVar("Work")
 
-# A job's *rank* says how much is lost if its client gives up. It is NEW for the first statement of
-# a transaction, and grows with each statement. The ranks in between are for the steps of one
-# statement. A COMMIT is FINISHING, and goes first even in a short queue.
+# A job's *priority* says how much is lost if its client gives up. It is NEW for the first
+# statement of a transaction, and grows with each statement. The values in between are for the steps
+# of one statement. A COMMIT is FINISHING, and goes first even in a short queue.
 NEW = 0
 FINISHING = 128
-_RANKS_PER_STATEMENT = 4
+_PRIORITIES_PER_STATEMENT = 4
 
 
-def rank_after(statements: int) -> int:
-    """The rank of a statement whose transaction has run ``statements`` others."""
-    return min(_RANKS_PER_STATEMENT * statements, FINISHING // 2)
+def priority_after(statements: int) -> int:
+    """The priority of a statement whose transaction has run ``statements`` others."""
+    return min(_PRIORITIES_PER_STATEMENT * statements, FINISHING // 2)
 
 
-def rank_under_way(rank: int) -> int:
-    """The highest rank among the steps of the statement that has ``rank``."""
-    return min(rank - rank % _RANKS_PER_STATEMENT + _RANKS_PER_STATEMENT - 1, FINISHING)
+def priority_under_way(priority: int) -> int:
+    """The highest priority among the steps of the statement that has ``priority``."""
+    return min(
+        priority - priority % _PRIORITIES_PER_STATEMENT + _PRIORITIES_PER_STATEMENT - 1, FINISHING
+    )
 
 
 class Tenant(NamedTuple):
@@ -62,7 +73,7 @@ class Job(Generic[Work]):
 
     work: Work
     tenant: Tenant = NOBODY
-    rank: int = NEW
+    priority: int = NEW
     owner: Owner | None = None
     deadline: float = inf
     # The text with its literals masked, by which the cost of later runs is predicted. It is empty

@@ -5,7 +5,7 @@ from __future__ import annotations
 from math import inf
 from typing import Any, TypeVar
 
-from rayft.actors.database.admission.job import FINISHING, Job, Tenant, rank_after
+from rayft.actors.database.admission.job import FINISHING, Job, Tenant, priority_after
 from rayft.actors.database.auth.confinement import impersonates
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.failures import timed_out
@@ -44,13 +44,13 @@ def job_of(kind: type[SomeJob], work: object, context: RequestContext) -> SomeJo
     # A statement that has waited for locks may hold some, and its transaction has done work.
     has_run = context.has_queued or context.has_started or context.unanswered is not None
     statements = transaction.statements or int(type(request) is Begin and request.first_id > 0)
-    rank = rank_after(statements) + (context.prepared is not None) + has_run
+    priority = priority_after(statements) + (context.prepared is not None) + has_run
     # The rows of an autocommit statement may be fetched after its deadline.
     is_bounded = request is transaction.request or not transaction.autocommit
     deadline = transaction.deadline if is_bounded else inf
     statement = "" if context.bound is None else context.bound.query
-    rank = FINISHING if type(request) is Commit else rank
-    return kind(work, tenant_of(context), rank, transaction, deadline, statement)
+    priority = FINISHING if type(request) is Commit else priority
+    return kind(work, tenant_of(context), priority, transaction, deadline, statement)
 
 
 def refusal(context: RequestContext, now: float, seconds_max: float) -> GraphError:

@@ -2,8 +2,8 @@
 
 All threads share one interpreter, and NumPy gives up its lock at every step. So threads that
 compute at the same time wake one another all the while: with four of them, a scan took three times
-the processor time. Therefore one task at a time has the *turn*. ``admission/slices.py`` decides
-which one, and a task gets a thread only with its first turn.
+the processor time. Therefore one task at a time has the *turn*. ``admission/multilevel_queue.py``
+decides which one, and a task gets a thread only with its first turn.
 
 A task gives up its turn in ``checkpoint``, which statements call whenever they check their limits.
 While tasks wait, a watcher reads the processor time of the one that has the turn. If the task
@@ -28,9 +28,9 @@ from msgspec import Struct, field
 
 from rayft.actors.base.clock import server_clock
 from rayft.actors.base.logs import new_thread
-from rayft.actors.database.admission.levels import SLICE_SECONDS
-from rayft.actors.database.admission.places import LongJob
-from rayft.actors.database.admission.slices import Slices
+from rayft.actors.database.admission.level import LongJob
+from rayft.actors.database.admission.multilevel_queue import MultilevelQueue
+from rayft.actors.database.admission.predictions import SLICE_SECONDS
 from rayft.actors.database.admission.usage import Usage
 from rayft.actors.database.execution.runtime import Load, QueryTask, Task
 
@@ -83,7 +83,7 @@ class _QueryThread(Struct, eq=False):
     began_at: float = 0.0
     look_at: float = 0.0  # the earliest time at which the task's turn can be over
     looked_at: float = 0.0
-    charged_cpu: float = 0.0  # up to where ``Slices`` has been told
+    charged_cpu: float = 0.0  # up to where ``MultilevelQueue`` has been told
     slice_cpu: float = 0.0  # where the slice ends
     waited: float = 0.0
     counted_cpu: float = 0.0  # up to where ``owed`` accounts for it
@@ -168,7 +168,7 @@ class QueryThreads:
         self._on_failure = on_failure
         self._lock = threading.Lock()  # guards the fields below
         self._changed = threading.Condition(self._lock)
-        self._slices: Slices[Task] = Slices()
+        self._queue: MultilevelQueue[Task] = MultilevelQueue()
         self._running: dict[LongJob[Task], _QueryThread] = {}
         self._holder: _QueryThread | None = None  # the thread that has the turn
         self._idle: list[_QueryThread] = []
@@ -190,7 +190,7 @@ class QueryThreads:
         """Run a task in its turn. Unless it is a ``QueryTask``, it is the server's own work."""
         with self._lock:
             now = server_clock()
-            self._slices.add(task if isinstance(task, QueryTask) else QueryTask(task), now)
+            self._queue.add(task if isinstance(task, QueryTask) else QueryTask(task), now)
             self._assign(now)
 
     def pause(self, seconds: float) -> None:
@@ -210,17 +210,18 @@ class QueryThreads:
     def load(self) -> Load:
         """Count the tasks that wait, and those that have run for long."""
         with self._lock:
-            now, slices = server_clock(), self._slices
-            waiting = slices.contenders - (self._holder is not None) + len(self._unstarted)
+            now = server_clock()
+            queue = self._queue
+            waiting = queue.contenders - (self._holder is not None) + len(self._unstarted)
             long_running = sum([_is_long(thread, now) for thread in self._running.values()])
-            return Load(waiting, long_running, max(now - slices.waits_since, 0.0))
+            return Load(waiting, long_running, max(now - queue.waits_since, 0.0))
 
     # ----------------------------------------------------------------- turns; the lock is held
 
     def _assign(self, now: float) -> None:
         """Give the turn to the task that should have it, and wake the watcher if others wait."""
         thread = None
-        while thread is None and (job := self._slices.next(now)) is not None:
+        while thread is None and (job := self._queue.next(now)) is not None:
             thread = self._running.get(job) or self._begin(job)
         if thread is not self._holder:
             if self._holder is not None:
@@ -233,12 +234,12 @@ class QueryThreads:
             self._changed.notify()
 
     def _needs_watcher(self) -> bool:
-        return bool(self._unstarted) or (self._holder is not None and self._slices.contenders > 1)
+        return bool(self._unstarted) or (self._holder is not None and self._queue.contenders > 1)
 
     def _begin(self, job: LongJob[Task]) -> _QueryThread | None:
         thread = self._idle.pop() if self._idle else self._new_thread()
         if thread is None:
-            self._slices.sleep(job)
+            self._queue.sleep(job)
             self._unstarted.append(job)
             return None
         thread.job, thread.began_at = job, server_clock()
@@ -256,7 +257,7 @@ class QueryThreads:
 
     def _charge(self, thread: _QueryThread, job: LongJob[Task], cpu: float, now: float) -> None:
         seconds, ends_slice = self._uncharged(thread, job, cpu), cpu >= thread.slice_cpu
-        self._slices.charge(job, seconds, now, ends_slice=ends_slice)
+        self._queue.charge(job, seconds, now, ends_slice=ends_slice)
         if ends_slice:
             thread.slice_cpu = cpu + SLICE_SECONDS * (4 if job.used >= LONG_SLICES_SECONDS else 1)
 
@@ -268,7 +269,7 @@ class QueryThreads:
         return seconds
 
     def _put_to_sleep(self, job: LongJob[Task], now: float) -> None:
-        self._slices.sleep(job)
+        self._queue.sleep(job)
         self._assign(now)
 
     def _watch(self) -> None:
@@ -278,7 +279,7 @@ class QueryThreads:
             while not self._stopped:
                 if (now := server_clock()) - swept_at >= SWEEP_SECONDS:
                     swept_at = now
-                    self._slices.sweep(now)
+                    self._queue.sweep(now)
                     self._retry_unstarted(now)
                 seen = self._check_holder(seen, now)
                 self._assign(now)
@@ -299,17 +300,17 @@ class QueryThreads:
             and not _waits_for_core(thread)
             and _look_at(thread, job).has_slept_since(seen)
         ):
-            self._slices.sleep(job)
+            self._queue.sleep(job)
         elif thread.clock_id is None:
             if now - thread.looked_at >= SILENT_SECONDS_MAX:
-                self._slices.sleep(job)
+                self._queue.sleep(job)
         elif look.cpu >= thread.slice_cpu + SLICE_SECONDS:
             self._charge(thread, job, look.cpu, now)
         return look
 
     def _retry_unstarted(self, now: float) -> None:
         if self._unstarted:
-            self._slices.wake(self._unstarted.popleft(), now)
+            self._queue.wake(self._unstarted.popleft(), now)
 
     # ----------------------------------------------------------------- in a query thread
 
@@ -340,7 +341,7 @@ class QueryThreads:
         job.work, cpu = _nothing, time.thread_time()  # the watcher may keep the job for a while
         with self._lock:
             now = server_clock()
-            self._slices.end(job, self._uncharged(thread, job, cpu), now)
+            self._queue.end(job, self._uncharged(thread, job, cpu), now)
             del self._running[job]
             thread.job, thread.is_active, job.owner = None, False, None
             # Become idle first, so that this same thread gets the next task.
@@ -356,7 +357,7 @@ class QueryThreads:
         with self._lock:
             self._charge(thread, job, cpu, now)
             if job.is_asleep:
-                self._slices.wake(job, now)
+                self._queue.wake(job, now)
             self._assign(now)
             thread.is_active = job.is_asleep or self._holder is thread
             thread.look_at, thread.looked_at = now + thread.slice_cpu - cpu, now

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple, Protocol
 
 from rayft.actors.base.clock import server_clock
-from rayft.actors.database.admission.places import LongJob
+from rayft.actors.database.admission.level import LongJob
 from rayft.actors.database.admission.usage import Usage
 from rayft.actors.database.execution.spill_files import SpillFiles
 from rayft.actors.platform.process_memory import ProcessMemory
@@ -35,7 +35,7 @@ class Load(NamedTuple):
 
     waiting: int = 0  # tasks that wait for a thread, or for their next time slice
     long_running: int = 0  # the statements that have outlasted their first time slice
-    wait_seconds: float = 0.0  # for how long the oldest task has waited for a place
+    wait_seconds: float = 0.0  # for how long the oldest task has waited for a slot
 
 
 class PartWorkers(Workers, Protocol):

@@ -24,8 +24,8 @@ from functools import partial
 from typing import TypeAlias
 
 from rayft.actors.base import limits
+from rayft.actors.database.admission.fair_queuing import FairQueue
 from rayft.actors.database.admission.job import Job
-from rayft.actors.database.admission.shares import FairQueue
 from rayft.actors.database.execution.context import OpenTransaction, RequestContext
 from rayft.actors.database.execution.jobs import job_of, statement_of, tenant_of
 from rayft.actors.database.execution.query_threads import seconds_waited
@@ -121,7 +121,7 @@ class Scheduler:
     ) -> None:
         """Run ``work`` in a query thread, without the transaction's mutex, and send its reply.
 
-        Work that ``is_urgent`` waits for no place, so the caller must limit its amount.
+        Work that ``is_urgent`` waits for no slot, so the caller must limit its amount.
         """
         task = job_of(QueryTask, partial(self._long, work, context), context)
         task.is_urgent = is_urgent

@@ -37,7 +37,7 @@ from msgspec.structs import replace
 
 from rayft.actors.base import limits
 from rayft.actors.base.confinement import MACHINE, confined_to
-from rayft.actors.database.admission.job import rank_after
+from rayft.actors.database.admission.job import priority_after
 from rayft.actors.database.execution.context import ContextOf, RequestContext
 from rayft.actors.database.execution.database import View
 from rayft.actors.database.execution.failures import for_client
@@ -157,7 +157,7 @@ class BatchedRun:
 
     def _queue_turn(self) -> None:
         task = job_of(QueryTask, self._turn, self._context)
-        task.rank = rank_after(self._statement.steps)
+        task.priority = priority_after(self._statement.steps)
         self._own.runtime.run_reads(task)
 
     # ----------------------------------------------------------------- a query thread

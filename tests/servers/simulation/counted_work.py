@@ -12,9 +12,9 @@ import re
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from rayft.actors.database.admission.levels import SLICE_SECONDS
-from rayft.actors.database.admission.places import LongJob
-from rayft.actors.database.admission.slices import Slices
+from rayft.actors.database.admission.level import LongJob
+from rayft.actors.database.admission.multilevel_queue import MultilevelQueue
+from rayft.actors.database.admission.predictions import SLICE_SECONDS
 from rayft.actors.database.execution.runtime import Load, QueryTask, Task
 from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.server.mailbox import Finish, Lane
@@ -45,14 +45,14 @@ class CountedWork:
     def __init__(self, process: Process) -> None:
         self._process = process
         self._clock = process.host.clock.seconds
-        self._slices: Slices[Task] = Slices()
+        self._queue: MultilevelQueue[Task] = MultilevelQueue()
         self._is_running = False
         self.loop_seconds = 0.0  # all work of the lanes so far
         self._step_began = 0.0  # ``loop_seconds`` when the running step began
 
     def surroundings(self) -> dict[str, Any]:
         def load() -> Load:
-            return Load(self._slices.waiting, 0, max(self._clock() - self._slices.waits_since, 0))
+            return Load(self._queue.waiting, 0, max(self._clock() - self._queue.waits_since, 0))
 
         return {
             "run_reads": self._submit,
@@ -104,15 +104,15 @@ class CountedWork:
         self._process.after(round(seconds * US), action)
 
     def _submit(self, task: Task) -> None:
-        self._slices.add(task if isinstance(task, QueryTask) else QueryTask(task), self._clock())
+        self._queue.add(task if isinstance(task, QueryTask) else QueryTask(task), self._clock())
         if not self._is_running:
             self._is_running = True
             self._later(0, self._begin_slice)
 
     def _begin_slice(self) -> None:
         now = self._clock()
-        self._slices.sweep(now)
-        if (job := self._slices.next(now)) is None:
+        self._queue.sweep(now)
+        if (job := self._queue.next(now)) is None:
             self._is_running = False
             return
         needed = _seconds(getattr(job.owner, "running", None), "long")
@@ -124,8 +124,8 @@ class CountedWork:
         usage = self._process.assembly.executor.runtime.usage
         usage.add(job.tenant, job.statement, seconds, is_short=False)
         if is_last:
-            self._slices.end(job, seconds, self._clock())
+            self._queue.end(job, seconds, self._clock())
             job.work()
         else:
-            self._slices.charge(job, seconds, self._clock(), ends_slice=True)
+            self._queue.charge(job, seconds, self._clock(), ends_slice=True)
         self._begin_slice()

@@ -7,7 +7,7 @@ from math import inf
 
 import pytest
 
-from rayft.actors.database.admission import line
+from rayft.actors.database.admission import adaptive_lifo
 from rayft.actors.database.admission.job import Tenant
 from rayft.actors.database.execution import jobs
 from tests.servers.simulation.mixes import MIXES
@@ -43,7 +43,7 @@ def test_patient_clients_advance_although_predictions_are_wrong(mix: str, seed: 
 @pytest.mark.parametrize(
     ("module", "name", "value", "check"),
     [
-        (line, "STANDING_SECONDS", inf, "Goodput"),
+        (adaptive_lifo, "STANDING_SECONDS", inf, "Goodput"),
         (jobs, "tenant_of", lambda _: Tenant(0, 0), "Starvation"),
     ],
     ids=["first come, first served", "no shares"],

@@ -10,8 +10,8 @@ locks.
 waits for a lock of its own transaction. So every cycle consists of waits for locks that are held.
 
 *Surges.* If clients come faster than a lock is passed on, each would get it just before it gives
-up. So while the queue stands and is not steady (``admission/line.py``), a new statement counts as
-the oldest. Each sweep then moves the one that has really waited longest to the front.
+up. So while the queue stands and is not steady (``admission/adaptive_lifo.py``), a new statement
+counts as the oldest. Each sweep then moves the one that has really waited longest to the front.
 
 *Deadlocks.* Such a cycle can only be closed by a statement that begins to wait, which is refused.
 
@@ -32,7 +32,7 @@ from typing import Protocol
 from msgspec import Struct
 
 from rayft.actors.base import limits
-from rayft.actors.database.admission.line import is_steady
+from rayft.actors.database.admission.adaptive_lifo import is_steady
 from rayft.actors.database.execution.isolation.key_set import KeySet
 from rayft.bolt import status as codes
 from rayft.graph.errors import ErrorText, GraphError

@@ -18,8 +18,8 @@ from math import inf
 from msgspec import Struct, field
 
 from rayft.actors.base import limits
+from rayft.actors.database.admission.fair_queuing import FairQueue
 from rayft.actors.database.admission.job import Job
-from rayft.actors.database.admission.shares import FairQueue
 from rayft.actors.database.execution.context import OpenTransaction, RequestContext, Unanswered
 from rayft.actors.database.execution.jobs import job_of
 from rayft.actors.database.execution.runtime import Task

@@ -19,7 +19,7 @@ from rayft.actors.base import limits
 from rayft.actors.base.addresses import join_host_port
 from rayft.actors.base.errors import Overloaded
 from rayft.actors.base.logs import log
-from rayft.actors.database.admission.job import NEW, Job, Tenant, rank_after
+from rayft.actors.database.admission.job import NEW, Job, Tenant, priority_after
 from rayft.actors.database.auth.confinement import impersonates
 from rayft.actors.database.gateway.cluster.caller import Caller
 from rayft.actors.database.gateway.cluster.client import NOBODY, Client, Login
@@ -153,7 +153,7 @@ class BoltProtocol(asyncio.Protocol):
             return None
         user = client.impersonated if impersonates(client.impersonated) else client.login.name
         tenant = Tenant(session.next_database(), user)
-        return Job(self, tenant, NEW if session.idle else rank_after(1))
+        return Job(self, tenant, NEW if session.idle else priority_after(1))
 
     def advance(self) -> bool:
         """Run the session's next phase (``cohort.py``), and return whether another follows."""

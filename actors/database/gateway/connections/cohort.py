@@ -16,8 +16,8 @@ import time
 from collections.abc import Callable
 from typing import Protocol
 
+from rayft.actors.database.admission.fair_queuing import FairQueue
 from rayft.actors.database.admission.job import Job
-from rayft.actors.database.admission.shares import FairQueue
 
 __all__ = ["Cohort", "Member"]
 

@@ -7,7 +7,7 @@ runs in a query thread, on a fork of the *head*: the leader's newest graph, whic
 uncommitted writes. Its states are:
 
     queued      until no older long write that resembles it is left. Further runs of the same
-                statement wait behind it in a line, and count as younger (``admission/line.py``)
+                statement wait behind it in a backlog, and count as younger
     running     other writes go on, unless they would disturb its read set (``ReadSet``);
                 those are *held* until it has ended
     capturing   if changes are captured, a query thread reads its before-images from the head. From
@@ -36,8 +36,8 @@ from msgspec import Struct, field
 
 from rayft.actors.base import limits
 from rayft.actors.base.confinement import MACHINE, confined_to
+from rayft.actors.database.admission.adaptive_lifo import AdaptiveLifoQueue
 from rayft.actors.database.admission.job import Job
-from rayft.actors.database.admission.line import Line
 from rayft.actors.database.execution.context import ContextOf, OpenTransaction, RequestContext
 from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.isolation.turns import BATCH_BYTES_MIN
@@ -79,9 +79,9 @@ ROWS_PER_STEP = 8
 # quick, but one follows the other, and together they would occupy the state machine's thread.
 BATCH_ROWS_MIN = 256
 # A write that is wrongly expected to be long may have to wait for the end of another. So once a
-# long write has run for this time, earlier runs predict nothing, unless a line is this long.
+# long write has run for this time, earlier runs predict nothing, unless a backlog is this long.
 DOUBT_SECONDS = 0.25
-DOUBT_LINE_MAX = 32
+DOUBT_BACKLOG_MAX = 32
 
 
 class WriteAttempt(Struct, eq=False):
@@ -160,7 +160,7 @@ class LongWrite(Struct, eq=False):
     started_at: float = inf  # when its last attempt began
     # Whether this write, once finished, has already let one batch of queued writes go first.
     has_yielded: bool = False
-    line: object = None  # the key of the line that waits behind it while it has never started
+    backlog: object = None  # the key of the backlog that waits behind it while it has never started
 
     @property
     def finished(self) -> WriteAttempt:
@@ -198,8 +198,8 @@ class LongWrites:
         self._capture = capture
         self.writes: list[LongWrite] = []  # the oldest first
         self.held: list[RequestContext] = []
-        # By tenant and plan. A line exists as long as a write in ``writes`` has its key.
-        self._lines: dict[object, Line[LongWrite]] = {}
+        # By tenant and plan. A backlog exists as long as a write in ``writes`` has its key.
+        self._backlogs: dict[object, AdaptiveLifoQueue[LongWrite]] = {}
         # The statements that were slow before: maps (database, plan) to the request's size.
         self._was_long: dict[object, int] = {}
 
@@ -215,12 +215,14 @@ class LongWrites:
             return reads_data and _is_large(context.database)
         if prepared.shape.analysed.uses_gds or _is_large_batch(context):
             return True
-        line = self._lines.get((tenant_of(context), _plan_key(context))) if self._lines else None
-        if self.writes and len(line or ()) < DOUBT_LINE_MAX and self._is_worth_a_trial(context):
+        backlogs = self._backlogs
+        backlog = backlogs.get((tenant_of(context), _plan_key(context))) if backlogs else None
+        is_in_doubt = self.writes and len(backlog or ()) < DOUBT_BACKLOG_MAX
+        if is_in_doubt and self._is_worth_a_trial(context):
             return False
         # A short run would probably be held for the long ones, and so run in vain.
-        if line and line.is_surging(self._runtime.clock()):
-            return 2 * context.request.size >= next(iter(line)).work.context.request.size
+        if backlog and backlog.is_surging(self._runtime.clock()):
+            return 2 * context.request.size >= next(iter(backlog)).work.context.request.size
         size = self._was_long.get(_plan_key(context)) if self._was_long else None
         return size is not None and 2 * context.request.size >= size
 
@@ -257,35 +259,36 @@ class LongWrites:
         transaction.on(Event.WAIT)
         write = LongWrite(context, transaction, self._read_set(context), None, attempts)
         if context.prepared is not None and context.on_reply is None and not attempts:
-            write.line = tenant_of(context), _plan_key(context)
-            if (line := self._lines.get(write.line)) is not None:
+            write.backlog = tenant_of(context), _plan_key(context)
+            if (backlog := self._backlogs.get(write.backlog)) is not None:
                 job = job_of(Job, write, context)
                 job.queued_at = self._runtime.clock()
-                line.put(job)
+                backlog.put(job)
                 return
-            self._lines[write.line] = Line()
+            self._backlogs[write.backlog] = AdaptiveLifoQueue()
         self.writes.append(write)
 
     def _call_next(self, write: LongWrite) -> None:
-        """Queue the next write from the line behind one that has started, or is dropped."""
-        key, write.line = write.line, None
+        """Queue the next write from the backlog behind one that has started, or is dropped."""
+        key = write.backlog
+        write.backlog = None
         if key is None:
             return
-        if line := self._lines[key]:
-            self.writes.append(line.take(self._runtime.clock()).work)
+        if backlog := self._backlogs[key]:
+            self.writes.append(backlog.take(self._runtime.clock()).work)
         else:
-            del self._lines[key]
+            del self._backlogs[key]
 
     @property
     def waiting_count(self) -> int:
         """The number of writes that are queued or held. Any thread may call this."""
         queued = [write for write in self.writes if write.attempt is None]
-        return len(self.held) + len(queued) + sum(map(len, list(self._lines.values())))
+        return len(self.held) + len(queued) + sum(map(len, list(self._backlogs.values())))
 
     @property
     def waits_since(self) -> float:
-        """When the oldest write in a line was queued; ``inf`` if there is none."""
-        return min([line.waits_since for line in self._lines.values()], default=inf)
+        """When the oldest write in a backlog was queued; ``inf`` if there is none."""
+        return min([backlog.waits_since for backlog in self._backlogs.values()], default=inf)
 
     def _read_set(self, context: RequestContext) -> ReadSet:
         """A write's read set, including the properties that decide what its user may see."""
@@ -542,8 +545,8 @@ class LongWrites:
     def _take(self, chosen: Callable[[RequestContext], bool]) -> list[RequestContext]:
         now = self._runtime.clock()
         taken = dict.fromkeys(filter(chosen, [*self.held, *(one.context for one in self.writes)]))
-        for line in self._lines.values():
-            jobs = line.remove(lambda job: chosen(job.work.context), now)
+        for backlog in self._backlogs.values():
+            jobs = backlog.remove(lambda job: chosen(job.work.context), now)
             taken |= dict.fromkeys([job.work.context for job in jobs])
         dropped = [write for write in self.writes if write.context in taken]
         self.held = [context for context in self.held if context not in taken]

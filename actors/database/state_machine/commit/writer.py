@@ -29,8 +29,8 @@ from operator import attrgetter
 from rayft.actors.base import formats, limits
 from rayft.actors.base.confinement import MACHINE, any_thread, confined_to
 from rayft.actors.base.logs import log
+from rayft.actors.database.admission.fair_queuing import FairQueue
 from rayft.actors.database.admission.job import FINISHING, Job
-from rayft.actors.database.admission.shares import FairQueue
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.executor import Executor
@@ -372,7 +372,7 @@ class Writer:
         with self._mutex:
             for context in held:
                 job = job_of(Job, context, context)
-                job.rank = FINISHING + 1
+                job.priority = FINISHING + 1
                 self._queue.put(job, self._clock())
                 self._released.add(job)
                 self._count(job, 1)

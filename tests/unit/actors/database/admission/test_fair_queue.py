@@ -8,9 +8,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from rayft.actors.database.admission.job import FINISHING, Job, Tenant, rank_after
-from rayft.actors.database.admission.line import OLDEST_TURNS, STANDING_SECONDS
-from rayft.actors.database.admission.shares import CREATED_MAX, FairQueue
+from rayft.actors.database.admission.adaptive_lifo import OLDEST_TURNS, STANDING_SECONDS
+from rayft.actors.database.admission.fair_queuing import CREATED_MAX, FairQueue
+from rayft.actors.database.admission.job import FINISHING, Job, Tenant, priority_after
 from rayft.actors.database.admission.usage import Usage
 
 LOUD, QUIET = Tenant("shop", "ada"), Tenant("blog", "ada")
@@ -22,8 +22,8 @@ def order(queue, now):
 
 def test_a_short_queue_keeps_its_order_but_for_commits():
     queue = FairQueue()
-    for number, rank in enumerate((0, rank_after(1), 0, FINISHING)):
-        queue.put(Job(number, rank=rank), number / 1_000)
+    for number, priority in enumerate((0, priority_after(1), 0, FINISHING)):
+        queue.put(Job(number, priority=priority), number / 1_000)
     assert order(queue, 0.01) == [3, 0, 1, 2]
 
 
@@ -35,8 +35,10 @@ def test_a_short_queue_keeps_its_order_but_for_commits():
 def test_a_standing_queue_serves_commits_then_open_transactions(first_deadline, expected):
     queue = FairQueue()
     queue.put(Job(0, deadline=first_deadline), 0.0)
-    for number, rank in enumerate((0, rank_after(1), FINISHING, rank_after(2), 0, 0), 1):
-        queue.put(Job(number, rank=rank), number / 1_000)
+    for number, priority in enumerate(
+        (0, priority_after(1), FINISHING, priority_after(2), 0, 0), 1
+    ):
+        queue.put(Job(number, priority=priority), number / 1_000)
     assert order(queue, 2 * STANDING_SECONDS) == expected
 
 
@@ -44,7 +46,7 @@ def test_the_oldest_job_gets_a_turn_however_many_go_before_it():
     queue = FairQueue()
     queue.put(Job("oldest"), 0.0)
     for _ in range(100):
-        queue.put(Job("commit", rank=FINISHING), 1.0)
+        queue.put(Job("commit", priority=FINISHING), 1.0)
     assert order(queue, 1.0).index("oldest") < OLDEST_TURNS
 
 
@@ -118,7 +120,7 @@ def test_tenants_without_work_are_forgotten():
     for number in range(3 * CREATED_MAX):
         queue.put(Job(number, Tenant(number, "")), 0.0)
         queue.remove(lambda job: job.tenant != LOUD, 0.0)
-    assert len(queue._shares._root.children) < CREATED_MAX
+    assert len(queue._flows._root.children) < CREATED_MAX
     assert order(queue, 0.0) == ["waits"]
 
 
@@ -161,14 +163,14 @@ def test_a_quiet_tenant_does_not_give_way_to_a_loud_one(part, gives_way):
 def test_clients_that_stay_in_their_transactions_leave_turns_to_patient_ones(others_give_up):
     queue = FairQueue()
     ranks = []
-    for rank in [0, rank_after(9)] * 20:
-        queue.put(Job(None, rank=rank), 0.0)
+    for priority in [0, priority_after(9)] * 20:
+        queue.put(Job(None, priority=priority), 0.0)
     for step in range(600):
         now = step * 0.02
         if others_give_up and step % 20 == 0:
             queue.put(Job(None, deadline=now + 0.05), now)
         queue.remove(lambda job, now=now: job.is_abandoned(now), now)
         (job,) = queue.take(now, 1)
-        ranks.append(job.rank)
+        ranks.append(job.priority)
         queue.put(job, now)
     assert ranks[300:].count(0) >= 300 / 8

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from rayft.actors.database.admission.job import Tenant
-from rayft.actors.database.admission.places import PLACES
+from rayft.actors.database.admission.level import SLOTS
 from rayft.actors.database.execution import query_threads
 from rayft.actors.database.execution.query_threads import QueryThreads, checkpoint
 from rayft.actors.database.execution.runtime import Load, QueryTask
@@ -64,9 +64,9 @@ def tasks() -> Iterator[Tasks]:
 
 
 def test_a_few_long_tasks_share_the_processor(tasks: Tasks) -> None:
-    for _ in range(PLACES):
+    for _ in range(SLOTS):
         tasks.compute()
-    eventually(lambda: tasks.pool.load().long_running == PLACES)
+    eventually(lambda: tasks.pool.load().long_running == SLOTS)
     before = list(tasks.steps)
     eventually(lambda: all(now > then for now, then in zip(tasks.steps, before, strict=True)))
 
@@ -84,8 +84,8 @@ def test_tasks_that_never_come_to_a_checkpoint_hold_up_nobody(
 ) -> None:
     if not has_clocks:
         monkeypatch.delattr(time, "pthread_getcpuclockid", raising=False)
-    together = threading.Barrier(2 * PLACES + 1)
-    for _ in range(2 * PLACES):
+    together = threading.Barrier(2 * SLOTS + 1)
+    for _ in range(2 * SLOTS):
         tasks.pool.submit(QueryTask(lambda: together.wait(PATIENCE_SECONDS), TENANT))
     together.wait(PATIENCE_SECONDS)
 
@@ -113,9 +113,9 @@ def test_tasks_that_make_many_short_waits_make_them_together(
             waiting.pop()
             checkpoint()
 
-    for _ in range(PLACES + 1):
+    for _ in range(SLOTS + 1):
         tasks.pool.submit(QueryTask(task, TENANT))
-    eventually(lambda: len(waiting) == PLACES + 1)
+    eventually(lambda: len(waiting) == SLOTS + 1)
 
 
 def test_a_task_that_has_slept_takes_turns_again_however_slowly_it_computes(tasks: Tasks) -> None:

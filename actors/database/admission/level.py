@@ -1,19 +1,19 @@
-"""Divides the time of one level (``levels.py``) among its jobs, by two rules that take turns.
+"""One level of the multilevel feedback queue, whose time two policies divide equally.
 
-*Finish what is begun.* A few jobs have a *place*, and take slices in turn. The others wait in a
-line (``line.py``). While the line surges there is only one place, because one job that ends in time
-is worth more than four that are late.
+*Limited concurrency.* A few jobs have a *slot*, and take time slices round robin. The others wait
+in a queue (``adaptive_lifo.py``). In a surge there is only one slot, because one job that ends in
+time is worth more than four that are late.
 
-*Let short jobs pass.* A job may be far shorter than those that have the places, whatever was
+*Least attained service (LAS).* A job may be far shorter than those in the slots, whatever was
 predicted. So the other half of the time goes to the job that has used the least, which keeps its
-position in the line meanwhile. This rule uses no prediction, and so bounds the harm of a wrong one.
+position in the queue meanwhile. LAS needs no prediction, and so bounds the harm of a wrong one.
 
-Passing is in vain if all jobs are alike: it costs memory, and in a surge the time of jobs whose
-clients will leave. So while jobs do end as predicted, only much shorter ones pass. While clients
-give up, passing gets little time. Both limits lapse by themselves.
+LAS gains nothing when all jobs cost the same. It then costs memory, and in a surge the time of jobs
+whose clients will leave. So while jobs end as predicted, LAS serves only much shorter ones, and
+while clients give up, it gets little time. Both limits lapse by themselves.
 
-Jobs that advance together also reach the step that needs memory together. So during a
-``MemoryShortage``, only jobs pass that are much shorter than those which hold the memory.
+*Admission by memory.* Jobs that advance together also reach the step that needs memory together.
+So during a ``MemoryShortage``, LAS serves only jobs that are much shorter than the holders.
 """
 
 from __future__ import annotations
@@ -26,39 +26,40 @@ from math import inf
 from operator import attrgetter
 from typing import Any, Generic, NamedTuple, TypeVar, cast
 
+from rayft.actors.database.admission.adaptive_lifo import AdaptiveLifoQueue
+from rayft.actors.database.admission.fair_queuing import Flow
 from rayft.actors.database.admission.job import Job
-from rayft.actors.database.admission.levels import SLICE_SECONDS, Run, level_of
-from rayft.actors.database.admission.line import Line
-from rayft.actors.database.admission.shares import Share
+from rayft.actors.database.admission.predictions import SLICE_SECONDS, Run, level_of
 
 __all__ = [
-    "PASSING_LEVEL_MIN",
-    "PLACES",
+    "LAS_LEVEL_MIN",
+    "SLOTS",
+    "Level",
     "LongJob",
     "MemoryShortage",
-    "Places",
     "find_memory_shortage",
 ]
 
 Work = TypeVar("Work")
 
-PLACES = 4
-# Below this level no job passes, because none keeps its place for more than 80 ms.
-PASSING_LEVEL_MIN = 3
+SLOTS = 4
+# Below this level there is no LAS, because no job keeps its slot for more than 80 ms.
+LAS_LEVEL_MIN = 3
 # A job is much shorter than another if it takes less than this part of the other's time.
 SHORTER_PART = 1 / 6
-# After a job has ended as predicted, only much shorter ones pass, for this multiple of its time.
-ALIKE_RUNS = 2 * PLACES
-# In a surge, passing gets only this part of the places' time. Each sign of one counts for this
+# After a job has ended as predicted, LAS serves only much shorter ones, for this multiple of its
+# time.
+ALIKE_RUNS = 2 * SLOTS
+# In a surge, LAS gets only this part of the slots' time. Each sign of one counts for this
 # much work, and a job's end also for the next job's time.
-SURGE_PASSING_PART = 1 / 32
+SURGE_LAS_PART = 1 / 32
 SURGE_SECONDS = 1.0
 # All memory for queries weighs as much as this many threads.
 MEMORY_WEIGHT = 1_000
 # Memory is short once jobs hold this part of the memory for queries. The rest is left for the jobs
-# that have places, whose needs are not known yet.
+# that have slots, whose needs are not known yet.
 SHORTAGE_MEMORY_PART = 1 / 8
-# Neither rule gets further ahead of the other than this, even by a call that cannot be interrupted.
+# Neither policy gets further ahead of the other than this, even by an uninterruptible call.
 LEAD_SECONDS_MAX = 4 * SLICE_SECONDS
 
 _USED = attrgetter("used")
@@ -68,16 +69,16 @@ _MEMORY_PART = attrgetter("memory_part")
 
 @dataclass(slots=True, eq=False)
 class LongJob(Job[Work]):
-    """A job that runs in slices. Once it is added to ``Slices``, only that changes these fields."""
+    """A job that runs in slices. Once it is added, only its ``MultilevelQueue`` changes it."""
 
-    is_urgent: bool = False  # other work waits for it, so it waits for no place
+    is_urgent: bool = False  # other work waits for it, so it waits for no slot
     level: int = 0
     used: float = 0.0  # its processor seconds so far
     has_begun: bool = False
     is_asleep: bool = False
-    share: Share[Places[Work]] | None = None  # set while it waits in a line, or has a place
+    flow: Flow[Level[Work]] | None = None  # set while it waits in a queue, or has a slot
     run: Run = field(default_factory=Run)
-    is_trial: bool = False  # it has a slot on level 0, although it is predicted to be longer
+    is_probe: bool = False  # it has a slot on level 0, although it is predicted to be longer
 
 
 class MemoryShortage(NamedTuple):
@@ -87,7 +88,7 @@ class MemoryShortage(NamedTuple):
     largest: LongJob[Any]  # the job that holds the most; its end helps the most
 
     def holds_back(self, job: LongJob[Any]) -> bool:
-        """Whether a job resembles the holders of the memory, and so must wait for a place."""
+        """Whether a job resembles the holders of the memory, and so must wait for a slot."""
         return job is not self.largest and job.used >= SHORTER_PART * self.holder.used
 
 
@@ -102,49 +103,49 @@ def find_memory_shortage(jobs: Iterable[LongJob[Any]]) -> MemoryShortage | None:
     return None
 
 
-class Places(Generic[Work]):
+class Level(Generic[Work]):
     """The jobs of one level of one tenant. Not thread-safe."""
 
     def __init__(self) -> None:
-        self.line: Line[Work] = Line(has_long_jobs=True)
-        self.placed: deque[LongJob[Work]] = deque()  # the first has their next slice
-        self._begun: dict[LongJob[Work], None] = {}  # the jobs in the line that have a thread
-        self._passing: LongJob[Work] | None = None  # set until that job's slice ends
-        self._passing_seconds = 0.0  # the time that the places owe to passing
+        self.queue: AdaptiveLifoQueue[Work] = AdaptiveLifoQueue(has_long_jobs=True)
+        self.running: deque[LongJob[Work]] = deque()  # the first has their next slice
+        self._begun: dict[LongJob[Work], None] = {}  # the jobs in the queue that have a thread
+        self._las_job: LongJob[Work] | None = None  # set until that job's slice ends
+        self._las_seconds = 0.0  # the time that the slots owe to LAS
         self._used = 0.0  # the processor seconds of all jobs here
         self._surges_until = 0.0  # compared with ``_used``
         self._alike_until = 0.0  # compared with ``_used``
-        self._shorter_seconds = 0.0  # until then, a job that has used more does not pass
+        self._shorter_seconds = 0.0  # until then, a job that has used more gets no LAS
 
     def __len__(self) -> int:
-        return len(self.line) + len(self.placed)
+        return len(self.queue) + len(self.running)
 
     def __iter__(self) -> Iterator[LongJob[Work]]:
-        return chain(self.placed, cast("Iterable[LongJob[Work]]", self.line))
+        return chain(self.running, cast("Iterable[LongJob[Work]]", self.queue))
 
     @property
     def weight(self) -> float:
-        """A measure of the threads and the memory that the jobs in the line hold."""
+        """A measure of the threads and the memory that the jobs in the queue hold."""
         part = sum([job.memory_part for job in self._begun])
         return len(self._begun) + MEMORY_WEIGHT * part
 
     def put(self, job: LongJob[Work]) -> None:
-        """Add a job to the line."""
+        """Add a job to the queue."""
         if not self:
             self._alike_until = 0.0
-        self.line.put(job)
+        self.queue.put(job)
         if job.has_begun:
             self._begun[job] = None
 
-    def call(self, now: float) -> LongJob[Work] | None:
-        """If a place is free, remove and return the line's next job."""
-        if not self.line:
+    def take_for_slot(self, now: float) -> LongJob[Work] | None:
+        """If a slot is free, remove and return the queue's next job."""
+        if not self.queue:
             return None
-        is_surging = self._used < self._surges_until or self.line.is_surging(now)
-        is_full = len(self.placed) >= (1 if is_surging else PLACES)
-        if is_full and not self.placed[0].is_urgent:
+        is_surging = self._used < self._surges_until or self.queue.is_surging(now)
+        is_full = len(self.running) >= (1 if is_surging else SLOTS)
+        if is_full and not self.running[0].is_urgent:
             return None
-        job = cast("LongJob[Work]", self.line.take(now, len(self.placed)))
+        job = cast("LongJob[Work]", self.queue.take(now, len(self.running)))
         if job.is_abandoned(now):
             self._note_surge()
         self._forget(job)
@@ -154,25 +155,25 @@ class Places(Generic[Work]):
         self, find_shortage: Callable[[], MemoryShortage | None], *, may_begin: bool
     ) -> LongJob[Work]:
         """The job that gets the next slice. Unless ``may_begin``, it is one that has begun."""
-        first = self.placed[0]
-        if self._passing is None and self._passing_seconds > 0 and first.level >= PASSING_LEVEL_MIN:
-            self._passing = self._choose_passing(may_begin, find_shortage()) or first
-        return self._passing or first
+        first = self.running[0]
+        if self._las_job is None and self._las_seconds > 0 and first.level >= LAS_LEVEL_MIN:
+            self._las_job = self._least_served(may_begin, find_shortage()) or first
+        return self._las_job or first
 
-    def _choose_passing(
+    def _least_served(
         self, may_begin: bool, shortage: MemoryShortage | None
     ) -> LongJob[Work] | None:
         candidates = [job for job in self._begun if not (shortage and shortage.holds_back(job))]
-        job = min([*self.placed, *candidates], key=_USED)
+        job = min([*self.running, *candidates], key=_USED)
         # The more the waiting jobs hold, the further all must have come before another one begins.
-        may_begin = may_begin and len(self._begun) < len(self.line)
+        may_begin = may_begin and len(self._begun) < len(self.queue)
         begin_seconds = self.weight * SLICE_SECONDS if may_begin else inf
         are_alike = self._used < self._alike_until
         if are_alike and min(job.used, begin_seconds) > self._shorter_seconds:
             return None
         if job.used < begin_seconds:
             return job
-        unbegun = [one for one in self.line if one not in self._begun]
+        unbegun = [one for one in self.queue if one not in self._begun]
         job = cast("LongJob[Work]", min(unbegun, key=_QUEUED_AT))
         self._begun[job] = None
         return job
@@ -180,44 +181,46 @@ class Places(Generic[Work]):
     def charge(self, job: LongJob[Work], seconds: float, *, ends_slice: bool) -> None:
         """Count the processor time that a job has used."""
         self._used += seconds
-        if job is self._passing:
-            self._passing_seconds = max(self._passing_seconds - seconds, -LEAD_SECONDS_MAX)
+        if job is self._las_job:
+            self._las_seconds = max(self._las_seconds - seconds, -LEAD_SECONDS_MAX)
             if ends_slice:
-                self._passing = None
-        elif job in self.placed:
-            part = SURGE_PASSING_PART if self._used < self._surges_until else 1.0
-            self._passing_seconds = min(self._passing_seconds + part * seconds, LEAD_SECONDS_MAX)
-            if ends_slice and job is self.placed[0]:
-                self.placed.rotate(-1)
+                self._las_job = None
+        elif job in self.running:
+            part = SURGE_LAS_PART if self._used < self._surges_until else 1.0
+            self._las_seconds = min(self._las_seconds + part * seconds, LEAD_SECONDS_MAX)
+            if ends_slice and job is self.running[0]:
+                self.running.rotate(-1)
 
     def note_end(self, seconds: float, level: int) -> None:
         """Learn from a job that was here, on ``level``, and has taken ``seconds`` in all."""
         if level_of(2 * seconds) >= level >= level_of(seconds / 2):
             self._alike_until = self._used + ALIKE_RUNS * seconds
             self._shorter_seconds = SHORTER_PART * seconds
-            if self.line.loses_clients:
+            if self.queue.loses_clients:
                 self._note_surge(seconds)
 
     def _note_surge(self, job_seconds: float = 0.0) -> None:
         self._surges_until = max(self._surges_until, self._used + SURGE_SECONDS + job_seconds)
 
     def discard(self, job: LongJob[Work]) -> None:
-        """Remove a job from its place, or from the line."""
-        if job in self.placed:
-            self.placed.remove(job)
+        """Remove a job from its slot, or from the queue."""
+        if job in self.running:
+            self.running.remove(job)
         else:
-            self.line.discard(job)
+            self.queue.discard(job)
         self._forget(job)
 
     def remove_abandoned(self, now: float) -> list[LongJob[Work]]:
-        """Remove and return the line's abandoned jobs."""
-        jobs = cast("list[LongJob[Work]]", self.line.remove(lambda job: job.is_abandoned(now), now))
+        """Remove and return the queue's abandoned jobs."""
+        jobs = cast(
+            "list[LongJob[Work]]", self.queue.remove(lambda job: job.is_abandoned(now), now)
+        )
         for job in jobs:
-            job.share = None
+            job.flow = None
             self._forget(job)
         return jobs
 
     def _forget(self, job: LongJob[Work]) -> None:
         self._begun.pop(job, None)
-        if job is self._passing:
-            self._passing = None
+        if job is self._las_job:
+            self._las_job = None

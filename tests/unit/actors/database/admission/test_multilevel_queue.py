@@ -9,10 +9,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from rayft.actors.database.admission.job import NOBODY, Tenant, rank_after
-from rayft.actors.database.admission.levels import SLICE_SECONDS, History
-from rayft.actors.database.admission.places import PLACES, LongJob
-from rayft.actors.database.admission.slices import THREADS_MAX, Slices
+from rayft.actors.database.admission.job import NOBODY, Tenant, priority_after
+from rayft.actors.database.admission.level import SLOTS, LongJob
+from rayft.actors.database.admission.multilevel_queue import THREADS_MAX, MultilevelQueue
+from rayft.actors.database.admission.predictions import SLICE_SECONDS, History
 
 LOUD, QUIET = Tenant("shop", "ada"), Tenant("blog", "ada")
 
@@ -21,19 +21,21 @@ class Processor:
     """A job's ``work`` is the time that it needs."""
 
     def __init__(self):
-        self.slices, self.now, self.most_begun = Slices(), 0.0, 0
+        self.queue = MultilevelQueue()
+        self.now = 0.0
+        self.most_begun = 0
         self.took, self._added, self._begun = {}, {}, set()
         self.most_memory = 0.0
 
-    def add(self, seconds, statement="slow", tenant=LOUD, patience=inf, rank=0, owner=None):
-        job = LongJob(seconds, tenant, rank, owner, self.now + patience, statement)
-        self.slices.add(job, self.now)
+    def add(self, seconds, statement="slow", tenant=LOUD, patience=inf, priority=0, owner=None):
+        job = LongJob(seconds, tenant, priority, owner, self.now + patience, statement)
+        self.queue.add(job, self.now)
         self._added[job] = self.now
         return job
 
     def run(self, seconds):
         end = self.now + seconds
-        while self.now < end and (job := self.slices.next(self.now)) is not None:
+        while self.now < end and (job := self.queue.next(self.now)) is not None:
             self._begun.add(job)
             self.most_begun = max(self.most_begun, len(self._begun))
             memory = sum(one.owner.memory_part for one in self._begun if one.owner)
@@ -41,9 +43,9 @@ class Processor:
             left = 0.0 if job.is_abandoned(self.now) else job.work - job.used
             self.now += min(left, SLICE_SECONDS)
             if left > SLICE_SECONDS + 1e-9:
-                self.slices.charge(job, SLICE_SECONDS, self.now, ends_slice=True)
+                self.queue.charge(job, SLICE_SECONDS, self.now, ends_slice=True)
                 continue
-            self.slices.end(job, left, self.now)
+            self.queue.end(job, left, self.now)
             self._begun.remove(job)
             if left:
                 self.took[job] = self.now - self._added[job]
@@ -53,7 +55,7 @@ class Processor:
         """Whether all jobs end within this time."""
         end = self.now + seconds
         while self.now < end and not self.took.keys() >= set(jobs):
-            self.slices.sweep(self.now)
+            self.queue.sweep(self.now)
             self.run(0.1)
         return self.took.keys() >= set(jobs)
 
@@ -120,41 +122,42 @@ def test_a_long_report_ends_under_a_surge_of_shorter_statements():
 def test_an_open_transaction_goes_before_new_ones_once_clients_give_up():
     processor = Processor()
     processor.surge(3, 0.05)
-    job = processor.add(0.05, rank=rank_after(1))
+    job = processor.add(0.05, priority=priority_after(1))
     processor.surge(1, 0.05)
     assert processor.took[job] < 0.2
 
 
 def test_a_few_long_jobs_advance_together():
     processor = Processor()
-    jobs = [processor.add(5.0) for _ in range(PLACES)]
+    jobs = [processor.add(5.0) for _ in range(SLOTS)]
     processor.run(4)
     assert min(job.used for job in jobs) > 0.3
 
 
-def test_a_job_that_sleeps_holds_no_place_and_threads_are_left_for_others():
-    slices, asleep = Slices(), []
+def test_a_job_that_sleeps_holds_no_slot_and_threads_are_left_for_others():
+    queue = MultilevelQueue()
+    asleep = []
     for _ in range(2 * THREADS_MAX):
-        slices.add(LongJob(None, LOUD), 0.0)
-    while (job := slices.next(0.0)) is not None:
-        slices.sleep(job)
+        queue.add(LongJob(None, LOUD), 0.0)
+    while (job := queue.next(0.0)) is not None:
+        queue.sleep(job)
         asleep.append(job)
     assert 0.75 * THREADS_MAX < len(asleep) < THREADS_MAX
     for tenant in (QUIET, NOBODY):
-        slices.add(job := LongJob(None, tenant), 0.0)
-        assert slices.next(0.0) is job
-        slices.end(job, 0.0, 0.0)
+        queue.add(job := LongJob(None, tenant), 0.0)
+        assert queue.next(0.0) is job
+        queue.end(job, 0.0, 0.0)
     ended = 0
     while asleep:
-        slices.end(asleep.pop(), 0.0, 0.0)
+        queue.end(asleep.pop(), 0.0, 0.0)
         ended += 1
-        while (job := slices.next(0.0)) is not None:
-            slices.sleep(job)
+        while (job := queue.next(0.0)) is not None:
+            queue.sleep(job)
             asleep.append(job)
-    assert (ended, slices.contenders) == (2 * THREADS_MAX, 0)
+    assert (ended, queue.contenders) == (2 * THREADS_MAX, 0)
 
 
-def test_an_abandoned_job_is_answered_without_waiting_for_a_place():
+def test_an_abandoned_job_is_answered_without_waiting_for_a_slot():
     processor = Processor()
     for _ in range(50):
         processor.add(9.0)
@@ -162,8 +165,8 @@ def test_an_abandoned_job_is_answered_without_waiting_for_a_place():
     job = processor.add(9.0, patience=0.5)
     processor.add(9.0)
     processor.run(0.4)
-    processor.slices.sweep(processor.now + 0.2)
-    assert processor.slices.next(processor.now + 0.2) is job
+    processor.queue.sweep(processor.now + 0.2)
+    assert processor.queue.next(processor.now + 0.2) is job
 
 
 def transaction(memory_part=0):
@@ -201,13 +204,13 @@ def test_no_job_waits_for_the_end_of_a_much_longer_one(rng):
     assert processor.finishes(jobs, 1 + 8 * with_equal_shares)
 
 
-def test_work_that_blocks_others_waits_for_no_place(rng):
+def test_work_that_blocks_others_waits_for_no_slot(rng):
     processor = Processor()
     is_alone = start_reports(processor, rng, 40) == [LOUD]
     job = processor.add(rng.uniform(0.3, 0.6), owner=transaction())
     processor.run(rng.choice([0, 0.2]))
     job.owner.blocks_others = True
-    processor.slices.sweep(processor.now)
+    processor.queue.sweep(processor.now)
     # It shares with two other tenants and with at most ten levels, but not with each report.
     assert processor.finishes([job], (1 if is_alone else 4) * 11 * job.work)
 
@@ -223,10 +226,10 @@ def test_every_patient_client_advances(rng):
         for client, job in enumerate(jobs):
             if job is None or job in processor.took:
                 runs[client] += job is not None
-                rank = rank_after(
+                priority = priority_after(
                     runs[client] * (client % 2)
                 )  # every other one is in a transaction
-                jobs[client] = processor.add(cost * rng.uniform(0.7, 1.3), rank=rank)
+                jobs[client] = processor.add(cost * rng.uniform(0.7, 1.3), priority=priority)
         processor.run(SLICE_SECONDS)
         assert processor.now < deadline, runs
 
@@ -241,7 +244,7 @@ def test_a_surge_beside_a_report_of_the_same_text_is_answered_with_its_share(cos
 
 
 @pytest.mark.parametrize("cost", [0.3, 0.34, 1.0])
-def test_few_jobs_begin_without_a_place_if_they_hold_much_memory(cost):
+def test_few_jobs_begin_without_a_slot_if_they_hold_much_memory(cost):
     processor = Processor()
     jobs = [processor.add(cost, owner=transaction(0.05)) for _ in range(30)]
     assert processor.finishes(jobs, 30.1)
@@ -326,9 +329,9 @@ def test_a_long_call_outside_of_the_slots_does_not_delay_later_short_jobs():
     processor.run(400)
     caller = processor.add(1e6)
     processor.run(0.1)
-    while processor.slices.next(processor.now) is not caller:
+    while processor.queue.next(processor.now) is not caller:
         processor.run(SLICE_SECONDS)
-    processor.slices.charge(caller, 5.0, processor.now, ends_slice=True)
+    processor.queue.charge(caller, 5.0, processor.now, ends_slice=True)
     assert processor.finishes([processor.add(0.2)], 1)
 
 
@@ -346,7 +349,7 @@ def test_no_one_of_a_fixed_number_of_clients_waits_for_many_rounds(
             if job is None or job in processor.took:
                 runs[client] += job is not None
                 statements = runs[client] * (client % 2) * has_transactions
-                jobs[client] = processor.add(cost, rank=rank_after(statements))
+                jobs[client] = processor.add(cost, priority=priority_after(statements))
         processor.run(SLICE_SECONDS)
     assert max(processor.took.values()) <= rounds_max * len(jobs) * cost
 
@@ -354,5 +357,5 @@ def test_no_one_of_a_fixed_number_of_clients_waits_for_many_rounds(
 def test_short_jobs_do_not_pay_for_a_long_call_in_the_first_slice_of_another():
     processor = Processor()
     processor.add(1e6, "report")
-    processor.slices.charge(processor.slices.next(0.0), 10.0, 0.0, ends_slice=True)
+    processor.queue.charge(processor.queue.next(0.0), 10.0, 0.0, ends_slice=True)
     assert processor.finishes([processor.add(0.002, "new")], 0.1)

@@ -8,8 +8,8 @@ client leaves. So its level is predicted as the lowest one among the last runs o
 text that is new gets the level of its tenant's last new texts.
 
 A prediction may be wrong, since parameters differ. So now and then a statement that is predicted to
-be long gets a *trial* of one slice all the same. A text that comes seldom gets one each time.
-Beyond that slice, ``places.py`` lets a short statement pass the long ones of its predicted level.
+be long gets a *probe* of one slice all the same. A text that comes seldom gets one each time.
+Beyond that slice, ``level.py`` lets a short statement overtake long ones of its predicted level.
 """
 
 from __future__ import annotations
@@ -26,8 +26,8 @@ __all__ = ["SLICE_SECONDS", "History", "Predictions", "Run", "level_of"]
 SLICE_SECONDS = 0.005
 LEVEL_FACTOR = 4
 RUNS_KEPT = 3
-# The pause after a trial that has failed. It bounds the time that one text wastes in trials to 2 %.
-TRIAL_PAUSE_SECONDS = 50 * SLICE_SECONDS
+# The pause after a probe that has failed. It bounds the time that one text wastes in probes to 2 %.
+PROBE_PAUSE_SECONDS = 50 * SLICE_SECONDS
 # The limit on remembered texts. The one that was used longest ago is forgotten first.
 TEXTS_MAX = 2_000
 
@@ -51,7 +51,7 @@ class History(Struct):
     """The last runs of one text."""
 
     runs: deque[Run] = field(default_factory=lambda: deque(maxlen=RUNS_KEPT))
-    trial_at: float = -inf  # the earliest time for another trial
+    probe_at: float = -inf  # the earliest time for another probe
 
     @property
     def level(self) -> int:
@@ -70,7 +70,7 @@ class Predictions:
         return self._histories.get((tenant, hash(statement))) or self._of(tenant, None)
 
     def add(self, tenant: Tenant, statement: str, run: Run) -> None:
-        """Record a run that has ended or has passed its prediction, unless it is recorded.
+        """Record a run that has ended or has exceeded its prediction, unless it is recorded.
 
         Any other run would only repeat the prediction, which could then never rise.
         """

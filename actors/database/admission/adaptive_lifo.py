@@ -1,20 +1,20 @@
 """The order in which one tenant's jobs are served: adaptive LIFO, with a turn for the oldest.
 
-A line is served in the order of arrival until its oldest job has waited for ``STANDING_SECONDS``.
-It then *stands*, as CoDel calls a queue that does not empty, and higher ranks go first.
+A queue is served in the order of arrival until its oldest job has waited for ``STANDING_SECONDS``.
+It then *stands*, as CoDel calls a queue that does not empty, and higher priorities go first.
 
 First come, first served would now begin each job just before its client gives up. So a standing
-line serves the newest job first, whose client has the most patience left. But that would starve
+queue serves the newest job first, whose client has the most patience left. But that would starve
 some of a fixed number of clients that each send their next request when the last one is answered.
 Such clients never overload a server, and they show in the counts: as many jobs arrive as are
-served, and none is abandoned. The line is then *steady*, and goes back to the order of arrival.
+served, and none is abandoned. The queue is then *steady*, and goes back to the order of arrival.
 
-That order also holds until the first counts are in, or a job is abandoned. Most lines come from a
+That order also holds until the first counts are in, or a job is abandoned. Most queues come from a
 short pause of the server, and serving the newest first would only make their longest wait longer.
 
-Whatever the order and the ranks, some turns go to the oldest job, so no patient client waits for
-ever. It gets more of them where they are not wasted: in a steady line, and once it has waited far
-longer than any client that gave up.
+Whatever the order and the priorities, some turns go to the oldest job, so no patient client waits
+for ever. It gets more of them where they are not wasted: in a steady queue, and once it has waited
+far longer than any client that gave up.
 """
 
 from __future__ import annotations
@@ -27,14 +27,14 @@ from math import inf
 from operator import attrgetter
 from typing import Generic, TypeVar
 
-from rayft.actors.database.admission.job import FINISHING, Job, rank_after
+from rayft.actors.database.admission.job import FINISHING, Job, priority_after
 
-__all__ = ["STANDING_SECONDS", "Line", "is_steady"]
+__all__ = ["STANDING_SECONDS", "AdaptiveLifoQueue", "is_steady"]
 
 Work = TypeVar("Work")
 
 STANDING_SECONDS = 0.1
-# In a standing line, one of this many turns goes to the oldest job. If clients are impatient, that
+# In a standing queue, one of this many turns goes to the oldest job. If clients are impatient, that
 # is the part of the processor's time that is wasted.
 OLDEST_TURNS = 16
 # The same for a job whose client is known to be patient.
@@ -42,7 +42,7 @@ PATIENT_TURNS = 3
 # Arrivals and services are compared over a window of at least this time and this many services.
 WINDOW_SECONDS = 1.0
 WINDOW_SERVED_MIN = 4
-# A line is steady if its length has changed by at most one job and this part of its services.
+# A queue is steady if its length has changed by at most one job and this part of its services.
 STEADY_PART = 1 / 32
 
 _QUEUED_AT = attrgetter("queued_at")
@@ -53,7 +53,7 @@ def is_steady(growth: int, served: int) -> bool:
     return abs(growth) <= 1 + STEADY_PART * served
 
 
-class Line(Generic[Work]):
+class AdaptiveLifoQueue(Generic[Work]):
     """The waiting jobs of one tenant. Not thread-safe.
 
     Args:
@@ -66,7 +66,7 @@ class Line(Generic[Work]):
         "_has_long_jobs",
         "_is_steady",
         "_patience",
-        "_ranks",
+        "_priorities",
         "_turns",
         "_window",
         "_window_served",
@@ -74,70 +74,73 @@ class Line(Generic[Work]):
 
     def __init__(self, *, has_long_jobs: bool = False) -> None:
         self._has_long_jobs = has_long_jobs
-        self._patience = 0.0  # the longest wait of an abandoned job since the line was empty
-        self._ranks: dict[int, deque[Job[Work]]] = {}  # none is empty; the oldest job is first
+        self._patience = 0.0  # the longest wait of an abandoned job since the queue was empty
+        self._priorities: dict[int, deque[Job[Work]]] = {}  # none is empty; the oldest job is first
         self._count = 0
         self._turns = 0  # since the oldest job last had one
         self._is_steady: bool | None = None  # None until a window or an abandoned job tells
-        self._window = 0.0, 0  # when the window began, and the line's length then
+        self._window = 0.0, 0  # when the window began, and the queue's length then
         self._window_served = 0
 
     def __len__(self) -> int:
         return self._count
 
     def __iter__(self) -> Iterator[Job[Work]]:
-        return chain.from_iterable(self._ranks.values())
+        return chain.from_iterable(self._priorities.values())
 
     @property
     def waits_since(self) -> float:
         """When the oldest job was queued; ``inf`` if there is none."""
-        return min([jobs[0].queued_at for jobs in self._ranks.values()], default=inf)
+        return min([jobs[0].queued_at for jobs in self._priorities.values()], default=inf)
 
     @property
     def loses_clients(self) -> bool:
-        """Whether a client has given up since the line was empty, and the line is not steady."""
+        """Whether a client has given up since the queue was empty, and the queue is not steady."""
         return self._patience > 0 and not self._is_steady
 
     def is_surging(self, now: float) -> bool:
-        """Whether the line stands, and is not known to be steady."""
+        """Whether the queue stands, and is not known to be steady."""
         return not self._is_steady and now - self.waits_since >= STANDING_SECONDS
 
     def put(self, job: Job[Work]) -> None:
         """Add a job whose ``queued_at`` is set."""
         if not self._count:
-            self._is_steady, self._window, self._window_served = None, (job.queued_at, 0), 0
+            self._is_steady = None
+            self._window = (job.queued_at, 0)
+            self._window_served = 0
             self._patience = 0.0
         self._count += 1
-        if (jobs := self._ranks.get(job.rank)) is None:
-            self._ranks[job.rank] = deque((job,))
+        if (jobs := self._priorities.get(job.priority)) is None:
+            self._priorities[job.priority] = deque((job,))
         elif jobs[-1].queued_at <= job.queued_at:
             jobs.append(job)
         else:
             insort(jobs, job, key=_QUEUED_AT)
 
     def take(self, now: float, in_service: int = 0) -> Job[Work]:
-        """Remove and return the next job. The line must not be empty.
+        """Remove and return the next job. The queue must not be empty.
 
         An abandoned job is returned like any other, since somebody must answer it. ``in_service``
-        is the number of taken jobs that still run, which count towards the line's length.
+        is the number of taken jobs that still run, which count towards the queue's length.
         """
-        ranks = self._ranks
-        oldest, jobs = min(ranks.values(), key=_first_queued_at), ranks[max(ranks)]
+        priorities = self._priorities
+        oldest = min(priorities.values(), key=_first_queued_at)
+        jobs = priorities[max(priorities)]
         if oldest[0].is_abandoned(now):
             self._note_abandoned(oldest[0], now)
             return self._pop(oldest)
         if now - oldest[0].queued_at < STANDING_SECONDS:
-            return self._pop(jobs if jobs[0].rank >= FINISHING else oldest)
+            return self._pop(jobs if jobs[0].priority >= FINISHING else oldest)
         self._count_service(now, self._count + in_service)
         self._turns += 1
-        if self._turns >= self._oldest_turns(now - oldest[0].queued_at, jobs[0].rank):
+        if self._turns >= self._oldest_turns(now - oldest[0].queued_at, jobs[0].priority):
             self._turns = 0
             return self._pop(oldest)
         return self._pop(jobs, newest=self._is_steady is False)
 
-    def _oldest_turns(self, wait_seconds: float, highest_rank: int) -> int:
+    def _oldest_turns(self, wait_seconds: float, highest_priority: int) -> int:
         """One of how many turns goes to the oldest job, which has waited for ``wait_seconds``."""
-        if self._has_long_jobs and highest_rank >= rank_after(1) and not self.loses_clients:
+        if self._has_long_jobs and highest_priority >= priority_after(1) and not self.loses_clients:
             return 1
         is_patient = self._is_steady or 0 < 2 * self._patience < wait_seconds
         return PATIENT_TURNS if is_patient else OLDEST_TURNS
@@ -145,12 +148,12 @@ class Line(Generic[Work]):
     def remove(self, chosen: Callable[[Job[Work]], bool], now: float) -> list[Job[Work]]:
         """Remove and return the chosen jobs, which will not be served."""
         removed: list[Job[Work]] = []
-        for rank, jobs in list(self._ranks.items()):
-            kept = self._ranks[rank] = deque()
+        for priority, jobs in list(self._priorities.items()):
+            kept = self._priorities[priority] = deque()
             for job in jobs:
                 (removed if chosen(job) else kept).append(job)
             if not kept:
-                del self._ranks[rank]
+                del self._priorities[priority]
         if removed:
             self._count -= len(removed)
             self._note_abandoned(min(removed, key=_QUEUED_AT), now)
@@ -158,28 +161,32 @@ class Line(Generic[Work]):
 
     def discard(self, job: Job[Work]) -> None:
         """Remove a job that has gone on without its turn."""
-        self._ranks[job.rank].remove(job)
-        if not self._ranks[job.rank]:
-            del self._ranks[job.rank]
+        self._priorities[job.priority].remove(job)
+        if not self._priorities[job.priority]:
+            del self._priorities[job.priority]
         self._count -= 1
 
     def _pop(self, jobs: deque[Job[Work]], *, newest: bool = False) -> Job[Work]:
         job = jobs.pop() if newest else jobs.popleft()
         if not jobs:
-            del self._ranks[job.rank]
+            del self._priorities[job.priority]
         self._count -= 1
         return job
 
     def _note_abandoned(self, job: Job[Work], now: float) -> None:
         self._patience = max(self._patience, now - job.queued_at)
-        self._is_steady, self._window, self._window_served = False, (now, self._count), 0
+        self._is_steady = False
+        self._window = (now, self._count)
+        self._window_served = 0
 
     def _count_service(self, now: float, count: int) -> None:
-        (began, length), served = self._window, self._window_served + 1
+        (began, length) = self._window
+        served = self._window_served + 1
         self._window_served = served
         if now - began >= WINDOW_SECONDS and served >= WINDOW_SERVED_MIN:
             self._is_steady = is_steady(count - length, served)
-            self._window, self._window_served = (now, count), 0
+            self._window = (now, count)
+            self._window_served = 0
 
 
 def _first_queued_at(jobs: deque[Job[Work]]) -> float:
