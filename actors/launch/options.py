@@ -33,7 +33,7 @@ import os
 import stat
 import sys
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -75,6 +75,7 @@ from rayft.actors.launch.channel_ports import PeerPorts, channel_port, with_chan
 from rayft.actors.launch.flags import Flag, flags, read_directory, read_file, read_flags
 from rayft.actors.launch.help_page import GroupedHelp, program_name
 from rayft.actors.launch.hint_files import known_members
+from rayft.actors.launch.in_process.stored_settings import stored_settings
 from rayft.actors.launch.query_options import (
     QUERY_FLAGS,
     check_import_directory,
@@ -520,6 +521,7 @@ def plan_launch(options: LaunchOptions) -> LaunchPlan:
     if mode == "one" or coordination.all_loopback:
         for server in servers:
             _check_directory(server.directory)
+            warnings += _unused_settings(server.directory, options.queries)
         check_import_directory(options.queries.import_directory)
     removed: tuple[int, ...] = ()
     if mode != "one" and coordination.all_loopback:
@@ -713,6 +715,14 @@ def _ids_of_directories(root: Path) -> list[int]:
         if number.isascii() and number.isdigit() and DataDirectory.holds_identity(directory):
             ids.append(int(number))
     return ids
+
+
+def _unused_settings(directory: Path, queries: QuerySettings) -> Iterator[str]:
+    """Warn about settings that ``rayft.open`` has stored. A cluster takes them from its flags."""
+    for name, value in stored_settings(directory).items():
+        if value != getattr(queries, name) == getattr(DEFAULT_QUERIES, name):
+            flag = f"--{name}" if value is True else f"--{name} {value}"
+            yield f"rayft.open has used the data with {name}={value!r}. Add {flag} to keep that."
 
 
 def _check_directory(directory: Path) -> None:

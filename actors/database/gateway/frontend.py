@@ -68,7 +68,7 @@ class Frontend:
         """Choose the protocol for a new connection, Bolt or HTTP, by its first bytes."""
 
         def new_session() -> BoltProtocol:
-            return self._new_session(visitor, self.authenticator)
+            return self._new_session(visitor, self._authenticator_of(visitor))
 
         if not is_http(first):
             return new_session()
@@ -83,20 +83,32 @@ class Frontend:
             new_session,
             trusted=lambda: visitor.authenticated,
             lost=visitor.leave,
-            pages=self._pages,
+            pages=self._pages_of(visitor),
             # With authentication on, any origin is allowed, since a web page can do nothing without
             # credentials.
             origins=("*",) if self._bolt.authentication.enabled else self._bolt.origins,
             encrypted=encrypted,
         )
 
+    def _authenticator_of(self, visitor: Visitor) -> HandleAuthenticator:
+        if not visitor.password:
+            return self.authenticator
+        settings = self._bolt.authentication
+        return HandleAuthenticator(self._router, settings, self.secret, password=visitor.password)
+
+    def _pages_of(self, visitor: Visitor) -> Pages:
+        return self._new_pages(self._authenticator_of(visitor)) if visitor.password else self._pages
+
     @cached_property
     def _pages(self) -> Pages:
+        return self._new_pages(self.authenticator)
+
+    def _new_pages(self, authenticator: HandleAuthenticator) -> Pages:
         from rayft.actors.database.gateway.connections.metrics import Metrics
         from rayft.actors.database.gateway.connections.pages import Pages
 
         metrics, is_open = Metrics(self._router, self.times), self._bolt.open_metrics
-        pages = Pages(self._router, self.authenticator, metrics, open_metrics=is_open)
+        pages = Pages(self._router, authenticator, metrics, open_metrics=is_open)
         pages.audit = self.audit
         return pages
 
@@ -106,7 +118,7 @@ class Frontend:
         from rayft.actors.database.gateway.http.query_api import QueryApi
 
         def new_session(visitor: Visitor) -> BoltProtocol:
-            return self._new_session(visitor, self.authenticator, has_socket=False)
+            return self._new_session(visitor, self._authenticator_of(visitor), has_socket=False)
 
         address, _, _ = self._router.access
         login = self._bolt.authentication.enabled
@@ -134,5 +146,6 @@ class Frontend:
         )
         number = next(self.numbers) | (READ_ONLY_BIT if visitor.read_only else 0)
         session = BoltProtocol(number, services, closed, visitor)
+        session.session.client.timeout_ms_max = visitor.timeout_ms_max
         self.sessions.add(session)
         return session

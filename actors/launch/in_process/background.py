@@ -16,10 +16,18 @@ from typing import Any
 from rayft.actors.base.errors import DirectoryRefused, RayftError
 from rayft.actors.launch.in_process.sharing import Announcement, announcement, is_served, prepare
 
-__all__ = ["GIVE_WAY", "REFUSED", "signal_server", "start_server", "stop_server"]
+__all__ = [
+    "GIVE_WAY",
+    "GIVE_WAY_IF_IDLE",
+    "REFUSED",
+    "signal_server",
+    "start_server",
+    "stop_server",
+]
 
 _PROGRAM = "rayft.actors.launch.in_process.background_server"
 GIVE_WAY = signal.SIGUSR1  # asks a server to end at a moment when no statement runs
+GIVE_WAY_IF_IDLE = signal.SIGUSR2  # the same, but the server stays if no such moment comes soon
 REFUSED = "refused: "  # begins a server's report that it cannot open the directory
 # The timeouts for starting, which may replay a long log, and for stopping, which saves a snapshot.
 START_SECONDS_MAX, STOP_SECONDS_MAX = 3600.0, 150.0

@@ -3,6 +3,9 @@
 It opens the directory as any program with ``shared=True`` does, prints one report for the program
 that has started it (``background.py``), and closes its output. It ends when it has had no client
 for a while, on a signal, when its directory is gone, or when pip has replaced its code.
+
+A new server replaces one of an older release. It also replaces an idle one that lacks settings for
+which a program asks, such as ``import_directory``. So it does not matter which program comes first.
 """
 
 from __future__ import annotations
@@ -11,6 +14,7 @@ import fcntl
 import json
 import os
 import signal
+import socket
 import sys
 import time
 from collections.abc import Iterator, Mapping
@@ -21,8 +25,18 @@ from typing import TYPE_CHECKING, Any
 
 from rayft._lazy_modules import LazyModule, was_reinstalled
 from rayft.actors.base.errors import DirectoryRefused, RayftError
-from rayft.actors.launch.in_process.background import GIVE_WAY, REFUSED, signal_server
-from rayft.actors.launch.in_process.sharing import ServedElsewhere, announcement, is_served
+from rayft.actors.launch.in_process.background import (
+    GIVE_WAY,
+    GIVE_WAY_IF_IDLE,
+    REFUSED,
+    signal_server,
+)
+from rayft.actors.launch.in_process.sharing import (
+    Announcement,
+    ServedElsewhere,
+    announcement,
+    is_served,
+)
 from rayft.actors.platform.without_pandas import without_pandas
 
 if TYPE_CHECKING:
@@ -39,6 +53,8 @@ POLL_SECONDS, LOCK_POLL_SECONDS = 0.25, 0.02
 TURN_SECONDS_MAX, REPLACE_SECONDS_MAX = 20.0, 150.0
 # How long a server that gives way waits for a moment without statements and open results.
 GIVE_WAY_SECONDS_MAX = 30.0
+# How long a server that lacks settings waits for such a moment, before it decides to stay.
+IDLE_WAIT_SECONDS_MAX = 5.0
 # However short the idle timeout is, the program that has started the server has time to connect.
 LIFE_SECONDS_MIN = 2.0
 
@@ -49,6 +65,7 @@ class _BackgroundServer:
         self._settings = settings
         self._idle_seconds = idle_seconds
         self._end_by = inf  # finite once the server was asked to end
+        self._gives_way_until = -inf  # until this time, the server ends as soon as it is idle
 
     def is_in_use(self) -> bool:
         return True
@@ -56,8 +73,31 @@ class _BackgroundServer:
     def end_within(self, seconds: float) -> None:
         self._end_by = min(self._end_by, time.monotonic() + seconds)
 
+    def end_if_idle(self) -> None:
+        self._gives_way_until = time.monotonic() + IDLE_WAIT_SECONDS_MAX
+
+    def _await_idle_server(self) -> None:
+        """Ask a server that lacks some of our settings to end, and take over the ones it has."""
+        other = announcement(self._root) if is_served(self._root) else None
+        if other is None or not other.can_add(self._settings):
+            return
+        self._settings = {**self._settings, **other.settings}
+        with without_pandas():  # the other server serves while the engine is loaded
+            registry.REGISTRY  # noqa: B018
+        signal_server(other, GIVE_WAY_IF_IDLE)
+        asked_at = time.monotonic()
+        while (
+            is_served(self._root) and (announcement(self._root) or other).process == other.process
+        ):
+            waited = time.monotonic() - asked_at
+            is_staying = waited > IDLE_WAIT_SECONDS_MAX + 1 and not _is_closing(other)
+            if is_staying or waited > REPLACE_SECONDS_MAX:
+                return
+            time.sleep(LOCK_POLL_SECONDS)
+
     def open(self) -> databases.InProcessDatabase | None:
         """Open the directory. Returns None if a process serves it that does not give way."""
+        self._await_idle_server()
         deadline = time.monotonic() + REPLACE_SECONDS_MAX
         while time.monotonic() < deadline:
             other = announcement(self._root) if is_served(self._root) else None
@@ -83,11 +123,19 @@ class _BackgroundServer:
             if was_reinstalled():
                 self.end_within(GIVE_WAY_SECONDS_MAX)
             now = time.monotonic()
-            if now >= self._end_by or (self._end_by < inf and not database.gateway.is_busy):
+            is_asked = self._end_by < inf or now < self._gives_way_until
+            if now >= self._end_by or (is_asked and not database.gateway.is_busy):
                 return
             is_unused = database.gateway.unused_seconds() >= self._idle_seconds
             if is_unused and now - began >= LIFE_SECONDS_MIN:
                 return
+
+
+def _is_closing(server: Announcement) -> bool:
+    """Whether a server has stopped listening. It may still save a snapshot for a while."""
+    with socket.socket(socket.AF_UNIX) as probe:
+        probe.settimeout(POLL_SECONDS)
+        return probe.connect_ex(server.socket) != 0
 
 
 @contextmanager
@@ -121,6 +169,7 @@ def _main(root: Path, arguments: Mapping[str, Any]) -> None:
     server = _BackgroundServer(root, arguments["settings"], arguments["idle_seconds"])
     signal.signal(signal.SIGTERM, lambda *_: server.end_within(0.0))
     signal.signal(GIVE_WAY, lambda *_: server.end_within(GIVE_WAY_SECONDS_MAX))
+    signal.signal(GIVE_WAY_IF_IDLE, lambda *_: server.end_if_idle())
     signal.pthread_sigmask(signal.SIG_SETMASK, ())
     try:
         with _turn_to_start(root):

@@ -30,7 +30,7 @@ from rayft.actors.base.errors import (
 from rayft.actors.base.formats import installed_version
 from rayft.actors.base.group_places import group_directories
 from rayft.actors.base.logs import OwnLog, log, use_own_log
-from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES
+from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES, QuerySettings
 from rayft.actors.database.storage.catalog_file import stored_catalog
 from rayft.actors.database.storage.data_directory import DataDirectory, lock_holder
 from rayft.actors.launch.in_process.direct_reads import DirectReads
@@ -38,11 +38,13 @@ from rayft.actors.launch.in_process.gateway import InProcessGateway
 from rayft.actors.launch.in_process.read_only import has_readers, open_read_only
 from rayft.actors.launch.in_process.server import SERVER_ID, InProcessServer, belongs_to_cluster
 from rayft.actors.launch.in_process.sharing import (
+    ConnectionOptions,
     DirectorySharing,
     ServedElsewhere,
     announcement,
     is_served,
 )
+from rayft.actors.launch.in_process.stored_settings import STORED, store_settings, stored_settings
 
 __all__ = ["LOCKING", "DatabaseHolder", "InProcessDatabase", "OpenMode"]
 
@@ -74,6 +76,21 @@ class OpenMode(Enum):
     READ_ONLY = "read_only=True"
 
 
+class _SharedQueries(QuerySettings):
+    """The settings of a shared directory, where the gateway applies each handle's time limit."""
+
+    def seconds(self, timeout_ms: int) -> float:
+        return timeout_ms / 1000 or self.seconds_max
+
+
+def _queries(settings: Mapping[str, Any], access: OpenMode) -> QuerySettings:
+    if access is not OpenMode.SHARED:
+        return replace(DEFAULT_QUERIES, readers=0, **settings)
+    # One program's short timeout must not stop the triggers and the statements of the others.
+    seconds_max = max(settings.get("seconds_max", 0), DEFAULT_QUERIES.seconds_max)
+    return _SharedQueries(readers=0, **{**settings, "seconds_max": seconds_max})
+
+
 class DatabaseHolder(Protocol):
     """A handle's connection pool, which keeps the database open while it lives."""
 
@@ -85,7 +102,8 @@ class InProcessDatabase:
     """Runs a server and its gateway in this process, on the data directory ``root``.
 
     With ``temporary``, the directory is deleted on closing. ``settings`` are the fields of
-    ``QuerySettings`` that differ from the defaults. A background server announces ``idle_seconds``.
+    ``QuerySettings`` that differ from the defaults, or from those that the directory has stored. A
+    background server announces ``idle_seconds``.
     """
 
     server: InProcessServer
@@ -102,7 +120,7 @@ class InProcessDatabase:
     ) -> None:
         self.root = root
         self.settings = dict(settings)
-        self.queries = replace(DEFAULT_QUERIES, readers=0, **settings)
+        self.queries = _queries(settings, access)
         self.access = access
         self.temporary = temporary
         self._idle_seconds = idle_seconds
@@ -119,6 +137,12 @@ class InProcessDatabase:
         self._server_ended = threading.Event()
         self._users: WeakSet[DatabaseHolder] = WeakSet()
         self._users_lock = threading.Lock()
+
+    def has_settings(self, settings: Mapping[str, Any]) -> bool:
+        """Whether a further handle's settings are in force."""
+        of_handle = ("seconds_max",) if self.access is OpenMode.SHARED else ()
+        common = {name: value for name, value in settings.items() if name not in of_handle}
+        return replace(self.queries, **common) == self.queries
 
     def add_user(self, user: DatabaseHolder) -> bool:
         """Keep the database open while ``user`` lives. Returns False if it is already closing."""
@@ -247,11 +271,16 @@ class InProcessDatabase:
         cleanup.callback(self._unlock, directory)
         if not (read_only or DataDirectory.began_alone(path)):
             directory.begin_alone()
+        stored = stored_settings(path)
+        self.settings = {**stored, **self.settings}
+        self.queries = _queries(self.settings, self.access)
+        if not read_only and any(self.settings.get(name) != stored.get(name) for name in STORED):
+            store_settings(directory.disk, self.settings)
         own_log = OwnLog(Path(os.devnull) if read_only else path / "log" / "server.log", SERVER_ID)
         use_own_log(own_log)
         cleanup.callback(own_log.close)
         server_cleanup = cleanup.enter_context(ExitStack())
-        self.gateway = InProcessGateway(self.queries)
+        self.gateway = InProcessGateway(self.queries, ConnectionOptions.of(self.settings))
         cleanup.callback(self.gateway.stop)
         self.server = InProcessServer(
             directory,

@@ -24,6 +24,7 @@ from types import SimpleNamespace
 from typing import Any
 from weakref import WeakSet
 
+import msgspec
 import uvloop
 
 from rayft.actors.base import formats, limits
@@ -48,7 +49,15 @@ from rayft.actors.database.rpc.traffic import Traffic
 from rayft.actors.database.server.administration_server import GatewayMet
 from rayft.actors.database.server.info import server_status
 from rayft.actors.launch.in_process.server import SERVER_ID, InProcessServer
-from rayft.actors.launch.in_process.sharing import ACCEPTED, HOST, PORT, READ_ONLY
+from rayft.actors.launch.in_process.sharing import (
+    ACCEPTED,
+    HOST,
+    OPTIONS,
+    OPTIONS_LENGTH_BYTES,
+    PORT,
+    READ_ONLY,
+    ConnectionOptions,
+)
 from rayft.actors.platform.open_files import is_reserved, raise_limit
 
 __all__ = ["InProcessGateway"]
@@ -63,17 +72,21 @@ _NO_ROOM = (
     "this process has too many open files for another connection; close results and transactions "
     "that are not needed, or raise ulimit -Hn"
 )
+_NO_OPTIONS = ConnectionOptions()
 
 
 class InProcessGateway:
     """A gateway with an event loop in a thread of its own. It is also its server's ``ServerLinks``.
 
-    Any thread may call the public methods.
+    Any thread may call the public methods. ``older_guests`` are the options of the handles of
+    releases that send none, which expect the serving program's timeout.
     """
 
-    def __init__(self, queries: QuerySettings) -> None:
+    def __init__(self, queries: QuerySettings, older_guests: ConnectionOptions) -> None:
         self.port = 0  # the TCP port for Bolt and HTTP; 0 while none is open
         raise_limit(descriptors_needed(DEFAULT_BOLT.connections_max))
+        self.port_options = _NO_OPTIONS
+        self._older_guests = older_guests
         self._key = secrets.randbits(63) | 1
         self._loop: asyncio.AbstractEventLoop = uvloop.new_event_loop()
         self._loop.set_exception_handler(_log_failure)
@@ -95,7 +108,7 @@ class InProcessGateway:
             clients_per_address_max=DEFAULT_BOLT.connections_per_address_max,
         )
         self._listener = Listener(
-            DEFAULT_BOLT, self._admission, self._frontend.greet, self._has_room
+            DEFAULT_BOLT, self._admission, self._greet_at_port, self._has_room
         )
         self._thread = new_thread("gateway", self._loop.run_forever)
         # Keeps work from being submitted to an event loop that is closing.
@@ -159,7 +172,9 @@ class InProcessGateway:
         if self._shared is not None:
             self._shared.close()
 
-    def connect(self, *, read_only: bool = False) -> socket.socket:
+    def connect(
+        self, options: ConnectionOptions = _NO_OPTIONS, *, read_only: bool = False
+    ) -> socket.socket:
         """Open a connection that needs no login, and return its client socket.
 
         Raises ``OSError``, with ``EMFILE`` if it may succeed once another connection has ended.
@@ -174,15 +189,15 @@ class InProcessGateway:
                 accepted.close()
                 raise OSError(errno.EMFILE, _NO_ROOM)
             self._handle_sockets.add(client)
-            self._start(self._accept(accepted, read_only))
+            self._start(self._accept(accepted, options, read_only))
         return client
 
-    def listen(self, port: int) -> int:
+    def listen(self, port: int, options: ConnectionOptions) -> int:
         """Serve Bolt and HTTP at a loopback port, or with 0 at a free one. Raises ``OSError``."""
         with self._lock:
             if self._stopped:
                 raise ConnectionRefusedError("the database is closed")
-            listening = self._start(self._listen(port))
+            listening = self._start(self._listen(port, options))
         listening.result(CALL_SECONDS_MAX)
         return self.port
 
@@ -240,10 +255,12 @@ class InProcessGateway:
 
     # ----------------------------------------------------------------- in the event loop
 
-    async def _accept(self, accepted: socket.socket, read_only: bool) -> None:
+    async def _accept(
+        self, accepted: socket.socket, options: ConnectionOptions, read_only: bool
+    ) -> None:
         accepted.setblocking(False)
         visitor = self._admission.arrive("local", self._loop.time(), accepted.close)
-        visitor.read_only = read_only
+        _apply(visitor, options, read_only)
         transport, session = await self._loop.connect_accepted_socket(
             lambda: self._frontend.greet_handle(visitor, True), accepted
         )
@@ -266,9 +283,10 @@ class InProcessGateway:
 
     async def _greet_guest(self, guest: socket.socket) -> None:
         """Serve a guest as its first bytes ask (``sharing.py``)."""
-        with suppress(OSError), ExitStack() as cleanup:
+        with suppress(OSError, msgspec.DecodeError), ExitStack() as cleanup:
             cleanup.enter_context(guest).setblocking(False)
             async with asyncio.timeout(CALL_SECONDS_MAX):
+                options = await self._options_of(guest)
                 read_only = await self._takes_byte(guest, READ_ONLY)
                 lends_port = await self._takes_byte(guest, PORT)
                 if lends_port:
@@ -276,10 +294,27 @@ class InProcessGateway:
                     await self._readable(guest)
             if lends_port:
                 for descriptor in socket.recv_fds(guest, 1, 1)[1]:
-                    await self._serve_port(guest, socket.socket(fileno=descriptor), read_only)
+                    await self._serve_port(
+                        guest, socket.socket(fileno=descriptor), options, read_only
+                    )
             else:
                 cleanup.pop_all()
-                await self._accept(guest, read_only)
+                await self._accept(guest, options, read_only)
+
+    async def _options_of(self, guest: socket.socket) -> ConnectionOptions:
+        if not await self._takes_byte(guest, OPTIONS):
+            return self._older_guests
+        length = int.from_bytes(await self._receive(guest, OPTIONS_LENGTH_BYTES))
+        return msgspec.json.decode(await self._receive(guest, length), type=ConnectionOptions)
+
+    async def _receive(self, guest: socket.socket, length: int) -> bytes:
+        data = b""
+        while len(data) < length:
+            await self._readable(guest)
+            if not (piece := guest.recv(length - len(data))):
+                raise ConnectionResetError("the guest has hung up")
+            data += piece
+        return data
 
     async def _takes_byte(self, guest: socket.socket, byte: bytes) -> bool:
         await self._readable(guest)
@@ -294,13 +329,17 @@ class InProcessGateway:
             self._loop.remove_reader(guest)
 
     async def _serve_port(
-        self, guest: socket.socket, listening: socket.socket, read_only: bool
+        self,
+        guest: socket.socket,
+        listening: socket.socket,
+        options: ConnectionOptions,
+        read_only: bool,
     ) -> None:
         """Accept clients on a guest's socket until the guest hangs up, and then disconnect them."""
         visitors: WeakSet[Visitor] = WeakSet()
 
         def greet(visitor: Visitor, first: bytes, encrypted: bool) -> asyncio.Protocol:
-            visitor.read_only = read_only
+            _apply(visitor, options, read_only)
             visitors.add(visitor)
             if not listener.sockets:  # the client has been silent until the port was closed
                 visitor.abort()
@@ -350,9 +389,14 @@ class InProcessGateway:
                     guest.close()
             await asyncio.sleep(DRAIN_POLL_SECONDS)
 
-    async def _listen(self, port: int) -> None:
+    def _greet_at_port(self, visitor: Visitor, first: bytes, encrypted: bool) -> asyncio.Protocol:
+        _apply(visitor, self.port_options, read_only=False)
+        return self._frontend.greet(visitor, first, encrypted)
+
+    async def _listen(self, port: int, options: ConnectionOptions) -> None:
         async with self._opening_port:
             if not self.port:
+                self.port_options = options
                 self.port = await self._listener.open(HOST, port)
                 self._advertise_port()
                 log.info("listening", host=HOST, port=self.port)
@@ -393,6 +437,12 @@ class InProcessGateway:
                 await asyncio.wait(tasks, timeout=SWEEP_SECONDS)
         finally:
             self._loop.call_soon(self._loop.stop)
+
+
+def _apply(visitor: Visitor, options: ConnectionOptions, read_only: bool) -> None:
+    visitor.read_only = read_only
+    visitor.timeout_ms_max = options.timeout_ms_max
+    visitor.password = options.password
 
 
 def _log_failure(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:

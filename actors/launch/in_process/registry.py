@@ -11,7 +11,6 @@ import os
 import tempfile
 import threading
 from collections.abc import Mapping
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -55,8 +54,7 @@ class Registry:
             found = self._databases.get(root) if root else None
             if found is not None:
                 is_in_place = found.is_in_place()
-                is_alike = replace(found.queries, **settings) == found.queries
-                if is_in_place and is_alike and found.access is access:
+                if is_in_place and found.has_settings(settings) and found.access is access:
                     if found.add_user(user):
                         return found
                 elif is_in_place and not found.release_if_unused():

@@ -7,19 +7,22 @@ they try the lock, and connect if it is taken. Once its holder is ready, the fil
 The socket is in a new folder that only its user can enter. That folder is not in the data
 directory, whose path may be too long for a socket, and which people copy.
 
-A guest speaks Bolt on the socket. It may first send the byte ``READ_ONLY``. With the byte ``PORT``,
-it lends a listening socket instead (``client/guest_port.py``).
+A guest speaks Bolt on the socket. It may first send its ``ConnectionOptions``, and then the byte
+``READ_ONLY``. With the byte ``PORT``, it lends a listening socket instead
+(``client/guest_port.py``).
 """
 
 from __future__ import annotations
 
 import errno
 import fcntl
+import math
 import os
 import re
 import socket
 import sys
 import tempfile
+from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -30,6 +33,7 @@ from rayft.actors.base.errors import DirectoryRefused, RayftError
 from rayft.actors.base.formats import installed_version
 from rayft.actors.base.open_directory import FILE_MODE
 from rayft.actors.base.socket_paths import socket_directory
+from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES
 from rayft.actors.database.rpc.local_sockets import is_private
 from rayft.actors.database.storage.disk import make_directories
 
@@ -37,10 +41,13 @@ __all__ = [
     "ACCEPTED",
     "BACKLOG",
     "HOST",
+    "OPTIONS",
+    "OPTIONS_LENGTH_BYTES",
     "PORT",
     "READ_ONLY",
     "SERVER_ID",
     "Announcement",
+    "ConnectionOptions",
     "DirectorySharing",
     "ServedElsewhere",
     "announcement",
@@ -58,11 +65,31 @@ SERVER_ID = 1
 BACKLOG = 1_024
 HOST = "127.0.0.1"
 READ_ONLY, PORT, ACCEPTED = b"r", b"p", b"+"
+OPTIONS = b"o"  # followed by the length of a JSON text, and by that text
+OPTIONS_LENGTH_BYTES = 2
+_TIMEOUT_MS_MAX = 2**32 - 1  # the most that a request can carry
 _ONLY_READ = "To only read it, use read_only=True, or --access-mode read in the shell."
 
 
 class ServedElsewhere(RayftError):
     """Another process serves the shared directory, or is opening or closing it."""
+
+
+class ConnectionOptions(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """What one handle chooses for its own connections, and for those at its port."""
+
+    timeout_ms_max: int = 0  # replaces the server's limit on the time of a transaction, unless 0
+    password: str = ""  # what clients at the port must log on with; empty for nothing
+
+    @classmethod
+    def of(cls, settings: Mapping[str, Any], password: str = "") -> ConnectionOptions:
+        """The options of a handle with these fields of ``QuerySettings``."""
+        milliseconds = math.ceil(min(1000 * settings.get("seconds_max", 0), _TIMEOUT_MS_MAX))
+        return cls(milliseconds, password)
+
+    def encoded(self) -> bytes:
+        text = msgspec.json.encode(self)
+        return OPTIONS + len(text).to_bytes(OPTIONS_LENGTH_BYTES) + text
 
 
 class Announcement(msgspec.Struct, frozen=True):
@@ -75,6 +102,25 @@ class Announcement(msgspec.Struct, frozen=True):
     settings: dict[str, Any] = {}  # the arguments of ``rayft.open``, as ``QuerySettings``' fields
     release: str = ""  # empty up to 0.9.0, which knows neither ``READ_ONLY`` nor ``PORT``
     idle_seconds: float = 0.0  # the idle timeout of a background server; 0 for any other program
+    # Whether the server knows ``ConnectionOptions`` and stored settings; false up to 0.10.0.
+    takes_options: bool = False
+
+    def lacks(self, wanted: Mapping[str, Any]) -> dict[str, Any]:
+        """The settings of a handle that are not in force at this server."""
+        return {
+            name: value
+            for name, value in wanted.items()
+            if self.settings.get(name, getattr(DEFAULT_QUERIES, name)) != value
+            and not (name == "seconds_max" and self.takes_options)
+        }
+
+    def can_add(self, wanted: Mapping[str, Any]) -> bool:
+        """Whether this background server lacks settings, and was given no other values for them."""
+        lacking = self.lacks(wanted).keys()
+        is_replaceable = (
+            bool(self.idle_seconds and self.socket) and self.release == installed_version()
+        )
+        return is_replaceable and bool(lacking) and lacking.isdisjoint(self.settings)
 
     @property
     def gives_way(self) -> bool:
@@ -211,6 +257,7 @@ class DirectorySharing:
             settings,
             installed_version(),
             self._idle_seconds,
+            takes_options=True,
         )
         os.ftruncate(self._file, 0)
         os.pwrite(self._file, msgspec.json.encode(said), 0)

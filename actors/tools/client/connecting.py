@@ -184,12 +184,14 @@ def open(
         query_disk_limit_mib: the disk space that one query may use to spill sorts, groupings and
             joins that exceed its memory. With 0, such a query fails. By default 8,192 MiB, but 0 if
             ``query_memory_limit_mib`` is given.
-        query_timeout: the seconds for which a transaction may run; by default 600.
+        query_timeout: the seconds for which a transaction may run; by default 600. In a shared
+            directory, each handle has its own.
         nested_properties: whether properties may be maps and nested lists, in each database that
-            does not set the option ``nestedProperties`` itself. By default they may not.
+            does not set the option ``nestedProperties`` itself. The directory keeps this value for
+            programs that leave the argument out. At first they may not.
         dialect: ``"memgraph"`` gives statements Memgraph's meaning where it differs from Neo4j's,
-            in each database that does not set the option ``dialect`` itself. By default
-            ``"neo4j"``.
+            in each database that does not set the option ``dialect`` itself. The directory keeps
+            this value, too. At first it is ``"neo4j"``.
 
     Raises:
         ConfigurationError: an argument is invalid, or the directory is already open with different

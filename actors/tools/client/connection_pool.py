@@ -17,6 +17,7 @@ from typing import Any
 from weakref import WeakSet
 
 from rayft.actors.base.addresses import parse_address
+from rayft.actors.base.config import ConfigurationError
 from rayft.actors.base.errors import RayftError
 from rayft.actors.database.rpc.local_sockets import port_of
 from rayft.actors.tools.client.begun import Begun
@@ -31,11 +32,20 @@ from rayft.actors.tools.client.errors import NotReachable
 from rayft.actors.tools.client.handle_result import RowStream
 from rayft.actors.tools.client.seen_states import SeenStates
 
-__all__ = ["ConnectionPool"]
+__all__ = ["ConnectionPool", "check_password"]
 
 IDLE_MAX = 64
 CONNECT_SECONDS_MAX = 2.0
 RETRY_SECONDS_MIN, RETRY_SECONDS_MAX = 0.05, 0.5
+_PASSWORD_CHARS_MAX = 1_000
+
+
+def check_password(password: object) -> None:
+    """Raise ``ConfigurationError`` unless this can be the password of a port."""
+    is_text = isinstance(password, str) and password.isprintable()
+    if not (is_text and 0 < len(str(password)) <= _PASSWORD_CHARS_MAX):
+        problem = f"it must be a text of 1 to {_PASSWORD_CHARS_MAX} printable characters"
+        raise ConfigurationError("serve", "password", problem, "use secrets.token_urlsafe()")
 
 
 class ConnectionPool:
@@ -128,7 +138,7 @@ class ConnectionPool:
             return ""
         return f"bolt://{last}" if last.port else f"port {port_of(Path(last.host))} of this host"
 
-    def serve(self, port: int) -> str:
+    def serve(self, port: int, password: str) -> str:
         """Make an in-process database listen on a port, and return its address."""
         raise RayftError(
             "serve() works only on a database from rayft.open. This handle's servers have their "

@@ -47,7 +47,7 @@ from rayft.actors.tools.client.bulk.import_summary import FileImportSummary, Imp
 from rayft.actors.tools.client.bulk.progress import with_progress
 from rayft.actors.tools.client.bulk.write_summary import WriteSummary
 from rayft.actors.tools.client.cdc import Changes
-from rayft.actors.tools.client.connection_pool import ConnectionPool
+from rayft.actors.tools.client.connection_pool import ConnectionPool, check_password
 from rayft.actors.tools.client.discovery import Place, secret_endpoint
 from rayft.actors.tools.client.errors import QueryError
 from rayft.actors.tools.client.feedback import with_feedback
@@ -688,14 +688,24 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
         values = {"name": name, "registration": registration}
         self.query("CALL rayft.handle.register($name, $registration)", values)
 
-    def serve(self, port: int = 0) -> str:
+    def serve(self, port: int = 0, *, password: str | None = None) -> str:
         """Serve a database of ``open`` to other clients, and return its ``bolt://`` address.
 
         Neo4j's drivers, the commands and browsers (``http://``) then reach it at that port of
-        127.0.0.1, by default a free one, until it is closed. They need no password. A second call
-        returns the same address. Raises ``ConfigurationError`` if the port cannot be used.
+        127.0.0.1, by default a free one, until it is closed. A second call returns the same
+        address.
+
+        Args:
+            password: what clients must log on with, under any user name. Guesses are not limited,
+                so draw it, as by ``secrets.token_urlsafe()``. Without it, every program on this
+                machine is an administrator at that port.
+
+        Raises:
+            ConfigurationError: the port cannot be used, or is open already with another password.
         """
-        return self._pool.serve(port)
+        if password is not None:
+            check_password(password)
+        return self._pool.serve(port, password or "")
 
     def close(self) -> None:
         """Close the handle's connections. Closing the last handle stops an embedded database.

@@ -18,7 +18,7 @@ from rayft._lazy_modules import LazyModule
 from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.base.config import PORT_MAX, ConfigurationError
 from rayft.actors.base.errors import explain_disk_error
-from rayft.actors.launch.in_process.sharing import HOST
+from rayft.actors.launch.in_process.sharing import HOST, ConnectionOptions
 from rayft.actors.platform.open_files import is_nearly_reserved
 from rayft.actors.tools.client.bolt_connection import (
     BoltConnection,
@@ -50,7 +50,14 @@ else:  # a guest of a shared directory does not load the engine
     gateways = LazyModule("rayft.actors.launch.in_process.gateway")
     registry = LazyModule("rayft.actors.launch.in_process.registry")
 
-__all__ = ["DirectoryConnection", "DirectoryPool", "OpenedPool", "listen"]
+__all__ = [
+    "DirectoryConnection",
+    "DirectoryPool",
+    "OpenedPool",
+    "check_same_password",
+    "listen",
+    "listen_at",
+]
 
 # The pause before another attempt to connect, while the process is short of descriptors.
 ROOM_POLL_SECONDS = 0.02
@@ -217,14 +224,13 @@ class OpenedPool(DirectoryPool):
             else place
         )
 
-    def serve(self, port: int) -> str:
+    def serve(self, port: int, password: str) -> str:
         self.check_open()
         if self._database.process != os.getpid() and not self.read_only:
             self._served_place("fork")
         else:
             self._open_again()
-        gateway = self._database.gateway
-        return listen(port, gateway.port, gateway.listen)
+        return listen_at(self._database, port, ConnectionOptions(password=password))
 
     def close(self) -> None:
         super().close()
@@ -310,6 +316,22 @@ def listen(port: int, current: int, open_port: Callable[[int], int]) -> str:
     if port not in (0, current):
         raise _bad_port(f"the database is served at {_address(current)} already")
     return _address(current)
+
+
+def listen_at(database: InProcessDatabase, port: int, options: ConnectionOptions) -> str:
+    """Open the own port of a database of this process, as ``listen`` does."""
+    gateway = database.gateway
+    address = listen(port, gateway.port, partial(gateway.listen, options=options))
+    check_same_password(address, gateway.port_options.password, options.password)
+    return address
+
+
+def check_same_password(address: str, current: str, wanted: str) -> None:
+    """Raise if a password is asked for at a port that is open with none, or with another."""
+    if wanted not in ("", current):
+        how = "with another password" if current else "without a password"
+        message = f"the database is served at {address} already, {how}"
+        raise ConfigurationError("serve", "password", message, "close it, and open it again")
 
 
 def _address(port: int) -> str:

@@ -33,12 +33,14 @@ from rayft.actors.launch.in_process.sharing import (
     READ_ONLY,
     SERVER_ID,
     Announcement,
+    ConnectionOptions,
     ServedElsewhere,
     announcement,
     is_served,
     is_suspended,
     prepare,
 )
+from rayft.actors.launch.in_process.stored_settings import STORED
 from rayft.actors.tools.client.bolt_connection import (
     BoltConnection,
     ConnectionLost,
@@ -49,7 +51,13 @@ from rayft.actors.tools.client.cancellation import check_not_given_up
 from rayft.actors.tools.client.discovery import Place
 from rayft.actors.tools.client.errors import NotReachable
 from rayft.actors.tools.client.guest_port import GuestPort
-from rayft.actors.tools.client.opened import DirectoryConnection, DirectoryPool, listen
+from rayft.actors.tools.client.opened import (
+    DirectoryConnection,
+    DirectoryPool,
+    check_same_password,
+    listen,
+    listen_at,
+)
 
 if TYPE_CHECKING:
     from rayft.actors.launch.in_process import database as databases
@@ -71,6 +79,18 @@ POLL_SECONDS_MIN, POLL_SECONDS_MAX = 0.005, 0.1
 SUSPENDED_SECONDS_MAX = 3.0
 # After this much silence, a connection looks whether the serving process is suspended.
 SILENT_SECONDS = 1.0
+
+# The argument of ``rayft.open`` for each field of ``QuerySettings``.
+_ARGUMENTS = {
+    "bytes_max": "query_memory_limit_mib",
+    "dialect": "dialect",
+    "disk_bytes_max": "query_disk_limit_mib",
+    "import_directory": "import_directory",
+    "nested_properties": "nested_properties",
+    "seconds_max": "query_timeout",
+    "server_bytes_max": "memory_limit_mib",
+    "user_functions": "allow_user_functions",
+}
 
 T = TypeVar("T")
 
@@ -112,6 +132,7 @@ class _GuestConnection(DirectoryConnection):
 class SharedPlace:
     """The location of a shared directory in a pickled handle.
 
+    ``settings`` are the handle's own, and ``inherited`` those that it has found in force.
     ``identity`` identifies the data, to detect a directory that was removed or replaced.
     """
 
@@ -120,6 +141,12 @@ class SharedPlace:
     identity: str = ""
     idle_seconds: float = 0.0  # with 0, the handle's process serves, and no background server
     read_only: bool = False
+    inherited: Mapping[str, Any] | None = None
+
+    @property
+    def server_settings(self) -> dict[str, Any]:
+        """The settings of a server that this handle starts."""
+        return {**(self.inherited or {}), **self.settings}
 
     def endpoints(self) -> list[Endpoint]:
         return []
@@ -140,6 +167,8 @@ class SharedPool(DirectoryPool):
         self.read_only = place.read_only
         self._release = installed_version()
         self._port: GuestPort | None = None
+        self._options = ConnectionOptions.of(place.settings)
+        self._port_options = self._options
         # The locks are kept by process id, because a forked child may inherit a held one.
         self._locks: dict[tuple[int, str], threading.Lock] = {}
 
@@ -151,7 +180,6 @@ class SharedPool(DirectoryPool):
         """
         self = cls(place)
         root = place.root
-        settings = place.settings
         if place.read_only and not is_served(root) and not any(root.glob("server_*")):
             raise DirectoryRefused(
                 f"{root} holds no database. Check the path, or leave read_only out to make one."
@@ -159,19 +187,7 @@ class SharedPool(DirectoryPool):
         if (older := announcement(root)) is not None and older.gives_way and is_served(root):
             start_server(root, _known(older.settings), older.idle_seconds, check_not_given_up)
         connection = self._connect(time.monotonic() + OPEN_SECONDS_MAX)
-        if self._served is not None:
-            theirs = self._served.settings
-        else:
-            assert self._announced is not None, "it has led to the server"
-            theirs = self._announced.settings
-        if any(theirs.get(k, getattr(DEFAULT_QUERIES, k)) != v for k, v in settings.items()):
-            connection.close()
-            message = f"{root} is served by process {self._server()}, with other arguments"
-            remedy = "give the same arguments in all processes, or leave them out"
-            if self._announced is not None and self._announced.idle_seconds:
-                remedy += f"; to change them, first run rayft stop {shlex.quote(str(root))}"
-            raise ConfigurationError("rayft.open", "", message, remedy)
-        self.place = replace(self.place, settings=_known(theirs), identity=_identity(root))
+        self.place = replace(self.place, identity=_identity(root))
         self.give(connection)
         return self
 
@@ -190,13 +206,18 @@ class SharedPool(DirectoryPool):
             return super().new_connection(endpoint, seconds)
         return _GuestConnection(endpoint, seconds, self.root)
 
-    def serve(self, port: int) -> str:
+    def serve(self, port: int, password: str) -> str:
         self.give(self.take(OPEN_SECONDS_MAX))
         with self._lock("port"):
             lent = 0 if self._port is None or self._port.closed.is_set() else self._port.number
-            if (served := self.own_server()) is None or lent or self.read_only:
-                return listen(port, lent, self._open_port)
-            return listen(port, served.gateway.port, served.gateway.listen)
+            served = self.own_server()
+            if served is not None and not (lent or self.read_only or password):
+                return listen_at(served, port, self._options)
+            if not lent:
+                self._port_options = ConnectionOptions.of(self.place.settings, password)
+            address = listen(port, lent, self._open_port)
+            check_same_password(address, self._port_options.password, password)
+            return address
 
     def _open_port(self, port: int) -> int:
         self._port = GuestPort(port, self._offer_port)
@@ -204,7 +225,7 @@ class SharedPool(DirectoryPool):
 
     def _offer_port(self) -> socket.socket:
         self.give(self._connect(time.monotonic() + OPEN_SECONDS_MAX))
-        return self._join(announcement(self.root), PORT)
+        return self._join(announcement(self.root), self._port_options, PORT)
 
     def _lock(self, name: str) -> threading.Lock:
         return self._locks.setdefault((os.getpid(), name), threading.Lock())
@@ -262,10 +283,10 @@ class SharedPool(DirectoryPool):
 
     def open_socket(self) -> socket.socket:
         if (served := self.own_server()) is not None:
-            return served.gateway.connect(read_only=self.read_only)
+            return served.gateway.connect(self._options, read_only=self.read_only)
         if self._announced is not None:
             try:
-                return self._join(self._announced)
+                return self._join(self._announced, self._options)
             except OSError:
                 self._announced = None
         # If the database is gone, opening the directory below would create a new, empty one.
@@ -278,19 +299,49 @@ class SharedPool(DirectoryPool):
             self._start_background_server()
         elif not is_served(self.root) or self._server() == os.getpid():
             with suppress(ServedElsewhere):
-                return self._become_server().gateway.connect(read_only=self.read_only)
+                return self._become_server().gateway.connect(
+                    self._options, read_only=self.read_only
+                )
         elif not self.place.identity:
             prepare(self.root)  # raises if the directory is another user's
-        server = announcement(self.root)
-        connected = self._join(server)
+        server = self._with_settings(announcement(self.root))
+        connected = self._join(server, self._options)
+        assert server is not None, "it has been joined"
+        self._inherit(server.settings, are_stored=server.takes_options)
         self._announced = server
         return connected
+
+    def _inherit(self, settings: Mapping[str, Any], *, are_stored: bool) -> None:
+        """Remember a server's settings, except those that the directory keeps itself."""
+        kept = STORED if are_stored else frozenset()
+        inherited = {name: value for name, value in _known(settings).items() if name not in kept}
+        self.place = replace(self.place, inherited=inherited)
+
+    def _with_settings(self, server: Announcement | None) -> Announcement | None:
+        """Return a server at which the handle's settings are in force, or None if none is ready.
+
+        Raises ``ConfigurationError``. A handle that is open already insists only on the settings
+        that change the meaning of data.
+        """
+        wanted = self.place.settings
+        if server is not None and server.can_add(wanted):
+            with self._lock("start"):
+                start_server(self.root, wanted, server.idle_seconds, self._check_waiting)
+            server = announcement(self.root)
+        if server is None or not server.socket or not is_served(self.root):
+            return None
+        lacking = server.lacks(wanted).keys()
+        if lacking & STORED if self.place.identity else lacking:
+            raise _other_arguments(self.root, server, wanted)
+        return server
 
     def _start_background_server(self) -> None:
         place = self.place
         with self._lock("start"):
             if not is_served(self.root):
-                start_server(self.root, place.settings, place.idle_seconds, self._check_waiting)
+                start_server(
+                    self.root, place.server_settings, place.idle_seconds, self._check_waiting
+                )
 
     def _become_server(self) -> InProcessDatabase:
         if was_reinstalled() and self._release not in _releases_on_disk():
@@ -299,26 +350,45 @@ class SharedPool(DirectoryPool):
                 f"it cannot serve {self.root}. Nothing was done. Restart the program."
             )
         access = databases.OpenMode.SHARED
-        served = registry.REGISTRY.acquire(self.root, self.place.settings, self, access)
+        served = registry.REGISTRY.acquire(self.root, self.place.server_settings, self, access)
         self._served = served
+        self._inherit(served.settings, are_stored=True)
         if self.closed:  # another thread has closed the pool meanwhile
             served.remove_user(self)
         return served
 
-    def _join(self, server: Announcement | None, request: bytes = b"") -> socket.socket:
+    def _join(
+        self, server: Announcement | None, options: ConnectionOptions, request: bytes = b""
+    ) -> socket.socket:
         """Connect to a server's socket, and send the bytes that precede Bolt, if any."""
         if server is None or not server.socket:
             raise ConnectionRefusedError("the serving process is opening or closing the directory")
         request = READ_ONLY * self.read_only + request
-        if request and not server.release:
+        if (request and not server.release) or (options.password and not server.takes_options):
+            unknown = "a password" if server.release else "read_only or serve()"
             raise DirectoryRefused(
                 f"Process {server.process} serves {self.root} with an older release of Rayft, "
-                "which lets no guest use read_only or serve(). Restart it with this release."
+                f"which lets no guest use {unknown}. Restart it with this release."
             )
+        if server.takes_options:
+            request = options.encoded() + request
         connected = _connected(server)
         with suppress(OSError):  # the next use of the socket reports that it is broken
             connected.sendall(request)
         return connected
+
+
+def _other_arguments(
+    root: Path, server: Announcement, wanted: Mapping[str, Any]
+) -> ConfigurationError:
+    names = ", ".join(sorted(_ARGUMENTS[name] for name in server.lacks(wanted)))
+    message = f"{root} is served by process {server.process}, with other arguments ({names})"
+    remedy = "give the same arguments in all processes, or leave them out"
+    if server.can_add(wanted):
+        remedy = "try again when no other program has a running statement or an open transaction"
+    if server.idle_seconds:
+        remedy += f"; to change them now, first run rayft stop {shlex.quote(str(root))}"
+    return ConfigurationError("rayft.open", "", message, remedy)
 
 
 def _known(settings: Mapping[str, Any]) -> dict[str, Any]:

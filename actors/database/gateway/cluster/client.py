@@ -69,6 +69,7 @@ class Client(Struct):
     system_group: int = 0  # N if the latest transaction or ROUTE names the database ``system@N``
     transport: WriteTransport | None = None
     round_trip_ms: float = 0.0  # when it connected; 0 if unknown
+    timeout_ms_max: int = 0  # replaces the limit on the time of a transaction, unless 0
 
     def act_as(self, impersonated: str | None, now: float) -> None:
         """Set the user to impersonate, if any, at the start of a transaction or ROUTE.

@@ -46,8 +46,10 @@ class Visitor:
         "address",
         "authenticated",
         "left",
+        "password",
         "read_only",
         "since",
+        "timeout_ms_max",
         "transport",
     )
 
@@ -67,6 +69,8 @@ class Visitor:
         self.left = left  # called once, when the connection's slot is released
         self.authenticated = False
         self.read_only = False  # the connection belongs to ``rayft.open(read_only=True)``
+        self.timeout_ms_max = 0  # the ``query_timeout`` of a shared directory's handle, unless 0
+        self.password = ""  # the password of the port, if ``serve`` was given one
 
     def abort(self) -> None:
         """End the connection at once."""

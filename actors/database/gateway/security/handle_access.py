@@ -23,7 +23,7 @@ from typing import Any
 
 from rayft.actors.base.logs import log
 from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
-from rayft.actors.database.gateway.cluster.client import TRUSTED, Login
+from rayft.actors.database.gateway.cluster.client import CLUSTER, TRUSTED, Login
 from rayft.actors.database.gateway.cluster.router import Router
 from rayft.actors.database.gateway.connections.admission import Admission, Visitor
 from rayft.actors.database.gateway.security.authentication import Authenticator
@@ -46,6 +46,10 @@ _WRONG = (
     "The database was restarted after this handle was created, or it is another database. "
     "Connect again."
 )
+_WRONG_AT_PORT = (
+    "The password is wrong or missing. Use the one that rayft serve has printed at its latest "
+    "start, or that serve() was given, with any user name."
+)
 
 # Makes the protocol for a new connection. The flag says whether the connection is trusted.
 Greeter = Callable[[Visitor, bool], asyncio.Protocol]
@@ -62,7 +66,11 @@ class SocketKind(Enum):
 
 
 class HandleAuthenticator(Authenticator):
-    """An authenticator that accepts the gateway's secret as well as passwords."""
+    """An authenticator that accepts the gateway's secret as well as passwords.
+
+    With ``password``, which ``Database.serve`` sets for a port, only that password is accepted. It
+    goes with any user name, and gives all rights.
+    """
 
     def __init__(
         self,
@@ -70,23 +78,33 @@ class HandleAuthenticator(Authenticator):
         settings: AuthenticationSettings,
         secret: str,
         door: SocketKind = SocketKind.BOLT,
+        password: str = "",
     ) -> None:
         super().__init__(router, settings)
         self._secret = secret
         self._door = door
+        self._password = password
 
     async def log_on(self, token: Mapping[str, Any], host: str) -> Login:
         """Check a token, which may hold the gateway's secret, and return its login."""
         scheme = token.get("scheme", "none")
         if scheme == SECRET_SCHEME:
-            given = str(token.get("credentials", "")).encode("utf-8", "replace")
-            if not hmac.compare_digest(given, self._secret.encode()):
+            if not _holds(token, self._secret):
                 raise RequestFailed(codes.UNAUTHORIZED, _WRONG)
+        elif self._password:
+            if scheme != "basic" or not _holds(token, self._password):
+                raise RequestFailed(codes.UNAUTHORIZED, _WRONG_AT_PORT)
+            return CLUSTER
         elif self._door is SocketKind.RAY:
             raise RequestFailed(codes.UNAUTHORIZED, _WRONG)
         elif self._door is SocketKind.BOLT or scheme != "none":
             return await super().log_on(token, host)
         return TRUSTED
+
+
+def _holds(token: Mapping[str, Any], credentials: str) -> bool:
+    given = str(token.get("credentials", "")).encode("utf-8", "replace")
+    return hmac.compare_digest(given, credentials.encode())
 
 
 class HandleListener:

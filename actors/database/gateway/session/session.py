@@ -359,6 +359,11 @@ class Session:
             begin.gateway_address = self.client.gateway_address
         timeout_ms = begin.timeout_ms
         self._own_timeout = timeout_ms > 0 and queries.seconds(timeout_ms) < queries.seconds(0)
+        if limit_ms := client.timeout_ms_max:
+            self._own_timeout = 0 < timeout_ms < limit_ms
+            begin.timeout_ms = min(timeout_ms or limit_ms, limit_ms)
+        elif timeout_ms and queries.seconds(timeout_ms) > queries.seconds_max:
+            begin.timeout_ms = 0  # the server of a shared directory leaves the limit to its gateway
         self._transaction = GatewayTransaction(self._delivery, self.client, begin, self._notify)
         return self._transaction
 

@@ -53,6 +53,9 @@ def test_the_flag_is_the_default_and_the_option_outlasts_a_restart(tmp_path):
         db.query("CREATE DATABASE other OPTIONS {dialect: 'neo4j'}")
         assert (dialect(db), dialect(db, "other")) == ("memgraph", "neo4j")
         assert (options(db, "neo4j")["dialect"], options(db, "other")) == ("memgraph", {})
+    with rayft.open(tmp_path, read_only=True) as db:
+        assert (dialect(db), dialect(db, "other")) == ("memgraph", "neo4j")
+    rayft.open(tmp_path, dialect="neo4j").close()
     with rayft.open(tmp_path) as db:
         assert (dialect(db), dialect(db, "kept")) == ("neo4j", "memgraph")
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import base64
 import errno
 import gc
 import json
@@ -12,6 +13,7 @@ import re
 import socket
 import sys
 import threading
+import urllib.error
 import urllib.request
 import weakref
 from concurrent.futures import ThreadPoolExecutor
@@ -381,3 +383,36 @@ def test_what_a_thread_was_given_is_freed_without_the_garbage_collector() -> Non
         assert freed.wait(60)
     finally:
         gc.enable()
+
+
+@pytest.mark.parametrize("shared", [False, True])
+def test_a_port_with_a_password(tmp_path: Path, shared: bool) -> None:
+    def status_of(path: str, password: str | None, body: bytes | None) -> int:
+        request = urllib.request.Request(f"http{address[4:]}{path}", body)
+        request.add_header("Content-Type", "application/json")
+        if password is not None:
+            login = base64.b64encode(f"anybody:{password}".encode()).decode()
+            request.add_header("Authorization", f"Basic {login}")
+        try:
+            with urllib.request.urlopen(request) as answer:
+                return answer.status
+        except urllib.error.HTTPError as refusal:
+            refusal.close()
+            return refusal.code
+
+    with rayft.open(tmp_path, shared=shared) as db:
+        for wrong in ("", True, "two\nlines"):
+            with pytest.raises(rayft.ConfigurationError, match="password"):
+                db.serve(password=wrong)
+        address = db.serve(password="sésame")
+        assert db.serve() == db.serve(password="sésame") == address
+        with pytest.raises(rayft.ConfigurationError, match="another password"):
+            db.serve(password="other")
+        for password, is_right in {None: False, "": False, "sesame": False, "sésame": True}.items():
+            query = b'{"statement": "CREATE ()"}'
+            assert status_of("/db/neo4j/query/v2", password, query) == (202 if is_right else 401)
+            assert status_of("/metrics", password, None) == (200 if is_right else 401)
+        with pytest.raises(rayft.RayftError, match="password is wrong or missing"):
+            rayft.connect(address, auth=("neo4j", "sesame"))
+        with rayft.connect(address, auth=("neo4j", "sésame")) as client:
+            assert count(client) == count(pickle.loads(pickle.dumps(db))) == 1

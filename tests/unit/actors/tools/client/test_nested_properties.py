@@ -80,6 +80,8 @@ def test_the_flag_is_the_default_and_values_outlast_a_restart(tmp_path: Path) ->
         db.use("flat").query("CREATE ({a: {}})")
         db.query("CREATE DATABASE docs OPTIONS {nestedProperties: true}")
     with rayft.open(tmp_path) as db:
+        assert option(db, "neo4j") is True
+    with rayft.open(tmp_path, nested_properties=False) as db:
         assert (option(db, "neo4j"), option(db, "docs")) == (None, True)
         assert in_split(db) == [(ADDRESS, [ADDRESS])]
 
