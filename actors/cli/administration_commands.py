@@ -11,14 +11,15 @@ import json
 import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
 from functools import partial
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 import click
 from neo4j.exceptions import DriverError, Neo4jError
 
+from rayft._lazy_modules import LazyModule
 from rayft.actors.base.config import SERVER_ID_MAX
 from rayft.actors.base.errors import OLDER
 from rayft.actors.base.host_report import HostReports, host_reports
@@ -36,8 +37,11 @@ from rayft.actors.cli.command_client import (
     HostPort,
     NoAnswer,
     NotNow,
+    ServerAddress,
     address_option,
     connected,
+    served,
+    server_option,
 )
 from rayft.actors.cli.job_table import FORGET_HINT, job_lines
 from rayft.actors.cli.rolling_restart import MEMBERS, NotHealthy, restart_servers
@@ -64,6 +68,11 @@ from rayft.graph.cypher.syntax.commands import (
     TransferTo,
 )
 from rayft.graph.errors import CypherSyntaxError
+
+if TYPE_CHECKING:
+    from rayft.actors.cli import directory_port as directories
+else:
+    directories = LazyModule("rayft.actors.cli.directory_port")
 
 __all__ = [
     "add_server",
@@ -150,18 +159,29 @@ def _servers(group: int | None, address: str) -> None:
     type=click.FloatRange(min=0.5),
     help="Repeat the report every SECONDS seconds, until Ctrl-C.",
 )
-@address_option
-def _status(as_json: bool, watch: float | None, address: str) -> None:
+@click.argument(
+    "target",
+    metavar="[DIRECTORY | URI]",
+    type=ServerAddress(routed=False, opens=True),
+    required=False,
+)
+@server_option
+def _status(as_json: bool, watch: float | None, target: str | None, address: str) -> None:
     """Show the state of the cluster, and which servers may be stopped.
+
+    For a directory of rayft.open, such as ./graph, also show which process serves it.
 
     Exit status: 0 if all is well, 1 if something needs attention or no server answers.
     """
+    address = target or address
     while True:
-        with _asking(address) as ask:
+        directory = directories.directory_status(address) if address.startswith("/") else None
+        # A directory is open only for one report, so that --watch keeps no other program out.
+        with ExitStack() as opened, _asking(served(address, writes=False, until=opened)) as ask:
             groups, jobs = _statuses_by(ask), _jobs_by(ask)
         if watch and not as_json:
             click.clear()
-        _print_status(groups, jobs, as_json)
+        _print_status(groups, jobs, as_json, directory)
         if not watch:
             break
         time.sleep(watch)
@@ -266,12 +286,19 @@ def _rows_and_storage(ask: StatementSender) -> tuple[list[dict[str, Any]], list[
 
 
 def _print_status(
-    groups: dict[int, ClusterStatus], jobs: list[dict[str, Any]] | None, as_json: bool
+    groups: dict[int, ClusterStatus],
+    jobs: list[dict[str, Any]] | None,
+    as_json: bool,
+    directory: dict[str, Any] | None,
 ) -> None:
     whole = {**json_of_groups(groups), "jobs": jobs}
+    if directory is not None:
+        whole["directory"] = directory
     if as_json:
         click.echo(json.dumps(whole))
         return
+    if directory is not None:
+        click.echo(directory["summary"])
     click.echo(whole["summary"])
     for status in whole.get("groups", [whole]):
         click.echo(f"\nGroup {status['group']}. {status['summary']}" if "group" in status else "")

@@ -11,7 +11,7 @@ import logging
 import os
 import sys
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -211,10 +211,11 @@ def directory_as_address(arguments: Sequence[str]) -> list[str]:
     return ["--address", *arguments] if is_directory else list(arguments)
 
 
-def served(address: str, *, writes: bool) -> str:
+def served(address: str, *, writes: bool, until: ExitStack | None = None) -> str:
     """Return a Bolt address. If ``address`` is a directory, serve it until the command ends.
 
-    With ``writes``, a missing database is created. Raises ``Failed``.
+    With ``writes``, a missing database is created. With ``until``, the directory is closed with
+    that stack. Raises ``Failed``.
     """
     if not address.startswith("/"):
         return address
@@ -228,7 +229,8 @@ def served(address: str, *, writes: bool) -> str:
         is_new = not any(root.glob("server_*"))
         if is_new and not writes:
             raise Failed(f"{root} holds no database. Nothing was done.")
-        address = context.with_resource(directory_port(root, writes=writes))
+        keep = context.with_resource if until is None else until.enter_context
+        address = keep(directory_port(root, writes=writes))
     except RayftError as error:
         text = str(error).rstrip(".")
         raise Failed(

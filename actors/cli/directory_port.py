@@ -1,8 +1,7 @@
 """Serves a data directory at a private TCP port, so that a command can treat it as a server.
 
-Commands talk to Neo4j's driver, which knows only TCP. ``Database.serve`` would open the database
-to all users of the machine. So this port takes only the connections of its own process, and copies
-their bytes to the handle's sockets.
+Commands talk to Neo4j's driver, which knows only TCP. This port needs no password, because it
+takes only the connections of its own process. It copies their bytes to the handle's sockets.
 """
 
 from __future__ import annotations
@@ -12,15 +11,24 @@ import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
+from typing import Any
 
 import psutil
 
 from rayft.actors.base.errors import RayftError
-from rayft.actors.launch.in_process.sharing import is_served, was_shared
+from rayft.actors.cli.command_client import Failed
+from rayft.actors.launch.in_process.sharing import (
+    SERVER_ID,
+    announcement,
+    check_readable,
+    is_served,
+    was_shared,
+)
+from rayft.actors.launch.in_process.stored_settings import stored_settings
 from rayft.actors.tools.client import connecting
 from rayft.actors.tools.client.opened import DirectoryPool
 
-__all__ = ["directory_port"]
+__all__ = ["directory_port", "directory_status"]
 
 HOST = "127.0.0.1"
 PIECE_BYTES = 256 * 1024
@@ -46,6 +54,32 @@ def directory_port(root: Path, *, writes: bool) -> Iterator[str]:
         finally:
             with suppress(OSError):  # the shutdown wakes the thread that waits in accept()
                 listening.shutdown(socket.SHUT_RDWR)
+
+
+def directory_status(path: str) -> dict[str, Any]:
+    """Say which process shares a directory, and which settings it keeps. Raises ``Failed``."""
+    root = Path(path)
+    try:
+        check_readable(root)
+        settings = stored_settings(root / f"server_{SERVER_ID}")
+    except RayftError as error:
+        raise Failed(str(error)) from None
+    server = announcement(root) if is_served(root) else None
+    if server is None:
+        summary = f"No process serves {root}, so this command has opened it."
+    else:
+        how = "in the background" if server.idle_seconds else "with shared=True"
+        summary = f"Process {server.process} serves {root} {how}."
+    if settings:
+        summary += (
+            f" It keeps {', '.join(f'{name}={value!r}' for name, value in settings.items())}."
+        )
+    return {
+        "path": path,
+        "process": server and server.process,
+        "settings": settings,
+        "summary": summary,
+    }
 
 
 def _accept(listening: socket.socket, pool: DirectoryPool) -> None:

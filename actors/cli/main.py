@@ -35,6 +35,7 @@ SUBCOMMANDS: dict[str, str] = {
     "export": "rayft.actors.cli.transfer.export_command:export",
     "import": "rayft.actors.cli.transfer.import_command:import_files",
     "mcp": "rayft.actors.cli.mcp.command:mcp",
+    "serve": "rayft.actors.cli.serve_command:serve",
     "status": "rayft.actors.cli.administration_commands:status",
     "jobs": "rayft.actors.cli.jobs_command:jobs",
     "ping": "rayft.actors.cli.ping_command:ping",

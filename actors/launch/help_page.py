@@ -16,6 +16,7 @@ COMMANDS = {
         "import": "Load files, or another database, into the graph",
         "export": "Write the graph, or the result of a query, to files",
         "mcp": "Serve a database to an agent, by the Model Context Protocol",
+        "serve": "Serve a directory to browsers and drivers",
         "backup": "Save databases, once or on a schedule",
         "restore": "Restore a backup, or a point in time",
         "follow": "Keep a standby cluster up to date",

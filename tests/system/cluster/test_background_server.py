@@ -3,21 +3,28 @@
 from __future__ import annotations
 
 import itertools
+import json
 import os
 import random
 import signal
 import subprocess
 import sys
 from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
 from pathlib import Path
 
+import neo4j
 import psutil
 import pytest
+from neo4j.exceptions import AuthError
 from other_process import Other
 from running import eventually, frozen
 
 import rayft
+from rayft.actors.cli.administration_commands import status
+from rayft.actors.cli.serve_command import serve
 from rayft.actors.cli.stop_command import stop
+from rayft.actors.cli.subcommand import PROGRAM
 from rayft.actors.launch.in_process.sharing import announcement
 from tests.support.live_directory import remove_live_directory
 
@@ -64,8 +71,6 @@ def test_no_program_depends_on_the_first_one(root, capsys):
         assert len(result.all()) == 200_000
         with pytest.raises(rayft.DirectoryRefused, match=f"{server.pid} .* rayft stop '"):
             rayft.open(root)
-        with pytest.raises(rayft.ConfigurationError, match="rayft stop"):
-            rayft.open(root, background=True, query_timeout=5)
         server.suspend()
         assert stop([str(root)]) == 0 and f"{server.pid}) has stopped" in capsys.readouterr().out
         assert stop([str(root)]) == 0 and "does not run" in capsys.readouterr().out
@@ -193,3 +198,75 @@ def test_programs_come_and_go_in_drawn_order(root, tmp_path, seed, rounds):
         keys = [key for (key,) in db.query("MATCH (w:Write) RETURN w.key")]
     assert len(keys) == len(set(keys))
     assert acknowledged <= set(keys) and len(keys) - len(acknowledged) <= rounds
+
+
+def test_each_handle_has_its_own_timeout(root):
+    nap = "CALL apoc.util.sleep(600)"
+    with (
+        rayft.open(root, background=True, query_timeout=0.2) as hasty,
+        rayft.open(root, background=True) as usual,
+        rayft.open(root, background=True, query_timeout=7200) as patient,
+        neo4j.GraphDatabase.driver(hasty.serve()) as driver,
+    ):
+        for run in (hasty.query, partial(hasty.query, timeout=60), driver.session().run):
+            with pytest.raises((rayft.QueryError, neo4j.exceptions.ClientError)) as caught:
+                run("CALL apoc.util.sleep(60000)").consume()
+            assert caught.value.code == "Neo.ClientError.Transaction.TransactionTimedOut"
+        usual.query(nap).consume()
+        patient.query(nap).consume()
+
+
+def test_the_first_program_does_not_choose_the_settings(root, tmp_path):
+    (tmp_path / "rows.csv").write_text("1\n")
+    load = "LOAD CSV FROM 'file:///rows.csv' AS row RETURN row"
+    nested = "CREATE ({place: {city: 'Oslo'}})"
+    with rayft.open(root, background=True) as first:
+        with rayft.open(root, background=True, dialect="memgraph") as tool:
+            tool.query(nested)
+        with rayft.open(root, background=True, import_directory=tmp_path) as loader:
+            assert loader.query(load).single()[0] == ["1"]
+            with pytest.raises(rayft.ConfigurationError, match=r"\(dialect\)\n.* rayft stop"):
+                rayft.open(root, background=True, dialect="neo4j")
+            assert stop([str(root)]) == 0
+            first.query(nested)
+            assert loader.query(load).single()[0] == ["1"]
+    assert stop([str(root)]) == 0
+    with rayft.open(root) as later:
+        later.query(nested)
+
+
+def test_a_busy_server_is_not_replaced_for_other_settings(root):
+    with rayft.open(root, background=True) as first, first.transaction() as transaction:
+        transaction.query("CREATE ()")
+        with pytest.raises(rayft.ConfigurationError, match="try again when no other program"):
+            rayft.open(root, background=True, allow_user_functions=True)
+        transaction.query("CREATE ()")
+
+
+def test_serve_and_status_take_a_directory(root, capsys):
+    with rayft.open(root, dialect="memgraph") as db:
+        db.branch("agent").query("CREATE ()")
+    assert status([str(root)]) == 0
+    assert "No process serves" in (said := capsys.readouterr().out) and "'memgraph'" in said
+    assert serve([str(root), "--branch", "agnet"]) == 1
+    assert "It has: agent" in capsys.readouterr().err
+    assert serve([str(root / "missing"), "--branch", "agent"]) == status([str(root / "none")]) == 1
+    assert capsys.readouterr().err.count("holds no database") == 2
+    arguments = [*PROGRAM, "serve", str(root), "--branch", "agent"]
+    with subprocess.Popen(arguments, stdout=subprocess.PIPE, text=True) as command:
+        try:
+            page = command.stdout.readline().strip()
+            uri, user, password = (command.stdout.readline().strip().split("=")[1] for _ in "123")
+            assert page == f"Page: http{uri[4:]}/?db=neo4j@agent#changes&password={password}"
+            for _ in ("the first server", "the next one"):
+                with neo4j.GraphDatabase.driver(uri, auth=(user, password)) as driver:
+                    driver.execute_query("CREATE ()")
+                with neo4j.GraphDatabase.driver(uri) as driver, pytest.raises(AuthError):
+                    driver.verify_connectivity()
+                assert status(["--json", str(root)]) == 0
+                shown = json.loads(capsys.readouterr().out)["directory"]
+                assert shown["process"] == announcement(root).process
+                assert stop([str(root)]) == 0 and capsys.readouterr()
+        finally:
+            command.terminate()
+    assert command.returncode == 0

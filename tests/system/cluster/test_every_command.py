@@ -16,6 +16,7 @@ pytestmark = [pytest.mark.cluster, pytest.mark.slow, pytest.mark.timeout(900)]
 # That script also runs tests/system/hosts/test_ray_up.py, which has these.
 ON_HOSTS = {"config", "check", "keep", "start-workers", "stop-workers"}
 WITH_EXTRAS = {"mcp"}  # its package needs newer dependencies than our lowest; see test_mcp.py
+OF_DIRECTORIES = {"serve"}  # see test_background_server.py
 
 
 class Terminal:
@@ -44,7 +45,7 @@ def test_every_subcommand() -> None:
         cluster.stop()
         identity = json.loads((place.data / "server_1" / "identity.json").read_text())
         run(f"recover data/server_1 --yes-lose-data {identity['cluster_id']}")
-        assert run.used == SUBCOMMANDS.keys() - ON_HOSTS - WITH_EXTRAS
+        assert run.used == SUBCOMMANDS.keys() - ON_HOSTS - WITH_EXTRAS - OF_DIRECTORIES
 
 
 def work_with_data(run: Terminal) -> None:

@@ -1,7 +1,7 @@
 // The frame of the page. It selects a view by the URL fragment, and shows the user and any errors.
 
 import { ChangesView } from "./changes/changes_view.js";
-import { chosen, logOut, QueryFailed, ServerLost } from "./client/api.js";
+import { chosen, logIn, logOut, QueryFailed, ServerLost } from "./client/api.js";
 import { choice, chooseAtFirst, databaseList, isBranch, newMenu } from "./client/databases.js";
 import { findServers, loginForm, pageAt, recognise, session } from "./client/session.js";
 import { ClusterView } from "./cluster/cluster_view.js";
@@ -84,6 +84,15 @@ async function show() {
   }
 }
 
+/** Logs in with the password that `rayft serve` puts into the address, and removes it from there. */
+function takePassword() {
+  const [view, password] = location.hash.split("&password=");
+  if (!password) return false;
+  logIn("neo4j", password);
+  history.replaceState(null, "", view);
+  return true;
+}
+
 async function start() {
   links.replaceChildren();
   who.replaceChildren();
@@ -119,7 +128,7 @@ choice.addEventListener("change", () => {
   newViews(views.query.view);
   show();
 });
-addEventListener("hashchange", () => links.children.length && show());
+addEventListener("hashchange", () => (takePassword() ? start() : links.children.length && show()));
 const hasFiles = (event) => event.dataTransfer.types.includes("Files") && links.children.length;
 addEventListener("dragover", (event) => hasFiles(event) && event.preventDefault());
 addEventListener("drop", async (event) => {
@@ -135,4 +144,5 @@ addEventListener("unhandledrejection", (event) => {
   event.preventDefault();
   if (event.reason?.name !== "AbortError") tell(event.reason);
 });
+takePassword();
 start();
