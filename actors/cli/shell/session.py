@@ -12,6 +12,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import nullcontext
 from dataclasses import dataclass, field
+from itertools import chain
 from pathlib import Path
 from typing import Any, Final
 from uuid import uuid4
@@ -20,11 +21,12 @@ import neo4j
 from neo4j.exceptions import DriverError, Neo4jError
 
 from rayft.actors.cli.command_client import CommandOutcomeUnknown, Failed
+from rayft.actors.cli.shell.changes import COLUMNS, read_changes, visible
 from rayft.actors.cli.shell.interruption import Interrupted, Interruption
 from rayft.actors.cli.shell.output import FORMATS
 from rayft.actors.tools.client.display.running import indicator
 from rayft.actors.tools.client.display.summaries import changes, note_line, notes, plan_text
-from rayft.actors.tools.client.display.tables import Row
+from rayft.actors.tools.client.display.tables import Row, table_lines
 from rayft.bolt import status as codes
 from rayft.graph.cypher.parser.lexer import placed_tokens
 from rayft.graph.cypher.parser.scripts import ScriptStatement, split_script
@@ -37,6 +39,7 @@ RETRY_SECONDS_MAX: Final = 30.0
 RETRY_PAUSE_SECONDS: Final = 0.5
 FETCH_ROWS: Final = 1_000
 SOURCES_DEPTH_MAX: Final = 20  # the nesting limit for scripts that run scripts
+_CHANGES_WIDTH: Final = 120  # the width of the table of changes without a terminal
 _PIECE_CHARS: Final = 1 << 16
 _SCHEMA: Final = (
     "CALL db.schema.nodeTypeProperties() YIELD nodeLabels, propertyName "
@@ -55,6 +58,8 @@ COMMANDS: Final = {
     ":param clear forgets all",
     ":params": "show the parameters",
     ":schema": "show the labels, relationship types, indexes and constraints",
+    ":changes": ":changes NAME shows what a branch has changed, and how to merge exactly that; "
+    "without a name, the branch in use",
     ":source": ":source FILE runs a script",
     ":use": ":use NAME changes the database, :use neo4j@trial goes to a branch, and "
     ":use neo4j@2026-12-26T14:05:00Z to the past; without a name, to your home database",
@@ -234,6 +239,8 @@ class ShellSession:
             case ":schema":
                 for query in _SCHEMA:
                     self._query(query)
+            case ":changes":
+                self._changes(rest)
             case ":source":
                 self._source(rest)
             case ":use":
@@ -280,6 +287,36 @@ class ShellSession:
         else:
             name, value = _assignment(text)
             self.parameters[name] = self.evaluate(value)
+
+    def _changes(self, text: str) -> None:
+        used, _, branch_in_use = (self.database or "").partition("@")
+        parent, _, name = (text.rstrip("; ").strip("`") or branch_in_use).rpartition("@")
+        if not name:
+            raise Failed("Name a branch, as in :changes trial. SHOW BRANCHES lists them.")
+        # The name is resolved now, since an alias or the home database may change before the merge.
+        with self._reading(parent or used or None) as session:
+            parent = session.run("CALL db.info() YIELD name").single(strict=True)["name"]
+        with self._reading(f"{parent}@{name}") as session:
+            found = read_changes(session, parent, name.lower())
+        if self.format in ("csv", "json"):
+            lines = FORMATS[self.format](COLUMNS, found.rows(repeats=True), 0)
+            for line in lines:
+                self.echo(line)
+            print("\n".join(map(visible, found.remarks())), file=sys.stderr)
+            return
+        width = self.width() or _CHANGES_WIDTH
+        table = table_lines(COLUMNS, found.rows(repeats=False), width, visible)
+        for line in chain(table if found.counts else (), map(visible, found.remarks())):
+            self.echo(line)
+
+    def _reading(self, database: str | None) -> neo4j.Session:
+        """Open a further session, which sees all that this shell has committed."""
+        bookmarks = (
+            None if self._session is None or self.in_transaction else self._session.last_bookmarks()
+        )
+        return self.driver.session(
+            database=database, default_access_mode=neo4j.READ_ACCESS, bookmarks=bookmarks
+        )
 
     def _use(self, name: str) -> None:
         if self.in_transaction:

@@ -1,0 +1,189 @@
+"""The shell's ``:changes``: what a branch has changed, as in the table of the web page.
+
+The rows and the state come from one query, so the statement that is printed last merges exactly
+the changes that were counted. Whoever wrote to the branch has chosen its texts, so no character of
+theirs may move the cursor or hide another.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+import neo4j
+
+from rayft.graph.cypher.syntax.literals import cypher_name, shown
+
+__all__ = ["COLUMNS", "BranchChanges", "read_changes", "visible"]
+
+COLUMNS: Final = ("change", "kind", "which", "values")
+# The limit applies to each kind of change, so that a few deletions show beside a million new nodes.
+LISTED_MAX: Final = 1_000
+_VALUE_CHARS_MAX: Final = 400
+_CAPTION_CHARS_MAX: Final = 40
+_CONTEXT_CHARS: Final = 40  # how much of two long values is shown before their first difference
+_CAPTION_KEYS: Final = (
+    "name",
+    "title",
+    "label",
+    "caption",
+    "username",
+    "email",
+    "code",
+    "id",
+    "uuid",
+    "key",
+)
+_DIFF: Final = "CALL rayft.branch.diff() YIELD change, entity, id, before, after, state"
+_NODES: Final = "MATCH (n) WHERE id(n) IN $ids RETURN id(n), labels(n), properties(n)"
+
+
+@dataclass
+class BranchChanges:
+    """The changes of the branch ``parent@name``."""
+
+    parent: str
+    name: str
+    state: str = "unchanged"
+    counts: Counter[tuple[str, str]] = field(default_factory=Counter)  # by change and entity
+    listed: list[neo4j.Record] = field(default_factory=list)
+    captions: dict[int, str] = field(default_factory=dict)  # by the id of the node
+    behind: int = 0
+    warnings: list[str] = field(default_factory=list)
+
+    def rows(self, *, repeats: bool) -> Iterator[list[str]]:
+        """Yield a row for each value. Without ``repeats``, only the first names its entity."""
+        for change, entity, number, before, after, _ in self.listed:
+            lead = [change, *self._described(entity, number, after or before)]
+            for value in list(_values(entity, before, after)) or [""]:
+                yield [*lead, value]
+                lead = lead if repeats else ["", "", ""]
+
+    def remarks(self) -> Iterator[str]:
+        """Yield the lines that follow the table. The last one says how to merge."""
+        yield self._summary()
+        if len(self.listed) < (total := self.counts.total()):
+            yield f"Listed: {len(self.listed):,} of {total:,}. rayft.branch.diff() returns all."
+        if self.behind:
+            yield f"The branch lacks {_counted(self.behind, 'later change')} of {self.parent}."
+        yield from (f"warning: {warning}" for warning in self.warnings)
+        if self.counts:
+            names = f"{cypher_name(self.name)} INTO {cypher_name(self.parent)}"
+            yield f"To merge exactly this: MERGE BRANCH {names} AT STATE '{self.state}'"
+
+    def _summary(self) -> str:
+        sentences = []
+        for change in ("created", "changed", "deleted"):
+            parts = [
+                _counted(count, of) for (how, of), count in self.counts.items() if how == change
+            ]
+            if parts:
+                sentences.append(f"{change.capitalize()}: {', '.join(parts)}.")
+        return " ".join(sentences) or "This branch has changed nothing."
+
+    def _described(self, entity: str, number: int, item: Mapping[str, Any]) -> tuple[str, str]:
+        if entity == "node":
+            return " ".join(map(_label, item["labels"])), self.captions[number]
+        if entity == "relationship":
+            ends = (self.captions.get(item[end], f"node {item[end]}") for end in ("start", "end"))
+            return f"[{_label(item['type'])}]", " → ".join(ends)
+        return f"{item['type']} {entity}", item["name"]
+
+
+def read_changes(session: neo4j.Session, parent: str, name: str) -> BranchChanges:
+    """Read the changes in a session on the branch. Raises the driver's errors."""
+    changes = BranchChanges(parent, name)
+    for row in session.run(_DIFF):
+        changes.state = row["state"]
+        changes.counts[kind := (row["change"], row["entity"])] += 1
+        if row["entity"] == "node":
+            node = row["after"] or row["before"]
+            changes.captions[row["id"]] = _caption(row["id"], node["labels"], node["properties"])
+        if changes.counts[kind] <= LISTED_MAX:
+            changes.listed.append(row)
+    links = [
+        row["after"] or row["before"] for row in changes.listed if row["entity"] == "relationship"
+    ]
+    unchanged = {link[end] for link in links for end in ("start", "end")} - changes.captions.keys()
+    for number, labels, properties in session.run(_NODES, ids=sorted(unchanged)):
+        changes.captions[number] = _caption(number, labels, properties)
+    status = session.run("SHOW BRANCH STATUS $name FROM $parent", name=name, parent=parent).single(
+        strict=True
+    )
+    changes.behind = status["behind"]
+    changes.warnings = status["warnings"]
+    return changes
+
+
+def visible(text: str) -> str:
+    """Replace the characters that a terminal would obey or hide by their escapes."""
+    return "".join(one if one.isprintable() else ascii(one)[1:-1] for one in text)
+
+
+def _counted(count: int, noun: str) -> str:
+    ending = "" if count == 1 else "es" if noun == "index" else "s"
+    return f"{count:,} {noun}{ending}"
+
+
+def _label(name: str) -> str:
+    return f":{cypher_name(name)}"
+
+
+def _caption(number: int, labels: list[str], properties: Mapping[str, Any]) -> str:
+    """A node's name or title; else a text or its id, and at last its label and number."""
+    by_lowercase = {key.lower(): value for key, value in sorted(properties.items())}
+    values = [
+        *(by_lowercase[key] for key in _CAPTION_KEYS if key in by_lowercase),
+        *(value for key, value in by_lowercase.items() if key.endswith(("name", "title"))),
+        *by_lowercase.values(),
+    ]
+    words = (value for value in values if isinstance(value, str) and value)
+    if text := next(words, ""):
+        return text if len(text) <= _CAPTION_CHARS_MAX else f"{text[: _CAPTION_CHARS_MAX - 1]}…"
+    if key := next((key for key in _CAPTION_KEYS if key in by_lowercase), ""):
+        return shown(by_lowercase[key])[:_CAPTION_CHARS_MAX]
+    return f"{labels[0] if labels else 'node'} #{number}"
+
+
+def _values(
+    entity: str, before: Mapping[str, Any] | None, after: Mapping[str, Any] | None
+) -> Iterator[str]:
+    """What differs if the entity was changed, and else all its properties."""
+    sides = [side for side in (before, after) if side is not None]
+    if entity not in ("node", "relationship"):
+        yield " → ".join(map(_definition, sides))
+    elif before is None or after is None:
+        for key, value in sorted(sides[0]["properties"].items()):
+            yield f"{cypher_name(key)}: {_excerpt(shown(value))}"
+    else:
+        old_labels = set(before.get("labels", ()))
+        new_labels = set(after.get("labels", ()))
+        yield from (f"{_label(label)} added" for label in sorted(new_labels - old_labels))
+        yield from (f"{_label(label)} removed" for label in sorted(old_labels - new_labels))
+        for key in sorted(before["properties"].keys() | after["properties"].keys()):
+            texts = [shown(side["properties"].get(key)) for side in sides]
+            if texts[0] != texts[1]:
+                start = max(_common_length(*texts) - _CONTEXT_CHARS, 0)
+                yield f"{cypher_name(key)}: {' → '.join(_excerpt(text, start) for text in texts)}"
+
+
+def _common_length(one: str, other: str) -> int:
+    differences = (
+        at for at, pair in enumerate(zip(one, other, strict=False)) if pair[0] != pair[1]
+    )
+    return next(differences, min(len(one), len(other)))
+
+
+def _excerpt(text: str, start: int = 0) -> str:
+    if len(text) <= _VALUE_CHARS_MAX:
+        return text
+    part = text[start : start + _VALUE_CHARS_MAX]
+    return f"{'…' if start else ''}{part} [cut from {len(text):,} characters]"
+
+
+def _definition(rule: Mapping[str, Any]) -> str:
+    owners = "|".join(map(cypher_name, rule["labelsOrTypes"])) or "all"
+    details = (str(rule[key]) for key in ("propertyType", "enforcedLabel") if key in rule)
+    return " ".join([f"{owners}({', '.join(rule['properties'])})", *details])

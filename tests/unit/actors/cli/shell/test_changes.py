@@ -1,0 +1,84 @@
+"""The shell's table of a branch's changes."""
+
+from __future__ import annotations
+
+import json
+
+import neo4j
+import pytest
+
+import rayft
+from rayft.actors.cli.command_client import Failed
+from rayft.actors.cli.shell import changes
+from rayft.actors.cli.shell.session import ShellSession
+from rayft.graph.cypher.parser.scripts import split_script
+
+pytestmark = pytest.mark.extended(needs="whole servers")
+
+
+@pytest.fixture
+def db():
+    with rayft.open() as db:
+        db.query(
+            "CREATE (:Person {name: 'Ada', born: 1816})-[:KNOWS]->(:Person {id: 7, nick: 'Bob'}), "
+            "(:Person {name: 'Cy', text: $long + 'old'})",
+            long="word " * 500,
+        )
+        db.branch("agent", expires_in=None)
+        yield db
+
+
+def run(db, script, form="plain"):
+    lines = []
+    with neo4j.GraphDatabase.driver(db.serve()) as driver:
+        shell = ShellSession(driver, lines.append, form, chatty=False)
+        try:
+            for statement in split_script([script]):
+                shell.run(statement)
+        finally:
+            shell.close()
+    return lines
+
+
+def test_the_table_names_all_changes_and_the_statement_merges_only_them(db):
+    branch = db.open_branch("agent")
+    branch.query("MATCH (a {name: 'Ada'})-[r]->() SET a.born = 1815, a:Poet DELETE r")
+    branch.query("MATCH (c {name: 'Cy'}) SET c.text = replace(c.text, 'old', 'new')")
+    branch.query("CREATE (:Fact {name: $name})", name="a\x1b[2K\u202eb")
+    branch.query("CREATE CONSTRAINT one FOR (p:Person) REQUIRE p.name IS UNIQUE")
+    db.query("CREATE ()")
+    lines = run(db, ":changes agent")
+    text = "\n".join(" ".join(line.split()) for line in lines)
+    for part in [
+        "| changed | :Person :Poet | Ada | :Poet added |\n| | | | born: 1816 → 1815 |",
+        "| deleted | [:KNOWS] | Ada → Bob | |",
+        "| one | Person(name) |",
+        'new"',
+        "Changed: 2 nodes. Deleted: 1 relationship.",
+        "The branch lacks 1 later change of neo4j.",
+    ]:
+        assert part in text, text
+    assert all(line.isprintable() and len(line) <= 120 for line in lines)
+    merge = lines[-1].partition(": ")[2]
+    branch.query("CREATE (:Unseen)")
+    with pytest.raises(Failed, match="othing was"):
+        run(db, merge)
+    branch.query("MATCH (n:Unseen) DELETE n")
+    run(db, merge)
+    assert run(db, ":use neo4j@agent\n:changes") == ["This branch has changed nothing."]
+
+
+def test_a_deletion_shows_beside_many_new_nodes(db, monkeypatch, capsys):
+    monkeypatch.setattr(changes, "LISTED_MAX", 2)
+    branch = db.open_branch("agent")
+    branch.query("UNWIND range(1, 9) AS x CREATE ()")
+    branch.query("MATCH ()-[r]->() DELETE r")
+    rows = json.loads("".join(run(db, ":changes neo4j@agent", "json")))
+    assert sorted(row["change"] for row in rows) == ["created", "created", "deleted"]
+    assert "Listed: 3 of 10." in capsys.readouterr().err
+
+
+def test_mistakes(db):
+    for command, words in {":changes": "Name a branch", ":changes agnet": "agnet"}.items():
+        with pytest.raises(Failed, match=words):
+            run(db, command)
