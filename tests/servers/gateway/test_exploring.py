@@ -165,9 +165,7 @@ def test_two_nodes_are_selected_and_the_arrows_lead_the_other_way(page: Any) -> 
         middle = {"x": left + width / 2, "y": top + height / 2}
         page.locator("canvas").click(position=middle, modifiers=keys)
     press(page, "Shortest paths")
-    assert "No path leads from Pori to København" in page.inner_text(".notes")
-    page.get_by_label("Follow the arrows").uncheck()
-    press(page, "Shortest paths")
+    assert "No path follows the arrows" in page.inner_text(".details")
     assert "1 path of 1 relationship." in page.inner_text(".details")
 
 

@@ -11,6 +11,7 @@ import pytest
 
 import rayft
 from tests.servers.gateway.browser import (
+    PATIENCE_MS,
     answer,
     intercepted,
     layout_faults,
@@ -67,6 +68,71 @@ def click(page: Any, name: str, role: str = "button") -> None:
 
 def drawn(page: Any) -> str:
     return str(newest(page).locator("canvas").get_attribute("aria-label")).removeprefix("Graph of ")
+
+
+def test_the_first_picture_shows_its_types(page: Any) -> None:
+    wait_for_rest(page)
+    written = (
+        newest(page)
+        .locator("canvas")
+        .evaluate(
+            """async (canvas) => {
+            const context = canvas.getContext('2d');
+            let count = 0;
+            context.strokeText = () => (count += 1);
+            context.fillRect = () => (count = 0);
+            canvas.dispatchEvent(new Event('theme'));
+            await new Promise(requestAnimationFrame);
+            delete context.strokeText;
+            delete context.fillRect;
+            return count;
+        }"""
+        )
+    )
+    assert written >= 25  # of 40; the fonts differ between machines
+
+
+@pytest.mark.parametrize(
+    ("nodes", "captions"),
+    [
+        ([{"id": 1, "city": "Oslo"}, {"id": 2, "city": "Rome"}], ["Oslo", "Rome"]),
+        ([{"name": "Ada"}, {"name": "Bob"}, {"title": "Dr"}], ["Ada", "Bob", "Label"]),
+        ([{"a": "x", "b": "p"}, {"b": "q", "a": "y"}], ["x", "y"]),
+        ([{"uuid": "0a" * 16, "text": "A fact"}], ["A fact"]),
+        ([{"id": number, "state": "open"} for number in (1, 2)], ["1", "2"]),
+    ],
+)
+def test_one_property_captions_a_label(page: Any, nodes: list[Any], captions: list[str]) -> None:
+    script = """async (nodes) => {
+        const { captionsOf } = await import('/browser/picture/label_styles.js');
+        const typed = ([key, value]) =>
+            [key, { $type: value.length ? 'String' : 'Integer', _value: `${value}` }];
+        const properties = (node) => Object.fromEntries(Object.entries(node).map(typed));
+        return captionsOf(nodes.map((one) => ({ labels: ['Label'], properties: properties(one) })));
+    }"""
+    assert page.evaluate(script, nodes) == captions
+
+
+def test_colours_do_not_depend_on_what_a_browser_has_seen(page: Any) -> None:
+    script = """async ([copy, seen]) => {
+        const { styleOf } = await import(`/browser/picture/label_styles.js?${copy}`);
+        seen.forEach(styleOf);
+        return ['City', 'Person', 'Work'].map((label) => styleOf(label).colour);
+    }"""
+    colours = page.evaluate(script, ["one", []])
+    assert page.evaluate(script, ["other", ["Work", "Airport", "Person"]]) == colours
+    assert len(set(colours)) == 3
+
+
+def test_the_password_in_the_address_logs_in(page: Any) -> None:
+    with rayft.open() as db, page.context.browser.new_context() as context:
+        db.branch("agent").query("CREATE (:Fact {text: 'A new fact'})")
+        address = f"http{db.serve(password='c0ffee')[4:]}/?db=neo4j@agent#changes"
+        other = context.new_page()
+        other.set_default_timeout(PATIENCE_MS)
+        other.goto(f"{address}&password=c0ffee")
+        other.get_by_text("Created: 1 node.").wait_for()
+        assert "c0ffee" not in other.url
 
 
 def test_an_error_is_marked_in_the_editor_and_ends_the_run(page: Any) -> None:

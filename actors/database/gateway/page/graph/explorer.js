@@ -170,12 +170,17 @@ export class Explorer extends GraphPanel {
   async #findPaths(from, to) {
     const way = { ...this.#pathWay };
     const between = `from ${from.caption} to ${to.caption}`;
-    const statement = statements.shortestPaths(from.id, to.id, way, PATHS_MAX + 1);
-    const rows = await this.#rows(statement);
+    const asking = () => statements.shortestPaths(from.id, to.id, way, PATHS_MAX + 1);
+    let rows = await this.#rows(asking());
+    // Most pairs of nodes are connected only if some arrows are followed backwards.
+    const ignoresArrows = !rows.length && way.direction !== "";
+    if (ignoresArrows) {
+      way.direction = "";
+      rows = await this.#rows(asking());
+    }
     if (!rows.length) {
-      throw new Error(
-        `No path leads ${between}${way.type && ` along ${way.type}`}${way.direction && " in the direction of the arrows"}.`,
-      );
+      const other = ` along ${way.type}. Try any type`;
+      throw new Error(`No path leads ${between}${way.type && other}.`);
     }
     const { nodes, links } = this.model.entitiesOf(rows.slice(0, PATHS_MAX));
     const inner = new Map(
@@ -187,6 +192,7 @@ export class Explorer extends GraphPanel {
       hasMore: rows.length > PATHS_MAX,
       length: (rows[0][0]._value.length - 1) / 2,
       type: way.type,
+      ignoresArrows,
       stops: (await this.#records(counting)).map(({ id, total }) => ({
         node: inner.get(id),
         total,
@@ -199,7 +205,7 @@ export class Explorer extends GraphPanel {
       paths,
       // A picture of nothing but paths reads best in layers.
       layout: this.model.drawnNodes.every((node) => nodes.includes(node)) ? "layers" : undefined,
-      statements: [statement, counting],
+      statements: [asking(), counting],
     });
     this.picture.origin = this.picture.chosen = null;
   }

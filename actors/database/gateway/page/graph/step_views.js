@@ -78,7 +78,8 @@ export function pathForm(from, to, types, way, find) {
 }
 
 /** How many paths a step has found, and the nodes on the way, the best connected first. */
-export function pathReport({ title, paths: { count, hasMore, length, type, stops } }, chooseNode) {
+export function pathReport({ title, paths }, chooseNode) {
+  const { count, hasMore, length, type, ignoresArrows, stops } = paths;
   return h(
     "section",
     { class: "section boxed", "aria-label": "Paths" },
@@ -89,6 +90,8 @@ export function pathReport({ title, paths: { count, hasMore, length, type, stops
       `${counted(count, "path")} of ${counted(length, "relationship")}.`,
       hasMore && " There are more, which are left out.",
     ),
+    ignoresArrows &&
+      h("p", { class: "warning" }, "No path follows the arrows, so their direction is ignored."),
     stops.length > 0 && h("h4", {}, `Stops, by all their ${type} relationships`),
     stops.map(({ node, total }) => entry(node.caption, total, () => chooseNode(node))),
   );

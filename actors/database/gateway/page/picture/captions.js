@@ -15,13 +15,13 @@ const TAG_PX = { font: 10, height: 14, widthMax: 150 };
 
 export const font = (pixels) => `${pixels}px system-ui, sans-serif`;
 
-const ruler = document.createElement("canvas").getContext("2d");
-ruler.font = font(CAPSULE.fontPx);
+export const ruler = document.createElement("canvas").getContext("2d");
 
 const piecesOf = (caption) => caption.trim().replace(/\s+/g, " ").split(LINE_BREAKS);
 
 /** The radius and stretch of a flat node that holds its caption in one line. */
 export function capsuleFor({ caption, radius }) {
+  ruler.font = font(CAPSULE.fontPx);
   const width = Math.min(ruler.measureText(piecesOf(caption).join("")).width, CAPSULE.widthPxMax);
   const size = radius / CAPSULE.usualNodeRadius;
   return { radius: CAPSULE.radius * size, stretch: Math.max(width / 2, 8) * size };

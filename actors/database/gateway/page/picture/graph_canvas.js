@@ -6,7 +6,7 @@ import { download, h } from "../common/dom.js";
 import { taggedAt } from "./captions.js";
 import { alignColumns, extendColumns } from "./columns.js";
 import { byCoordinates } from "./coordinate_layout.js";
-import { curveOf, draw, endsOf, pointOn, shapeOf } from "./graph_drawing.js";
+import { curveOf, draw, endsOf, pointOn, roomForType, shapeOf } from "./graph_drawing.js";
 import { indexPairs } from "./graph_model.js";
 import { extend } from "./incremental_layout.js";
 import { inLayers } from "./layered_layout.js";
@@ -27,6 +27,15 @@ darkTheme.addEventListener("change", () => {
   for (const canvas of document.querySelectorAll("canvas"))
     canvas.dispatchEvent(new Event("theme"));
 });
+
+/** Adds to each pair of indexes the pixels that the longest type between its nodes needs. */
+function withRooms(pairs, links) {
+  const rooms = new Map();
+  const roomOf = (type) => rooms.get(type) ?? rooms.set(type, roomForType(type)).get(type);
+  const longest = ({ bundle }) =>
+    bundle.reduce((most, { type }) => Math.max(most, roomOf(type)), 0);
+  return pairs.map((pair, index) => [...pair, longest(links[index])]);
+}
 
 export class GraphCanvas {
   chosen = null; // a node or a relationship
@@ -149,10 +158,8 @@ export class GraphCanvas {
       return;
     }
     const isLayered = this.#layout === "layers";
-    const pairs = indexPairs(
-      nodes,
-      this.#links.filter((link) => isLayered || link.lane === 0),
-    );
+    const links = this.#links.filter((link) => isLayered || link.lane === 0);
+    const pairs = indexPairs(nodes, links);
     const kept = nodes.filter((node) => this.#placed.has(node)).length;
     const grows = kept < nodes.length;
     const isAnew = !kept || (grows && (kept === 1 || this.#layout === "coordinates"));
@@ -160,7 +167,12 @@ export class GraphCanvas {
     if (isAnew || !this.#arrangedFor) this.#arrangedFor = room;
     if (grows) this.isPinned = !isAnew;
     const steps = isAnew
-      ? LAYOUTS[this.#layout](nodes, pairs, room.width, room.height)
+      ? LAYOUTS[this.#layout](
+          nodes,
+          this.#layout === "network" ? withRooms(pairs, links) : pairs,
+          room.width,
+          room.height,
+        )
       : (isLayered ? extendColumns : extend)(nodes, pairs, this.#placed);
     let step;
     for (let pauseAt = performance.now() + WORK_MS; !(step = steps.next()).done; ) {

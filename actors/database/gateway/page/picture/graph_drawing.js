@@ -3,11 +3,13 @@
 // Everything is computed in pixels of the screen, so that no text gets too small to read. A text
 // without room is left out, and `draw` says so.
 
-import { drawCaption, drawTags, font } from "./captions.js";
+import { drawCaption, drawTags, font, ruler } from "./captions.js";
 import { CHANGE_STYLES } from "./label_styles.js";
 import { Grid, gapBetween, halfWidth } from "./layout.js";
 
-const TYPE_FONT_PX = 10;
+const TYPE_FONT_PX = 9;
+const TYPE_MARGINS_PX = 17; // for the arrowhead, and for the gap at the other end
+const TYPE_ROOM_PX_MAX = 130; // a longer type gets no more room than this
 // A type is not written if more visible relationships than this have it: text would hide the graph.
 const LINKS_OF_TYPE_MAX = 60;
 const FADED = 0.15;
@@ -20,6 +22,12 @@ export const shapeOf = (node, view) => ({
   radius: node.radius * view.scale,
   stretch: node.stretch * view.scale,
 });
+
+/** The length in pixels that an arrow needs to show its type. */
+export function roomForType(type) {
+  ruler.font = font(TYPE_FONT_PX);
+  return Math.min(ruler.measureText(type).width + TYPE_MARGINS_PX, TYPE_ROOM_PX_MAX);
+}
 
 /**
  * Paints `scene`: {nodes, links, chosen, origin, marked}. If `marked` is a set, what is not in it fades.
@@ -190,9 +198,9 @@ function drawTypes(context, curves, shapes) {
     const dotsAround = ({ x, y, angle }) =>
       Array.from({ length: count + 1 }, (_, index) => {
         const along = (index / count - 0.5) * width;
-        return { x: x + along * Math.cos(angle), y: y + along * Math.sin(angle), radius: 5 };
+        return { x: x + along * Math.cos(angle), y: y + along * Math.sin(angle), radius: 4 };
       });
-    const middles = [0.5, 0.44, 0.62, 0.38, 0.74, 0.26].map((share) => {
+    const middles = [0.5, 0.47, 0.44, 0.56, 0.62, 0.38, 0.74, 0.26].map((share) => {
       const [before, after] = [pointOn(curve, share - 0.02), pointOn(curve, share + 0.02)];
       const slope = (after.y - before.y) / (after.x - before.x || 1e-9);
       return { ...pointOn(curve, share), angle: curve.isLoop ? 0 : Math.atan(slope) };

@@ -1,4 +1,5 @@
-// The colour, size and caption of each label. They hold in all views, and the browser keeps them.
+// The colour, size and caption of each label. They hold in all views, and the browser keeps those
+// that the user has chosen.
 
 import { catalog } from "../client/catalog.js";
 import { shorten, text } from "../client/values.js";
@@ -36,41 +37,61 @@ export const SIZES = {
   "by relationships": (degree) => Math.min(18 + 5 * Math.log2(degree + 1), 60),
 };
 const CAPTION_KEYS = "name title label caption username email code id uuid key".split(" ");
-const CAPTION_TRIES_MAX = 20;
+const CAPTION_SAMPLE = 200; // how many nodes of a label decide on its caption
+const CAPTION_TRIES_MAX = 40;
 const STORED_MAX = 1_000;
+const AUTOMATIC = Object.keys(COLOURS).filter((name) => name !== "grey");
 
-const isStyle = (style) => style?.colour in COLOURS && style.size in SIZES;
-const styles = new Map(loadList("styles", isStyle).map((style) => [style.label, style]));
-const store = () => storeList("styles", [...styles.values()].slice(-STORED_MAX));
+// What the user has chosen for each label. Earlier releases also stored styles without a choice.
+const isChoice = (style) =>
+  style?.chosenAt && (style.colour ?? "grey") in COLOURS && (style.size ?? "medium") in SIZES;
+const choices = new Map(loadList("styles", isChoice).map((style) => [style.label, style]));
+const store = () => storeList("styles", [...choices.values()].slice(-STORED_MAX));
+let automatic = { labels: catalog.labels, colours: new Map() }; // for this version of the catalog
 
 /**
- * {colour, size, captionKey, chosenAt} of a label; "" stands for nodes without one. A new label
- * gets the colour that the fewest labels have. Without a `captionKey`, the page chooses captions.
+ * {colour, size, captionKey, chosenAt} of a label; "" stands for nodes without one. Without a
+ * `captionKey`, the page chooses captions.
  */
 export function styleOf(label) {
-  if (!styles.has(label)) {
-    const taken = [...styles.values()].map((style) => style.colour);
-    const uses = (colour) => taken.filter((other) => other === colour).length;
-    const [colour] = label ? Object.keys(COLOURS).sort((a, b) => uses(a) - uses(b)) : ["grey"];
-    styles.set(label, { label, colour, size: "medium" });
-    store();
+  return { colour: label ? colourOf(label) : "grey", size: "medium", ...choices.get(label) };
+}
+
+/**
+ * The colour of a label depends only on the database's labels, so all browsers show the same one.
+ * A label gets the colour of its name's hash, or the next one that no earlier name has.
+ */
+function colourOf(label) {
+  if (automatic.labels !== catalog.labels) {
+    automatic = { labels: catalog.labels, colours: new Map() };
+    for (const known of [...catalog.labels.keys()].sort()) assignColour(known, hashOf(known));
   }
-  return styles.get(label);
+  return automatic.colours.get(label) ?? assignColour(label, hashOf(label));
+}
+
+const hashOf = (label) =>
+  [...label].reduce((hash, one) => (31 * hash + one.codePointAt(0)) % 65_521, 0);
+
+function assignColour(label, number) {
+  const { colours } = automatic;
+  const taken = colours.size < AUTOMATIC.length ? [...colours.values()] : [];
+  const inTurn = AUTOMATIC.map((_, step) => AUTOMATIC[(number + step) % AUTOMATIC.length]);
+  return colours
+    .set(
+      label,
+      inTurn.find((colour) => !taken.includes(colour)),
+    )
+    .get(label);
 }
 
 /** Gives each [label, number] the colour of that number, unless another label has it. */
 export function preferColours(numbered) {
-  const names = Object.keys(COLOURS).filter((name) => name !== "grey");
-  for (const [label, number] of numbered) {
-    const colour = names[number % names.length];
-    const isTaken = [...styles.values()].some((style) => style.colour === colour);
-    if (!isTaken) styleOf(label).colour = colour;
-  }
+  for (const [label, number] of numbered) assignColour(label, number);
 }
 
 /** Changes a label's style. Each element of the class "styled" gets the event "restyle". */
 export function setStyle(label, change) {
-  Object.assign(styleOf(label), change, { chosenAt: Date.now() });
+  choices.set(label, { ...choices.get(label), ...change, label, chosenAt: Date.now() });
   store();
   for (const element of document.querySelectorAll(".styled")) {
     element.dispatchEvent(new Event("restyle"));
@@ -93,32 +114,60 @@ export function swatch(label) {
 }
 
 /**
- * The captions of nodes with one label. If the usual ones often repeat, as job titles do, a
- * property that tells the nodes apart is taken: a name before an id, and an id before others.
+ * The captions of nodes with one label, all by the same property: `captionKey`, or else the best
+ * one. A node that lacks it shows its label. Nodes without a label have nothing in common.
  */
 export function captionsOf(nodes, captionKey) {
-  const by = (key) => nodes.map((node) => captionOf(node, key));
-  const areDistinct = (captions) => new Set(captions).size > 0.8 * nodes.length;
-  const usual = by(captionKey);
-  if (captionKey || areDistinct(usual)) return usual;
-  const rank = (key) =>
-    [/(name|title)$/i, /(id|key|code)$/i, /^/].findIndex((end) => end.test(key));
-  const keys = Object.entries(nodes[0].properties)
-    .filter(([, { $type }]) => $type !== "List" && $type !== "Vector")
-    .map(([key]) => key)
-    .sort((a, b) => rank(a) - rank(b));
-  return by(keys.slice(0, CAPTION_TRIES_MAX).find((key) => areDistinct(by(key))));
+  if (!nodes[0].labels.length) return nodes.map((node) => captionOf(node, captionKey));
+  const isUsed = nodes.some((node) => Object.hasOwn(node.properties, captionKey));
+  const key = isUsed ? captionKey : bestKey(nodes.slice(0, CAPTION_SAMPLE));
+  return nodes.map((node) => captionBy(node, key));
 }
 
-/** The property `captionKey` of a node; else its name or title, a short text, or its label. */
-export function captionOf({ labels, properties }, captionKey) {
-  const entries = Object.entries(properties);
-  const find = (test) => entries.find(([key, value]) => test(key, value))?.[1];
-  const chosen =
-    find((key) => key === captionKey) ??
-    CAPTION_KEYS.map((name) => find((key) => key.toLowerCase() === name)).find(Boolean) ??
-    find((key) => /(name|title)$/i.test(key)) ??
-    find((_, { $type, _value }) => $type === "String" && _value.length < 30) ??
-    find((_, { $type }) => $type !== "List" && $type !== "Vector");
-  return shorten(chosen ? text(chosen) : (labels[0] ?? ""), 80);
+/** The property `captionKey` of a node; else its best one, or its label. */
+export function captionOf(node, captionKey) {
+  return captionBy(node, Object.hasOwn(node.properties, captionKey) ? captionKey : bestKey([node]));
+}
+
+const captionBy = ({ labels, properties }, key) =>
+  shorten(Object.hasOwn(properties, key) ? text(properties[key]) : (labels[0] ?? ""), 80);
+
+// Numbers in a text, and UUIDs or hashes, are no words.
+const isWords = ({ $type, _value }) =>
+  $type === "String" && /\p{L}/u.test(_value) && !/^[\da-f-]{16,}$/i.test(_value);
+
+/**
+ * The key that names nodes best. Most of them should have it, and it should not be a category that
+ * many share. Words come before numbers, distinct values before others, and then the usual keys.
+ */
+function bestKey(nodes) {
+  const keys = [...new Set(nodes.flatMap((node) => Object.keys(node.properties)))];
+  const usual = (key) => {
+    const place = CAPTION_KEYS.indexOf(key.toLowerCase());
+    return /.(name|title)$/i.test(key) && place < 0 ? 5.5 : place < 0 ? CAPTION_KEYS.length : place;
+  };
+  const flawsOf = (key) => {
+    const values = nodes
+      .filter((node) => Object.hasOwn(node.properties, key))
+      .map((node) => node.properties[key]);
+    if (values.some(({ $type }) => $type === "List" || $type === "Vector")) return null;
+    const distinct = new Set(values.map(text)).size / values.length;
+    const mostly = (test) => 2 * values.filter(test).length > values.length;
+    return [
+      2 * values.length < nodes.length,
+      distinct <= 0.5,
+      !mostly(isWords),
+      distinct <= 0.8,
+      usual(key),
+      mostly((value) => text(value).length >= 30),
+      !/(id|key|code)$/i.test(key),
+    ].map(Number);
+  };
+  const ranked = keys
+    .sort((a, b) => usual(a) - usual(b) || (a < b ? -1 : 1))
+    .slice(0, CAPTION_TRIES_MAX)
+    .map((key) => ({ key, flaws: flawsOf(key) }))
+    .filter(({ flaws }) => flaws)
+    .sort((a, b) => a.flaws.map((flaw, at) => flaw - b.flaws[at]).find(Boolean) ?? 0);
+  return ranked[0]?.key;
 }

@@ -5,11 +5,14 @@
 //    (Zheng, Pawar and Goodman, "Graph Drawing by Stochastic Gradient Descent").
 // 3. The component is stretched over its part, and evened out as far as its nodes need room.
 // 4. Nodes push each other apart. A node that still touches another goes to the nearest free place.
+// 5. In a small picture, nodes shrink and move to leave room for the types (`type_room.js`).
 //
 // Nothing here knows of the page, and the same graph always gives the same picture. A place is
 // {x, y, radius}, a link is a pair of indexes of places, and a box is {x, y, width, height} with
 // x and y at its middle. In a layered picture a place is a capsule: a circle whose halves are each
-// moved sideways by `stretch`.
+// moved sideways by `stretch`. A link may have a third item: the pixels that its type needs.
+
+import { makeRoomForTypes } from "./type_room.js";
 
 export const GAP = 6; // the least distance between two circles
 export const SCALE_MAX = 1.25;
@@ -21,6 +24,8 @@ const PAIR_MOVES = 20e6;
 const ROUNDS = [6, 60];
 // More nodes have no room for captions, so they shrink further, and their relationships show.
 const CAPTIONED_NODES_MAX = 400;
+// A picture up to this size leaves room for types, but keeps the scale at which captions fit.
+const TYPED = { nodesMax: 60, linksMax: 80, scaleMin: 0.76 };
 const STRETCH_MAX = 3; // how much more one axis is stretched than the other
 
 /**
@@ -31,7 +36,13 @@ export function* arrange(nodes, links, width, height) {
   const places = nodes.map(({ radius }) => ({ x: 0, y: 0, radius }));
   if (!places.length) return places;
   const neighbours = neighbourLists(places.length, links);
-  const box = boxFor(places, width, height);
+  const isTyped =
+    places.length <= TYPED.nodesMax && links.length <= TYPED.linksMax && links[0]?.[2];
+  const scale = Math.min(
+    scaleFor(places, width, height),
+    isTyped ? scaleForTypes(places, links, width * height) : Infinity,
+  );
+  const box = { x: 0, y: 0, width: width / scale, height: height / scale };
   const cell = Math.sqrt((box.width * box.height) / places.length);
   const groups = components(neighbours);
   const parts = new Map(); // the box that each place stays in
@@ -53,6 +64,10 @@ export function* arrange(nodes, links, width, height) {
     pushApart(places, wanted);
     for (const place of places) keepInside(place, parts.get(place));
     yield;
+  }
+  if (isTyped && scale >= TYPED.scaleMin) {
+    const scaled = links.map(([a, b, pixels]) => [a, b, pixels / Math.min(scale, SCALE_MAX)]);
+    yield* makeRoomForTypes(places, scaled, box);
   }
   separate(places);
   return places;
@@ -95,20 +110,26 @@ const distance = (a, b) => Math.hypot(a.x - b.x, a.y - b.y);
 export const sum = (items, of) => items.reduce((total, item, index) => total + of(item, index), 0);
 export const largestRadius = (places) => Math.max(...places.map((place) => place.radius));
 
-/** A box in the shape of the canvas. As nodes get many, the room between them shrinks first. */
-function boxFor(places, width, height) {
+/** The scale at which a link of the usual length has room for a type of the usual width. */
+function scaleForTypes(places, links, area) {
+  const length = 0.95 * Math.sqrt(area / places.length);
+  const room = sum(links, (link) => link[2]) / links.length;
+  const diameter = sum(places, ({ radius }) => 2 * radius) / places.length;
+  return Math.max((length - room) / diameter, TYPED.scaleMin);
+}
+
+/** The scale at which the places fill a canvas. As nodes get many, the room between them shrinks first. */
+function scaleFor(places, width, height) {
   const squares = sum(places, ({ radius }) => (2 * radius) ** 2);
   const scaleAt = (spacing) => Math.sqrt((width * height) / squares) / spacing;
-  const scale =
-    places.length > CAPTIONED_NODES_MAX
-      ? scaleAt(3.5)
-      : Math.max(
-          Math.min(scaleAt(2.5), SCALE_MAX),
-          Math.min(scaleAt(1.75), 0.85),
-          Math.min(scaleAt(1.32), 0.55),
-          scaleAt(5), // a handful of nodes stays together
-        );
-  return { x: 0, y: 0, width: width / scale, height: height / scale };
+  return places.length > CAPTIONED_NODES_MAX
+    ? scaleAt(3.5)
+    : Math.max(
+        Math.min(scaleAt(2.5), SCALE_MAX),
+        Math.min(scaleAt(1.75), 0.85),
+        Math.min(scaleAt(1.32), 0.55),
+        scaleAt(5), // a handful of nodes stays together
+      );
 }
 
 /** A box without a margin of up to two cells, as far as its places can spare the room. */
