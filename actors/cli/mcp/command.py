@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -10,11 +9,12 @@ import click
 
 from rayft.actors.base.errors import RayftError
 from rayft.actors.cli.command_client import Failed, ServerAddress, credentials, database_option
+from rayft.actors.cli.directory_handle import is_new, open_directory
 from rayft.actors.cli.mcp.answers import BYTES_MIN, AnswerLimits
 from rayft.actors.cli.mcp.rights import Grants
 from rayft.actors.cli.mcp.tools import AgentTools
 from rayft.actors.cli.subcommand import run_subcommand
-from rayft.actors.launch.in_process.sharing import check_readable
+from rayft.actors.database.databases.directory import FIRST
 from rayft.actors.tools.client import connecting
 from rayft.actors.tools.client.handle import Database
 
@@ -95,7 +95,8 @@ def _mcp(
     """Serve a database to an agent, by the Model Context Protocol on standard input and output.
 
     The agent gets the tools schema, query and search. It can only read, unless you give --branch
-    or --write. A directory, such as ./graph, is shared as by rayft.open(background=True).
+    or --write. A directory is shared as by rayft.open(background=True). Give its absolute path,
+    because the agent's client chooses the working directory.
     """
     if write and branch is not None:
         raise click.UsageError("give --branch or --write, not both")
@@ -108,10 +109,13 @@ def _mcp(
         ) from None
     writes = write or branch is not None
     try:
+        warning = _warning_if_new(target or address)
         with _handle(target or address, database, writes=writes) as db:
+            if warning:
+                click.echo(warning, err=True)
             grants = Grants(allow_files, allow_functions)
             tools = AgentTools(db, branch, AnswerLimits(max_rows, max_bytes), timeout, grants)
-            mcp_server(tools, writes=writes).run()
+            mcp_server(tools, writes=writes, warning=warning).run()
     except RayftError as error:
         raise Failed(str(error)) from None
 
@@ -119,9 +123,16 @@ def _mcp(
 def _handle(address: str, database: str | None, *, writes: bool) -> Database:
     if not address.startswith("/"):
         return connecting.connect(address, auth=credentials(), database=database)
-    check_readable(root := Path(address))
-    if not (writes or any(root.glob("server_*"))):
-        raise Failed(f"{root} holds no database. Nothing was done.")
-    if writes or os.access(root, os.W_OK):
-        return connecting.open(root, database=database, background=True)
-    return connecting.open(root, database=database, read_only=True)
+    creates = writes and database in (None, *FIRST.names)  # a new directory has no other database
+    return open_directory(Path(address), database, creates=creates, writes=writes)
+
+
+def _warning_if_new(address: str) -> str:
+    """The warning for a directory that is about to be created; empty for any other address."""
+    if not (address.startswith("/") and is_new(Path(address))):
+        return ""
+    return (
+        f"WARNING: {address} held no database, so a NEW, EMPTY one was created there. If data was "
+        "expected, the user must give rayft mcp the absolute path of its directory: an MCP client "
+        f"chooses the working directory, which is {Path.cwd()}. Tell the user."
+    )

@@ -20,22 +20,32 @@ from rayft.bolt import status as codes
 
 __all__ = ["mcp_server"]
 
+_INTRODUCTION = "A property graph that takes Neo4j's Cypher. Read its schema first."
 
-def mcp_server(tools: AgentTools, *, writes: bool) -> MCPServer[Any]:
-    """Build the server. Only with ``writes`` does it have the tool ``write``."""
+
+def mcp_server(tools: AgentTools, *, writes: bool, warning: str = "") -> MCPServer[Any]:
+    """Build the server. Only with ``writes`` does it have the tool ``write``.
+
+    A ``warning`` stands in the instructions. Some clients hide those, so it also begins the first
+    answer, and every answer of the tool ``schema``.
+    """
+    is_first = True
     access = "Change data with the tool write." if writes else "This session can only read."
     if writes and isinstance(tools.db, Branch):
         access += f" Your changes stay in the branch {tools.db.name} until a person merges it."
         access += " CALL rayft.branch.diff() lists them."
 
     async def call(tool: Callable[[], str]) -> str:
+        nonlocal is_first
+        lead = f"{warning}\n" if warning and (is_first or tool == tools.schema) else ""
+        is_first = False
         try:
             # In the handle's own threads, a call that the client cancels stops its query.
-            return await tools.db._aside.aside(lambda: tools.answer(tool))
+            return await tools.db._aside.aside(lambda: tools.answer(lambda: lead + tool()))
         except RayftError as error:
             is_write = isinstance(error, QueryError) and error.code == codes.STATEMENT_ACCESS_MODE
             hint = f" {access}" if is_write else ""
-            raise ToolError(tools.limits.bounded(f"{error}{hint}")) from None
+            raise ToolError(tools.limits.bounded(f"{lead}{error}{hint}")) from None
 
     async def schema() -> str:
         """List the graph's labels and relationship types, their properties, and the indexes."""
@@ -63,7 +73,7 @@ def mcp_server(tools: AgentTools, *, writes: bool) -> MCPServer[Any]:
 
     server: MCPServer[Any] = MCPServer(
         "rayft",
-        instructions=f"A property graph that takes Neo4j's Cypher. Read its schema first. {access}",
+        instructions=f"{_INTRODUCTION} {access} {warning}".strip(),
         version=installed_version(),
         log_level="ERROR",
     )

@@ -11,13 +11,13 @@ import json
 from collections.abc import Callable, Mapping
 from contextlib import nullcontext
 from dataclasses import replace
-from functools import partial
 from typing import Any, Final
 
 from rayft.actors.base.errors import RayftError
 from rayft.actors.cli.mcp.answers import AnswerLimits
 from rayft.actors.cli.mcp.branch_updates import BranchUpdates
 from rayft.actors.cli.mcp.rights import NO_GRANTS, Grants, confine
+from rayft.actors.cli.mcp.search import Search
 from rayft.actors.database.databases.positions import split_position
 from rayft.actors.database.statements.classification import Invalid, classify, use_clauses
 from rayft.actors.tools.client.display.summaries import note_line, plan_text
@@ -33,28 +33,6 @@ _CONFINED: Final = (
     "no commands about branches, databases, users, servers or transactions. Nothing was done. Ask "
     "a person for that."
 )
-_INDEXES: Final = "SHOW FULLTEXT INDEXES YIELD name, entityType"
-_SEARCH: Final = """
-CALL () {
-  UNWIND $NODE AS index
-  CALL db.index.fulltext.queryNodes(index, $words, {limit: $limit}) YIELD node, score
-  RETURN node AS hit, score
-  UNION ALL
-  UNWIND $RELATIONSHIP AS index
-  CALL db.index.fulltext.queryRelationships(index, $words, {limit: $limit})
-  YIELD relationship, score
-  RETURN relationship AS hit, score
-}
-RETURN hit, round(max(score), 3) AS score ORDER BY score DESC LIMIT $limit
-"""
-_SCAN: Final = """
-MATCH (hit)
-WITH hit, [key IN keys(hit) WHERE hit[key] IS :: STRING NOT NULL | toLower(hit[key])] AS texts
-WITH hit, size([word IN $words WHERE any(text IN texts WHERE text CONTAINS toLower(word))]) AS score
-WHERE score > 0
-RETURN hit, score ORDER BY score DESC LIMIT $limit
-"""
-_SCANNED: Final = "There is no full-text index, so the texts of all nodes were scanned."
 
 
 class AgentTools:
@@ -99,11 +77,22 @@ class AgentTools:
         except QueryError as error:
             if self._branch is None or error.code != codes.DATABASE_NOT_FOUND:
                 raise
+            if self._has_branch(self._branch):  # the statement has named another database
+                raise
         self.db = self._open_branch(self._branch)
         raise RayftError(
             "The branch was dropped, with any changes that were not merged. It now begins anew "
             "from the database. Repeat the call if it still applies."
         )
+
+    def _has_branch(self, name: str) -> bool:
+        try:
+            self._parent.open_branch(name)
+        except QueryError as error:
+            if error.code != codes.DATABASE_NOT_FOUND:
+                raise
+            return False
+        return True
 
     def schema(self) -> str:
         return str(self.db.schema())
@@ -126,18 +115,6 @@ class AgentTools:
         if not (words := text.split()) or limit < 1:
             raise RayftError("Give at least one word, and a limit of at least 1.")
         limits = replace(self.limits, rows_max=min(limit, self.limits.rows_max))
-        read = partial(self.db.query, read=True, timeout=self.timeout, limit=limits.rows_max + 1)
-        indexes: dict[str, list[str]] = {"NODE": [], "RELATIONSHIP": []}
-        for name, entity in read(_INDEXES):
-            indexes[entity].append(name)
-        if not any(indexes.values()):
-            return f"{limits.table(read(_SCAN, words=words).json_data())}\n{_SCANNED}"
-        terms = " ".join(map(_term, words))
-        return limits.table(read(_SEARCH, indexes, words=terms).json_data())
-
-
-def _term(word: str) -> str:
-    """Quote a word, so that none of it is an operator of the full-text query language."""
-    if word.isascii() and word.isidentifier() and word not in ("AND", "OR", "NOT", "TO"):
-        return word  # with the analyzer 'code', a phrase would match only the whole identifier
-    return '"' + word.replace("\\", "\\\\").replace('"', '\\"') + '"'
+        search = Search(self.db, words, limits.rows_max + 1, self.timeout)
+        table = limits.table(limits.shortened(search.hits(), words))
+        return "\n".join(filter(None, [table, search.note()]))

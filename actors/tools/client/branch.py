@@ -280,7 +280,9 @@ def _real_name(handle: Handle) -> str:
     rows = handle.use(SYSTEM_DATABASE).query(f"SHOW {which} YIELD name", name=handle.name).all()
     if rows:
         return str(rows[0]["name"])
+    # The list also lacks a database that the user may not access. Using it gives the true reason.
+    handle.query("RETURN 1", read=True).consume()
     if handle.name is None:
-        message = "Your home database does not exist. Name another one: db.use(name).branch()"
+        message = "Your home database is not listed. Name the database: db.use(name).branch()"
         raise QueryError(codes.DATABASE_NOT_FOUND, message)
-    return handle.name  # CREATE BRANCH will report the unknown name
+    return handle.name

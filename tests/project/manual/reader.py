@@ -185,13 +185,14 @@ WAYS: dict[str, Callable[[Reader, Example], None]] = {
 }
 # By guide and kind: how many blocks need libraries, a Ray cluster or hosts, and who runs them.
 ELSEWHERE = {
-    ("ai-tools.md", "library"): (2, "tests/project/manual/test_integrations.py"),
+    ("ai-tools.md", "library"): (4, "tests/project/manual/test_integrations.py"),
     ("containers.md", "docker"): (1, "tests/system/hosts/test_guides_on_hosts.py"),
     ("containers.md", "variables"): (1, "tests/project/manual/test_integrations.py"),
     ("from-kuzu.md", "library"): (1, "tests/project/manual/test_from_kuzu.py"),
     ("graph-data-science.md", "library"): (1, "tests/project/manual/test_integrations.py"),
     ("installation.md", "install"): (1, "tests/system/hosts/test_guides_on_hosts.py"),
     ("learning.md", "library"): (1, "tests/system/cluster/test_learning.py"),
+    ("local-tools.md", "client"): (1, "tests/system/cluster/test_mcp.py"),
     ("many-hosts.md", "hosts"): (1, "tests/system/hosts/test_guides_on_hosts.py"),
     ("membership.md", "join"): (1, "tests/system/hosts/test_guides_on_hosts.py"),
     ("ray.md", "ray"): (3, "tests/system/cluster/test_python_programs.py"),

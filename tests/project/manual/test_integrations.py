@@ -15,6 +15,8 @@ import pytest
 import yaml
 
 import rayft
+from rayft.actors.cli.stop_command import stop
+from rayft.actors.cli.subcommand import PROGRAM
 from tests.project.manual.examples import examples
 from tests.servers.gateway.running import GatewayProcess
 from tests.system.cluster.running import eventually, free_ports, new_place
@@ -96,8 +98,27 @@ def test_the_web_service() -> None:
 
 @pytest.mark.slow
 def test_langchain(db: rayft.Database) -> None:
-    example, _ = examples("guides/ai-tools.md", ports_of(db))
+    example, *_ = examples("guides/ai-tools.md", ports_of(db))
     example.check(output_of(LIBRARIES, example.code))
+
+
+@pytest.mark.slow
+def test_langchain_on_a_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    _, command, program, _ = examples("guides/ai-tools.md", {})
+    arguments = [*PROGRAM, *command.code.split()[1:]]
+    with subprocess.Popen(arguments, cwd=tmp_path, stdout=subprocess.PIPE, text=True) as serving:
+        try:
+            assert serving.stdout is not None
+            _, *variables = (serving.stdout.readline().strip() for _ in range(4))
+            command.check("\n".join(variables))
+            for variable in variables:
+                monkeypatch.setenv(*variable.split("="))
+            program.check(output_of(LIBRARIES, program.code))
+        finally:
+            serving.terminate()
+            stop([str(tmp_path / "graph")])
+    with rayft.open(tmp_path / "graph") as opened:
+        assert list(opened.schema().labels) == ["Fact"]
 
 
 @pytest.mark.slow
@@ -109,7 +130,7 @@ def test_the_client_for_data_science(db: rayft.Database) -> None:
 
 @pytest.mark.slow
 def test_the_mcp_server_on_a_branch(db: rayft.Database) -> None:
-    _, configuration = examples("guides/ai-tools.md", ports_of(db))
+    *_, configuration = examples("guides/ai-tools.md", ports_of(db))
     server = json.loads(configuration.code)["mcpServers"]["rayft"]
     with db.branch("agent") as branch:
         server["args"] += ["--database", branch.name]

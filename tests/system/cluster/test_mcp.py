@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import sys
+from pathlib import Path
 
 import pytest
 
@@ -12,7 +13,9 @@ import rayft
 from rayft.actors.cli.mcp.answers import AnswerLimits
 from rayft.actors.cli.mcp.command import mcp as command
 from rayft.actors.cli.mcp.tools import AgentTools
+from rayft.actors.cli.stop_command import stop
 from rayft.actors.cli.subcommand import PROGRAM
+from tests.project.manual.examples import examples
 
 pytestmark = pytest.mark.extended(needs="other programs")
 
@@ -130,12 +133,91 @@ def test_answers_are_bounded(db):
 def test_search_takes_plain_words(db):
     tools = AgentTools(db, None, LIMITS, 60)
     words = 'TEA ( AND a:b " \\'
-    assert "1 row.\nThere is no full-text index" in tools.search(words, 10)
+    assert tools.search(words, 10).endswith("2 rows.")
     db.query("CREATE FULLTEXT INDEX FOR (n:Doc) ON EACH [n.text]")
     db.query("CREATE FULLTEXT INDEX FOR ()-[r:LIKE]-() ON EACH [r.why]")
     hits = [json.loads(line)["hit"] for line in tools.search(words, 10).splitlines()[:-1]]
     assert sorted(hit.get("type", "") for hit in hits) == ["", "LIKE"]
     assert "Cut at 1 " in tools.search(words, 1)
+
+
+def test_search_covers_what_no_index_does(db):
+    db.query("CREATE FULLTEXT INDEX FOR (f:Function) ON EACH [f.doc]")
+    db.query("UNWIND range(1, 50) AS x CREATE (:Function {name: 'f' + x, doc: 'Calls loads'})")
+    db.query("CREATE (:Function {name: 'loads'}), (:`A ``fact` {text: 'slow'}), ({tags: ['Rare']})")
+    tools = AgentTools(db, None, LIMITS, 60)
+    for words, expected in {"loads": '"name": "loads"', "slow": "A `fact", "rare": "Rare"}.items():
+        assert expected in tools.search(words, 2).splitlines()[0]
+    assert "Calls loads" in tools.search("loads", 2)
+
+
+def test_a_long_text_hides_no_later_hit(db):
+    long = "茶 " * 9000 + "zebra crossing " + "x" * 9000
+    wide = {f"key{number}": "a value" for number in range(500)}
+    db.query(
+        "CREATE ({text: $long}), (n {z: 'zebra'}), ({a: 'zebras'}) SET n += $wide",
+        long=long,
+        wide=wide,
+    )
+    answer = AgentTools(db, None, LIMITS, 60).search("zebra", 3)
+    assert answer.endswith("3 rows.") and len(answer.encode()) <= LIMITS.bytes_max
+    assert all(part in answer for part in ("zebra crossing", "cut from", "LeftOut", '"zebras"'))
+
+
+def test_search_says_what_the_timeout_has_left_out(db, monkeypatch):
+    db.query("UNWIND range(1, 9) AS x CREATE (:Large {text: 'tea'})")
+    tools = AgentTools(db, None, LIMITS, 60)
+    query = tools.db.query
+
+    def slow_on_large(text, *arguments, **options):
+        if "Large" in text:
+            return query("CALL apoc.util.sleep(9000)", timeout=0.01)
+        return query(text, *arguments, **options)
+
+    monkeypatch.setattr(type(tools.db), "query", staticmethod(slow_on_large))
+    *hits, note = tools.search("tea", 3).splitlines()
+    assert hits[-1] == "2 rows." and note.startswith("Not searched") and "(:Large)" in note
+
+
+def test_a_missing_database_is_no_dropped_branch(db):
+    db.query("CREATE DATABASE notes")
+    tools = AgentTools(db.use("notes"), "agent", LIMITS, 60)
+    with pytest.raises(rayft.QueryError, match="no database 'none'"):
+        tools.answer(lambda: db.use("none").query("RETURN 1"))
+    db.query("DROP BRANCH agent FROM notes")
+    db.query("DROP DATABASE notes")
+    with pytest.raises(rayft.QueryError, match="no database 'notes'"):
+        tools.answer(tools.schema)
+
+
+def test_a_missing_privilege_is_no_missing_database(db):
+    db.query("CREATE USER bob SET PASSWORD 'his password' CHANGE NOT REQUIRED")
+    db.query("DENY ACCESS ON DATABASE neo4j TO PUBLIC")
+    for name in (None, "neo4j"):
+        bobs = db.use(name)
+        bobs._runner.impersonated = "bob"
+        for open_branch in (bobs.branch, bobs.open_branch):
+            with pytest.raises(rayft.QueryError, match=r"ACCESS|access"):
+                open_branch("agent")
+
+
+def test_a_new_database_is_announced(tmp_path):
+    mcp = pytest.importorskip("mcp")
+    (entry,) = (one.code for one in examples("guides/local-tools.md", {}) if one.kind == "client")
+    entry = entry.replace("/path/to/bin", str(Path(sys.executable).parent))
+    entry = entry.replace("/path/to", str(tmp_path))
+    server = mcp.StdioServerParameters(**json.loads(entry)["mcpServers"]["rayft"])
+
+    async def session():
+        async with mcp.Client(server) as client:
+            assert f"{tmp_path}/graph held no database" in await call(client, "search", words="a")
+            assert "WARNING" not in await call(client, "search", words="a")
+            assert "NEW, EMPTY" in await call(client, "schema")
+
+    try:
+        asyncio.run(session())
+    finally:
+        stop([str(tmp_path / "graph")])
 
 
 def test_search_finds_a_part_of_an_identifier(db):

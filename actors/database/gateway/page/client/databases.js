@@ -63,8 +63,8 @@ export async function chooseAtFirst() {
   const found = wanted && (await findDatabase(wanted));
   chosen.database = found || (await findDatabase("")) || listed[0] || "system";
   showChoice(Boolean(found));
-  if (wanted && !found) return `There is no database "${wanted}". This is "${chosen.database}".`;
-  return "";
+  if (!wanted || found) return "";
+  return `There is no database "${wanted}" that you can use. This is "${chosen.database}".`;
 }
 
 /** The name of the database that is called `name`, or of the home database for "". */
