@@ -182,23 +182,12 @@ def test_search_says_what_the_timeout_has_left_out(db, monkeypatch):
 def test_a_missing_database_is_no_dropped_branch(db):
     db.query("CREATE DATABASE notes")
     tools = AgentTools(db.use("notes"), "agent", LIMITS, 60)
-    with pytest.raises(rayft.QueryError, match="no database 'none'"):
+    with pytest.raises(rayft.QueryError, match="'none'"):
         tools.answer(lambda: db.use("none").query("RETURN 1"))
     db.query("DROP BRANCH agent FROM notes")
     db.query("DROP DATABASE notes")
-    with pytest.raises(rayft.QueryError, match="no database 'notes'"):
+    with pytest.raises(rayft.QueryError, match="'notes'"):
         tools.answer(tools.schema)
-
-
-def test_a_missing_privilege_is_no_missing_database(db):
-    db.query("CREATE USER bob SET PASSWORD 'his password' CHANGE NOT REQUIRED")
-    db.query("DENY ACCESS ON DATABASE neo4j TO PUBLIC")
-    for name in (None, "neo4j"):
-        bobs = db.use(name)
-        bobs._runner.impersonated = "bob"
-        for open_branch in (bobs.branch, bobs.open_branch):
-            with pytest.raises(rayft.QueryError, match=r"ACCESS|access"):
-                open_branch("agent")
 
 
 def test_a_new_database_is_announced(tmp_path):

@@ -202,3 +202,15 @@ def test_each_flag_grants_its_own_right(
     monkeypatch.setattr("rayft.actors.cli.mcp.server.mcp_server", try_both)
     assert command([opened.serve(port=0), *[f"--allow_{flag}"] * bool(flag)]) == 0
     assert "".join(allowed) == flag
+
+
+def test_a_missing_privilege_is_no_missing_database() -> None:
+    with started_site() as site:
+        site.user("bot", "BRANCH ON DATABASE *")
+        site.ask("ada", "DENY ACCESS ON DATABASE neo4j TO PUBLIC", "system")
+        with rayft.connect(f"bolt://{site.cluster.address()}", auth=("bot", "secret")) as db:
+            for handle in (db, db.use("neo4j")):
+                for open_branch in (handle.branch, handle.open_branch):
+                    with pytest.raises(rayft.QueryError, match=r"ACCESS|access") as caught:
+                        open_branch("agent")
+                    assert caught.value.code.endswith(".Forbidden")
