@@ -26,9 +26,11 @@ from typing import Any, Final
 
 import numpy as np
 from neo4j.exceptions import Neo4jError
+from neo4j.time import DateTime
 
 from rayft.actors.tools.transfer.checked_writes import CreatedIds, key_rule
 from rayft.actors.tools.transfer.cluster import ImportTarget
+from rayft.actors.tools.transfer.driver_values import with_local_times
 from rayft.actors.tools.transfer.entity_batches import (
     KEY_SEPARATOR,
     Batch,
@@ -74,7 +76,7 @@ _KEY_FORMS: Final = {
     "duration": re.compile("P"),
     "point": re.compile(r"\{"),
 }
-_OFFSET_AND_ZONE: Final = re.compile(r"(.+T.+(?:Z|[+-]\d\d:\d\d))\[(.+)]")
+_OFFSET_AND_ZONE: Final = re.compile(r"(.+T.+(?:Z|[+-]\d\d:\d\d(?::\d\d)?))\[(.+)]")
 
 _FIND: Final = f"CALL {FIND_NODES}($label, $key, $values) YIELD ids RETURN ids"
 _FIND_EACH: Final = f"UNWIND $calls AS c CALL {FIND_NODES}(c[0], c[1], c[2]) YIELD ids RETURN ids"
@@ -256,9 +258,10 @@ class Existing:
         rows = self._database.run(f"{match} RETURN {columns}", {"values": values})
         found: dict[str, int] = {}
         for node, *key in zip(*rows[0], strict=True):
-            text = KEY_SEPARATOR.join(map(id_text, key))
+            text = _comparable_key(KEY_SEPARATOR.join(map(id_text, key)), identity.types)
             found[text] = node if found.get(text, node) == node else SEVERAL
-        return np.array([found.get(text, NOWHERE) for text in texts], np.int64)
+        wanted = (_comparable_key(text, identity.types) for text in texts)
+        return np.array([found.get(text, NOWHERE) for text in wanted], np.int64)
 
     def _by_properties(self, batch: Batch, label: str, last: int) -> list[int]:
         if label not in self._keyless:
@@ -405,15 +408,32 @@ def _values(text: str, kind: str) -> list[Any]:
     for one in kinds + ["uuid"] * (len(text) == 36 and text[8] == "-"):
         with suppress(ValueError):
             values.append(parse_scalar(text, one, DEFAULT_READING))
-    if "datetime" in kinds and len(values) == 1 and (found := _OFFSET_AND_ZONE.fullmatch(text)):
-        # The offset is from the server's rules, which this client lacks.
-        with suppress(ValueError, GraphError):
-            instant = epoch_nanos(parse_scalar(found[1], "datetime", DEFAULT_READING))
-            values.append(date_time_of_instant(instant, named_zone(found[2])))
+    if "datetime" in kinds and len(values) == 1 and (at := _instant_in_zone(text)) is not None:
+        values.append(at)
     if kind != "string":
         with suppress(ValueError):
             values.append(bytes.fromhex(text))
     return values
+
+
+def _instant_in_zone(text: str) -> DateTime | None:
+    """Read a date-time with an offset and a named zone, also if the offset is from other rules."""
+    if (found := _OFFSET_AND_ZONE.fullmatch(text)) is not None:
+        with suppress(ValueError, GraphError):
+            instant = epoch_nanos(parse_scalar(found[1], "datetime", DEFAULT_READING))
+            return date_time_of_instant(instant, named_zone(found[2]))
+    return None
+
+
+def _comparable_key(text: str, types: Sequence[str]) -> str:
+    """Give the date-times in a key this client's offsets, as those from the server have."""
+    if "[" not in text:
+        return text
+    parts = text.split(KEY_SEPARATOR, len(types) - 1)
+    return KEY_SEPARATOR.join(
+        part if kind == "string" or (at := _instant_in_zone(part)) is None else id_text(at)
+        for part, kind in zip(parts, types, strict=False)
+    )
 
 
 def _fingerprint(properties: Mapping[str, Any], names: Sequence[str] | None = None) -> Hashable:
@@ -430,4 +450,4 @@ def _comparable(value: Any) -> Hashable:
         return id_text(value)
     if isinstance(value, NumberVector) or is_driver_vector(value):
         return tuple(value.to_native())
-    return type_of(value), list_text(value, raw=False)[0]
+    return type_of(value), list_text(with_local_times(value), raw=False)[0]

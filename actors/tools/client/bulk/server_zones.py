@@ -14,7 +14,6 @@ from neo4j.time import DateTime
 
 from rayft.actors.tools.client.bulk.batch_writer import Refusal
 from rayft.actors.tools.transfer.cluster import ImportTarget
-from rayft.graph.errors import CypherArgumentError
 from rayft.graph.values.temporal.from_python import as_parameter, at_offset
 from rayft.graph.values.temporal.values import (
     NANOS_PER_SECOND,
@@ -28,6 +27,7 @@ __all__ = ["ServerZones"]
 _OFFSETS: Final = (
     "RETURN [second IN $seconds | datetime({epochSeconds: second, timezone: $zone}).offsetSeconds]"
 )
+_OF_STATEMENT: Final = "Neo.ClientError.Statement."  # such an error here means an unknown zone
 _DAY_SECONDS: Final = 86_400
 _ASKED_MAX: Final = 10_000  # instants in one statement
 _MAY_BE_ZONED: Final = frozenset((DateTime, list, dict))
@@ -77,7 +77,7 @@ class ServerZones:
             try:
                 ((offsets,),) = self._database.run(_OFFSETS, {"zone": name, "seconds": some})
             except Refusal as refusal:
-                if refusal.code != CypherArgumentError.code:
+                if not refusal.code.startswith(_OF_STATEMENT):
                     raise refusal.error from None
                 offsets = [None] * len(some)
             known.update(zip(some, offsets, strict=True))

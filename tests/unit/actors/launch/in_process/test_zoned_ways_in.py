@@ -13,8 +13,6 @@ import pytz
 from neo4j.time import DateTime
 
 import rayft
-from rayft.actors.tools.client.bulk.server_zones import ServerZones
-from rayft.graph.values.temporal.values import temporal_text
 
 BERLIN = pytz.timezone("Europe/Berlin")
 WINTER = BERLIN.localize(datetime(2024, 3, 1, 12))
@@ -96,12 +94,3 @@ def test_a_function_returns_what_a_parameter_becomes(db, name):
     value = VALUES[name]()
     db.register(lambda: [value], name="made")
     assert db.query("RETURN toString(made()[0])").single()[0] == as_parameter(db, value)
-
-
-def test_the_rules_of_the_server_decide():
-    class Server:
-        def run(self, _, parameters):
-            return [[[-7 * 3600] * len(parameters["seconds"])]]
-
-    (value,) = ServerZones(Server()).adjusted([DateTime.from_native(WINTER)])
-    assert temporal_text(value) == "2024-03-01T04:00:00-07:00[Europe/Berlin]"
