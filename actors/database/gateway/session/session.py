@@ -289,7 +289,7 @@ class Session:
         if connection.keeps_alive:
             hints["connection.recv_timeout_seconds"] = limits.SILENCE_SECONDS_MAX
         name = connection_name(self._delivery.view.key, self.client.number)
-        metadata = {"server": AGENT, "connection_id": name, "hints": hints}
+        metadata: dict[str, Any] = {"server": AGENT, "connection_id": name, "hints": hints}
         if PROOF_FIELD in request.extra:
             metadata[PROOF_FIELD] = self._delivery.view.certificate_proof
         if connection.dialect.gql_failures:  # from 5.7 on, as in Neo4j
