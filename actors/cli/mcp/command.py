@@ -108,13 +108,18 @@ def _mcp(
             "extra rayft[mcp]). Install it: pip install 'mcp>=2.4.1,<3'"
         ) from None
     writes = write or branch is not None
+    address = target or address
+    is_directory = address.startswith("/")
     try:
-        warning = _warning_if_new(target or address)
-        with _handle(target or address, database, writes=writes) as db:
-            if warning:
-                click.echo(warning, err=True)
+        is_created = is_directory and is_new(Path(address))
+        with _handle(address, database, writes=writes) as db:
             grants = Grants(allow_files, allow_functions)
             tools = AgentTools(db, branch, AnswerLimits(max_rows, max_bytes), timeout, grants)
+            warning = ""
+            if is_directory:
+                warning = _warning_if_empty(tools, address, is_created=is_created)
+            if warning:
+                click.echo(warning, err=True)
             mcp_server(tools, writes=writes, warning=warning).run()
     except RayftError as error:
         raise Failed(str(error)) from None
@@ -127,12 +132,20 @@ def _handle(address: str, database: str | None, *, writes: bool) -> Database:
     return open_directory(Path(address), database, creates=creates, writes=writes)
 
 
-def _warning_if_new(address: str) -> str:
-    """The warning for a directory that is about to be created; empty for any other address."""
-    if not (address.startswith("/") and is_new(Path(address))):
+def _warning_if_empty(tools: AgentTools, directory: str, *, is_created: bool) -> str:
+    """Warn that a directory may be the wrong one, if it holds no data.
+
+    Later starts warn too, because a client may end the first session before the agent has used it.
+    """
+    if tools.db.query("MATCH (n) RETURN 1 LIMIT 1", read=True).all():
         return ""
+    state = (
+        "held no database, so a NEW, EMPTY one was created there"
+        if is_created
+        else "had an EMPTY database when this session began"
+    )
     return (
-        f"WARNING: {address} held no database, so a NEW, EMPTY one was created there. If data was "
-        "expected, the user must give rayft mcp the absolute path of its directory: an MCP client "
-        f"chooses the working directory, which is {Path.cwd()}. Tell the user."
+        f"WARNING: {directory} {state}. If data was expected, tell the user to give rayft mcp the "
+        "absolute path of its directory. An MCP client chooses the working directory, which is "
+        f"{Path.cwd()}."
     )

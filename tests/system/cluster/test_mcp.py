@@ -202,6 +202,10 @@ def test_a_new_database_is_announced(tmp_path):
             assert f"{tmp_path}/graph held no database" in await call(client, "search", words="a")
             assert "WARNING" not in await call(client, "search", words="a")
             assert "NEW, EMPTY" in await call(client, "schema")
+        async with mcp.Client(server) as client:
+            assert "EMPTY" in await call(client, "write", query="CREATE ()")
+        async with mcp.Client(server) as client:
+            assert "WARNING" not in await call(client, "schema")
 
     try:
         asyncio.run(session())
