@@ -21,7 +21,7 @@ from neo4j.exceptions import DriverError, Neo4jError
 
 from rayft._lazy_modules import LazyModule
 from rayft.actors.base.config import SERVER_ID_MAX
-from rayft.actors.base.errors import OLDER
+from rayft.actors.base.errors import OLDER, RayftError
 from rayft.actors.base.host_report import HostReports, host_reports
 from rayft.actors.cli.cluster_status import (
     ClusterStatus,
@@ -175,7 +175,10 @@ def _status(as_json: bool, watch: float | None, target: str | None, address: str
     """
     address = target or address
     while True:
-        directory = directories.directory_status(address) if address.startswith("/") else None
+        try:
+            directory = directories.directory_status(address) if address.startswith("/") else None
+        except RayftError as error:
+            raise Failed(str(error)) from None
         # A directory is open only for one report, so that --watch keeps no other program out.
         with ExitStack() as opened, _asking(served(address, writes=False, until=opened)) as ask:
             groups, jobs = _statuses_by(ask), _jobs_by(ask)

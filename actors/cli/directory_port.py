@@ -16,7 +16,6 @@ from typing import Any
 import psutil
 
 from rayft.actors.base.errors import RayftError
-from rayft.actors.cli.command_client import Failed
 from rayft.actors.launch.in_process.sharing import (
     SERVER_ID,
     announcement,
@@ -57,13 +56,10 @@ def directory_port(root: Path, *, writes: bool) -> Iterator[str]:
 
 
 def directory_status(path: str) -> dict[str, Any]:
-    """Say which process shares a directory, and which settings it keeps. Raises ``Failed``."""
+    """Say which process shares a directory, and which settings it keeps. Raises ``RayftError``."""
     root = Path(path)
-    try:
-        check_readable(root)
-        settings = stored_settings(root / f"server_{SERVER_ID}")
-    except RayftError as error:
-        raise Failed(str(error)) from None
+    check_readable(root)
+    settings = stored_settings(root / f"server_{SERVER_ID}")
     server = announcement(root) if is_served(root) else None
     if server is None:
         summary = f"No process serves {root}, so this command has opened it."
