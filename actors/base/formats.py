@@ -62,6 +62,7 @@ __all__ = [
     "BRANCH_REVIEWS",
     "DATABASES",
     "ELEMENT_IDS",
+    "FORKS",
     "GROUPS",
     "IDENTITIES",
     "JOINED_PARTS",
@@ -70,7 +71,6 @@ __all__ = [
     "OLDEST",
     "OLDEST_PEER",
     "OLDEST_PEER_RELEASE",
-    "SIGHTINGS",
     "ZONE_OFFSETS",
     "ZONE_RULES",
     "appendable",
@@ -112,8 +112,9 @@ GROUPS = 7
 # From this format on, one request of a restore may hold several parts.
 JOINED_PARTS = 9
 
-# From this format on, a leader tells its followers its sightings (``server/rollbacks.py``).
-SIGHTINGS = 11
+# From this format on, a server that works does not retire on a peer's sighting, and a leader sends
+# its history, which older servers drop (``server/rollbacks.py``).
+FORKS = 12
 
 # From this format on, a branch can be updated, and a merge can name the state that was reviewed.
 BRANCH_REVIEWS = 12

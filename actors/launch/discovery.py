@@ -76,23 +76,27 @@ class Discovery:
             ours = as_seen_from_afar(ours, self._endpoint)
         other.handle.introduce.remote(list(ours))
 
-    def find(self, members: Mapping[int, str], *, ask_ray: bool = True) -> None:
+    def find(
+        self, members: Mapping[int, str], *, ask_ray: bool = True, checks_ports: bool = False
+    ) -> None:
         """Look for new servers and gateways, and exchange introductions with them.
 
         ``members`` maps each server's id to its host:rpc_port. Pass ``ask_ray=False`` while Ray's
-        head is down, because listing Ray's actors would then block for a minute.
+        head is down, because listing Ray's actors would then block for a minute. With
+        ``checks_ports``, a server with another RPC port is ignored: it may be the original of a
+        copy on the same machine.
         """
         if ask_ray:
             self._find_by_name()
         if self._endpoint:
-            self._find_apart(members, ask_ray=ask_ray)
+            self._find_apart(members, ask_ray=ask_ray, checks_ports=checks_ports)
 
     def _is_named(self, server: Introduction) -> bool:
         """Whether this incarnation of a server was found in our Ray cluster."""
         with self._lock:
             return any(_life(one) == _life(server) for one in self._known.values())
 
-    def _find_apart(self, members: Mapping[int, str], *, ask_ray: bool) -> None:
+    def _find_apart(self, members: Mapping[int, str], *, ask_ray: bool, checks_ports: bool) -> None:
         """Find the servers outside our Ray cluster, by probing all channel ports in parallel.
 
         Ray still lists the actors of a host that has lost power and come back with another Ray.
@@ -108,7 +112,11 @@ class Discovery:
         with suppress(TimeoutError):
             for call in as_completed(asked, ANSWER_SECONDS_MAX):
                 with suppress(RayError):
-                    self._found_apart(*asked[call], call.result(), ask_ray=ask_ray)
+                    server_id, endpoint = asked[call]
+                    found = call.result()
+                    ports = {parse_address(one.address)[1] for one in found[:1] if checks_ports}
+                    if ports <= {parse_address(members[server_id])[1]}:
+                        self._found_apart(server_id, endpoint, found, ask_ray=ask_ray)
 
     def _found_apart(
         self, server_id: int, endpoint: str, found: list[Introduction], *, ask_ray: bool

@@ -13,7 +13,7 @@ import socket
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from contextlib import suppress
 from dataclasses import replace
@@ -30,6 +30,7 @@ from rayft.actors.base.errors import RayftError
 from rayft.actors.database.rpc.bridge import RemoteActor
 from rayft.actors.database.rpc.host_secrets import check_certificate
 from rayft.actors.database.rpc.ray_registry import ray_token, uses_tls
+from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.launch import ray_node
 from rayft.actors.launch.discovery import actor_names
 from rayft.actors.launch.head_choice import HeadChoice, about_host, choose_head, other_hosts
@@ -48,6 +49,7 @@ from rayft.actors.launch.hint_files import known_members, remember_members
 from rayft.actors.launch.options import LaunchPlan, is_member
 from rayft.actors.launch.port_relay import PortRelay
 from rayft.actors.launch.ray_token import keep_token
+from rayft.actors.launch.relocation import Relocation
 
 __all__ = ["HostRay"]
 
@@ -81,7 +83,9 @@ class HostRay:
         self._is_first = self._member == plan.coordination.members[0]
         self._has_bridge = bool(self._server.channel_port)
         listed = plan.coordination.members if self._has_bridge else plan.coordination.members[:1]
-        known = known_members(self._server.directory) if self._is_member else []
+        self.relocation = Relocation(self._server.directory, self._member)
+        has_stayed = self._is_member and not self.relocation.has_moved
+        known = known_members(self._server.directory) if has_stayed else []
         self._others = other_hosts(self._member, listed, known if self._has_bridge else [])
         self._choice = HeadChoice(None)
         self._head_address = ""  # resolved once, because Ray does not follow a name that moves
@@ -108,6 +112,11 @@ class HostRay:
         if not ray_node.wait_for_own_address(self._member, self._stopped, self._report):
             return False
         check_certificate(ray_node.address_of(self._member.host))
+        identity = DataDirectory.inspect(self._server.directory, self._member.server_id)
+        if identity is not None and identity.cluster_id and self._has_bridge:
+            self.relocation.check_not_beside_original(
+                identity.cluster_id, self._others, self._statuses
+            )
         patience = self._patience(is_restart=is_restart)
         self._choice = HeadChoice(None, failure) if failure else self._wait_for_head(patience)
         if self._stopped.is_set():
@@ -210,7 +219,8 @@ class HostRay:
 
     def _is_any_serving(self) -> bool:
         with ThreadPoolExecutor(PROBES_AT_ONCE) as pool:
-            return any(pool.map(lambda place: is_listening(*place), self._channel_places()))
+            places = self._channel_places(self._others)
+            return any(pool.map(lambda place: is_listening(*place), places))
 
     def _check_may_be_apart(self, choice: HeadChoice, *, is_refused: bool) -> None:
         """Raise ``RayftError`` if the server would not reach its cluster from a Ray of its own."""
@@ -225,20 +235,26 @@ class HostRay:
                 "of them from the same installation, with the same settings."
             )
 
-    def _channel_places(self) -> list[tuple[str, int]]:
-        """The hosts and ports at which the other servers may listen."""
+    def _channel_places(self, members: Sequence[Member]) -> list[tuple[str, int]]:
+        """The hosts and ports at which some servers may listen."""
         ports = self._plan.peer_ports()
-        others = self._others if self._has_bridge else []
+        others = members if self._has_bridge else []
         return [(one.host, port) for one in others for port in ports.candidates(one.rpc_port)]
 
     def _reports(self) -> Iterator[dict[str, Any]]:
         """Yield the reports that the other running servers have from their supervisors."""
-        servers = [RemoteActor("tcp:" + write_host_port(*one)) for one in self._channel_places()]
+        return (status.get("host", {}) for status in self._statuses(self._others))
+
+    def _statuses(self, members: Sequence[Member]) -> Iterator[dict[str, Any]]:
+        """Yield the status of each of these servers that answers."""
+        places = self._channel_places(members)
+        servers = [RemoteActor("tcp:" + write_host_port(*one)) for one in places]
         calls = [server.status.remote().future() for server in servers]
         with suppress(TimeoutError):
             for call in as_completed(calls, REPORT_SECONDS_MAX):
                 with suppress(RayError):
-                    yield (call.result() or {}).get("host", {})
+                    if status := call.result():
+                        yield status
 
     def _tables(self) -> HeadTables:
         shared = f"{own_versions()} {self._head_address} {uses_tls()} {ray_token()}"

@@ -157,6 +157,7 @@ class Supervisor:
         members = plan.coordination.members
         # Each server's host:rpc_port: from the coordination file at first, later from the Raft log.
         self._places = {m.server_id: write_host_port(m.host, m.rpc_port) for m in members}
+        self._listed = dict(self._places)  # also has the servers that ADD SERVER has named here
         self._bolt_settings: dict[int, BoltSettings] = {}  # by server id
         self._deaths: dict[tuple[str, int, int, int], int] = {}
         self._pending = 0  # the number of children that are being restarted or stopped
@@ -240,7 +241,7 @@ class Supervisor:
             self._start_siblings(plan)
         self._follow_catalog()
         if self._search:
-            self._neighbours.find(self._all_places())
+            self._find_others(ask_ray=True)
             self._look_at_members()
             self._in_background(self._keep_searching)
         if self._start_check and self._renewals:
@@ -888,14 +889,22 @@ class Supervisor:
                     break
             else:
                 return
-            self._neighbours.find(
-                self._all_places(), ask_ray=self._head is None or not self._head.look()
-            )
+            self._find_others(ask_ray=self._head is None or not self._head.look())
             for plan in self._plan.servers:
                 status = self._status(plan.member.server_id)
                 if status is not None:
                     self._note_members(status)
                     self._report_refusals(plan.member.server_id, status["refused_by"])
+
+    def _find_others(self, *, ask_ray: bool) -> None:
+        """Look for other hosts. A copy must not call the recorded ones (``relocation.py``)."""
+        has_moved = False
+        if self._host is not None:
+            own = self._plan.servers[0].member.server_id
+            self._host.relocation.note_recorded(self._catalog.addresses.get(own, ""))
+            has_moved = self._host.relocation.has_moved
+        places = self._listed if has_moved else self._all_places()
+        self._neighbours.find(places, ask_ray=ask_ray, checks_ports=has_moved)
 
     def _misses_further_servers(self) -> bool:
         found, own = self._neighbours.servers, self._hosts.keys()
@@ -919,7 +928,9 @@ class Supervisor:
                 for server_id, _, address in status["members"]
             } | status["wanted"]
             self._places = {server_id: address for server_id, address in places.items() if address}
+            self._listed |= status["wanted"]
             if self._host is not None:
+                self._host.relocation.note_recorded(status["found_address"])
                 self._host.note_members(self._places)
 
     def _report_refusals(self, server_id: int, refused_by: dict[int, str]) -> None:

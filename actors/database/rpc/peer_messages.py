@@ -18,6 +18,7 @@ identifies its type::
     0xDD health        MessagePack (``health/figures.py``)
     0xDE sightings     MessagePack (``server/rollbacks.py``)
     0xDF parts         MessagePack (``part_notes.py``)
+    0xE0 history       MessagePack (``server/rollbacks.py``)
 
 Like all messages between servers, notes may be lost, duplicated or delayed, so requests are
 retried.
@@ -41,6 +42,7 @@ __all__ = [
     "EmptyEntryWanted",
     "FreshnessAsked",
     "FreshnessTold",
+    "History",
     "ImageChunk",
     "ImageWanted",
     "KindWanted",
@@ -52,13 +54,13 @@ __all__ = [
     "ViewsWanted",
     "decode_note",
     "encode_note",
+    "is_about_directories",
     "is_note",
-    "is_sightings",
 ]
 
 _DIGEST, _WANTED, _CHUNK, _DISK, _ASKED, _ANSWERED, _CONNECTED, _KIND, _MEMORY = range(0xD1, 0xDA)
 _ENTRY, _REPAIR, _VIEWS = 0xDA, 0xDB, 0xDC
-_HEALTH, _SIGHTINGS, _PARTS = range(0xDD, 0xE0)
+_HEALTH, _SIGHTINGS, _PARTS, _HISTORY = range(0xDD, 0xE1)
 _PACKED_DECODERS: dict[int, msgpack.Decoder[Any]] = {
     _REPAIR: msgpack.Decoder(RepairNote),
     _HEALTH: msgpack.Decoder(HealthNote),
@@ -184,6 +186,18 @@ class Sightings(Struct, frozen=True):
     servers: tuple[Sighting, ...]
 
 
+class History(Struct, frozen=True):
+    """What a leader has committed with a majority, for a member that does not follow it.
+
+    ``terms`` has the first index and the term of the last runs of entries, the newest first.
+    """
+
+    leader: Sighting
+    receiver: Sighting
+    commit_index: int
+    terms: tuple[tuple[int, int], ...]
+
+
 Note = (
     DigestFound
     | ImageWanted
@@ -197,6 +211,7 @@ Note = (
     | KindWanted
     | ViewsWanted
     | Sightings
+    | History
     | RepairNote
     | PartNote
     | HealthNote
@@ -212,11 +227,12 @@ class SendNote(Struct, frozen=True):
 
 def is_note(data: bytes) -> bool:
     """Whether a message between servers is a note, and not one of Raft's messages."""
-    return _DIGEST <= data[0] <= _PARTS if data else False
+    return _DIGEST <= data[0] <= _HISTORY if data else False
 
 
-def is_sightings(data: bytes) -> bool:
-    return data[:1] == bytes((_SIGHTINGS,))
+def is_about_directories(data: bytes) -> bool:
+    """Whether this is one of the notes that may come without an envelope, as to a suspect."""
+    return data[0] in (_SIGHTINGS, _HISTORY) if data else False
 
 
 def encode_note(note: Note) -> bytes:
@@ -234,6 +250,8 @@ def encode_note(note: Note) -> bytes:
             return bytes((_HEALTH,)) + msgpack.encode(note)
         case Sightings():
             return bytes((_SIGHTINGS,)) + msgpack.encode(note.servers)
+        case History():
+            return bytes((_HISTORY,)) + msgpack.encode(note)
         case DiskRoom():
             return _DISK_FORM.pack(_DISK, note.free_bytes)
         case MemoryRoom():
@@ -286,6 +304,8 @@ def decode_note(data: bytes) -> Note:
             return ViewsWanted(tuple(_VIEW_FORM.iter_unpack(data[1:])))
         if data[0] == _SIGHTINGS:
             return Sightings(msgpack.decode(data[1:], type=tuple[Sighting, ...]))
+        if data[0] == _HISTORY:
+            return msgpack.decode(data[1:], type=History)
         if data[0] in _PACKED_DECODERS:
             note: Note = _PACKED_DECODERS[data[0]].decode(data[1:])
             return note

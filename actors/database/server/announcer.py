@@ -6,11 +6,11 @@ from collections.abc import Callable
 from typing import Any
 
 from rayft.actors.base.confinement import LOOP, any_thread, confined_to
-from rayft.actors.base.formats import SIGHTINGS
 from rayft.actors.base.logs import log
 from rayft.actors.database.rpc.envelope import EnvelopeSealer
 from rayft.actors.database.rpc.peer_messages import (
     Connected,
+    History,
     Note,
     Sighting,
     Sightings,
@@ -23,7 +23,7 @@ from rayft.actors.database.server.environment import (
     ServerLinks,
 )
 from rayft.actors.database.server.health_monitor import HealthMonitor
-from rayft.actors.database.server.rollbacks import RollbackGuard
+from rayft.actors.database.server.rollbacks import RollbackGuard, committed_terms
 from rayft.actors.raft.core import RaftCore
 from rayft.actors.raft.ready import Role
 
@@ -63,6 +63,8 @@ class Announcer:
         """Announce what the Raft core's last events have changed."""
         core = self._core
         own = self._server_id, self._sender.incarnation
+        if core.leader:
+            self._rollbacks.has_had_leader = True
         if self._tell(self._links.announce, *own, core.term, core.leader, int(core.role)):
             self._log_leader()
             self._tell_connected()
@@ -93,8 +95,18 @@ class Announcer:
         stored[self._server_id] = status.persisted_index
         durable = {server: min(index, status.commit_index) for server, index in stored.items()}
         sightings = self._rollbacks.observe(durable)
-        if self._sender.common_format >= SIGHTINGS:
-            self._tell(self._send_sightings, sightings)
+        self._tell(self._send_sightings, sightings)
+        behind = {peer for peer, index in durable.items() if index < status.commit_index}
+        self._send_history(sightings, behind)
+
+    def _send_history(self, sightings: tuple[Sighting, ...], behind: set[int]) -> None:
+        """Tell the members that are behind what a majority has committed under this leader."""
+        core = self._core
+        *peers, own = sightings
+        if core.log.term_at(core.commit_index) == core.term:
+            for seen in (seen for seen in peers if seen.server_id in behind):
+                history = History(own, seen, core.commit_index, committed_terms(core.log))
+                self._send(seen.server_id, history)
 
     def _send_sightings(self, sightings: tuple[Sighting, ...]) -> None:
         for seen in sightings:

@@ -26,6 +26,7 @@ from rayft.actors.database.readers.fleet import Fleet
 from rayft.actors.database.rpc.codec import decode_requests
 from rayft.actors.database.rpc.envelope import EnvelopeSealer
 from rayft.actors.database.rpc.peer_messages import (
+    History,
     ImageWanted,
     Sightings,
     encode_note,
@@ -65,6 +66,7 @@ from rayft.actors.database.state_machine.state_machine import StateMachine
 from rayft.actors.database.state_machine.without_graph.quarantine import (
     QuarantinedMachine,
 )
+from rayft.actors.database.state_machine.without_graph.waiting import WaitingMachine
 from rayft.actors.database.state_machine.without_graph.witness import WitnessMachine
 from rayft.actors.database.storage.data_directory import rolled_back_text
 from rayft.actors.database.storage.disk_probe import DiskProbe
@@ -103,8 +105,12 @@ class Assembly:
         self.replica = opened.replica
         self.core = opened.core
         self.case = opened.case
+        self._awaits_leader = opened.awaits_leader
         self.is_witness = opened.is_witness
         self.log_damage = opened.log_damage
+        own = self.core.membership.get(settings.server_id)
+        # This server's address in the log at the start, before any leader could correct it.
+        self.found_address = ServerLocation.of(own.address).address if own else ""
         unarchived = unarchived_log(opened.entries, self.replica.archived.index, opened.mark)
         self.sender = self._new_sender()
         self._build_machine(opened)
@@ -290,12 +296,15 @@ class Assembly:
         """Finish setting up the state machine of a witness, or of a server in quarantine."""
         if self.case is not None and isinstance(self.machine, QuarantinedMachine):
             self.machine.quarantine(self.case, self.directory.disk, self.snapshots)
+        elif self.case is not None and isinstance(self.machine, WaitingMachine):
+            timeout_s = self.settings.election_timeout_max_ms / 1000
+            self.machine.wait(self.case.found, self._connected, timeout_s)
         elif isinstance(self.machine, WitnessMachine):
             self.machine.witness(self.directory.disk, self.snapshots)
 
     def _machine_class(self) -> type[StateMachine]:
         if self.case is not None:
-            return QuarantinedMachine
+            return WaitingMachine if self._awaits_leader else QuarantinedMachine
         return WitnessMachine if self.is_witness else StateMachine
 
     def _build_loop(self, unarchived: RaftLog | None) -> None:
@@ -324,7 +333,7 @@ class Assembly:
             dismiss=self._around.dismiss,
             become=self._become,
             on_parts=self.relay.deliver,
-            on_sightings=self.rollbacks.hear,
+            on_evidence=self._hear_evidence,
             on_membership=self._share_machine,
             post=self.fleet.post,
         )
@@ -357,13 +366,29 @@ class Assembly:
         """
         if self.sender.is_stranger(server_id, directory):
             return b""  # it is refused for that reason
-        seen = self.rollbacks.meet(server_id, directory, incarnation, starts)
+        evidence = self.rollbacks.meet(server_id, directory, incarnation, starts)
         self.sender.check_again()
-        if seen is None:
+        if not evidence:
             return b""
-        if self.rollbacks.is_certain(seen, incarnation, starts):
+        if self.rollbacks.is_certain(evidence[-1], incarnation, starts):
             self.mailbox.post(PeerRefused(server_id, rolled_back_text(server_id)))
-        return encode_note(Sightings((seen,)))
+        if self.replica.leading_term:
+            evidence = *evidence, self.rollbacks.own_sighting()
+        return encode_note(Sightings(evidence))
+
+    def _hear_evidence(self, note: Sightings | History) -> None:
+        core = self.core
+        if core.leader:
+            self.rollbacks.has_had_leader = True
+        if isinstance(note, History):
+            self.rollbacks.hear_history(note, core.log, core.leader)
+        else:
+            self.rollbacks.hear(note.servers, core.last_index, core.leader)
+
+    @property
+    def is_in_majority(self) -> bool:
+        """Whether this server is a voter that leads, or has a leader. Any thread may ask."""
+        return bool(self.core.leader) and self.settings.server_id in self.core.membership.voters
 
     def turn(self, run_step: RunStep) -> bool:
         """Run one step of each task queue that has work, handling Raft's events before each step.

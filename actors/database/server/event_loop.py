@@ -27,15 +27,15 @@ from rayft.actors.database.rpc.peer_messages import (
     Connected,
     FreshnessAsked,
     FreshnessTold,
+    History,
     KindWanted,
     Note,
     SendNote,
-    Sighting,
     Sightings,
     decode_note,
     encode_note,
+    is_about_directories,
     is_note,
-    is_sightings,
 )
 from rayft.actors.database.rpc.traffic import Traffic, traffic_of
 from rayft.actors.database.server.administration_server import (
@@ -178,7 +178,7 @@ class RaftServer:
         dismiss: tells a server that it is no member any more.
         become: called when a leader asks this server, before adding it, to be a witness or not.
         on_parts: receives the messages about parts of parallel reads.
-        on_sightings: receives what a peer has seen of the servers' directories.
+        on_evidence: receives what a peer has seen of the servers' directories, or has committed.
         on_membership: is called when the membership has changed.
         post: is called with the newly committed entries, before the core's output has any effect.
     """
@@ -196,7 +196,7 @@ class RaftServer:
         dismiss: Callable[[int], None] = lambda peer: None,
         become: Callable[[bool], None] = lambda witness: None,
         on_parts: Callable[[PartNote], None] = lambda note: None,
-        on_sightings: Callable[[Sequence[Sighting]], None] = lambda sightings: None,
+        on_evidence: Callable[[Sightings | History], None] = lambda note: None,
         on_membership: Callable[[], object] = lambda: None,
         post: Callable[[Sequence[Entry]], None] = lambda entries: None,
     ) -> None:
@@ -204,7 +204,7 @@ class RaftServer:
         self.unarchived = unarchived  # see ``committed_entries.unarchived_log``
         self._become, self._on_parts, self._post = become, on_parts, post
         self._on_membership = on_membership
-        self._on_sightings = on_sightings
+        self._on_evidence = on_evidence
         self._log = log
         self._machine = machine
         self._network = network
@@ -320,7 +320,7 @@ class RaftServer:
 
     def _from_peer(self, data: bytes) -> None:
         sender = self._sender.sender_of(data)
-        if not sender and is_sightings(data):  # see ``Assembly.check_start``
+        if not sender and is_about_directories(data):  # see ``Assembly.check_start``
             self._on_peer_note(sender, data)
             return
         for encoded in self._sender.open(data, self.refused_peers):
@@ -351,8 +351,8 @@ class RaftServer:
             self._on_parts(note)
         elif isinstance(note, HealthNote):
             self._administrator.health.on_note(sender, note, self._now_ms)
-        elif isinstance(note, Sightings):
-            self._on_sightings(note.servers)
+        elif isinstance(note, Sightings | History):
+            self._on_evidence(note)
         elif isinstance(note, Connected):
             self._administrator.connected(sender, note)
         else:
@@ -370,6 +370,8 @@ class RaftServer:
             note = replace(note, term=self.core.term & TERM_MASK)
         if traffic_of(note) is Traffic.BULK:
             self._send_bulk(peer, encode_note(note))
+        elif isinstance(note, History):  # its receiver may refuse this server's envelopes
+            self._network.send(peer, encode_note(note), Traffic.CONTROL)
         else:
             self._network.send(peer, self._sender.seal([encode_note(note)]), Traffic.CONTROL)
 

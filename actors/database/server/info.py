@@ -87,6 +87,7 @@ def server_status(assembly: Assembly, refused_by: Mapping[int, str]) -> dict[str
             (m.server_id, m.role.name, ServerLocation.of(m.address).address)
             for m in status.membership.members
         ],
+        "found_address": assembly.found_address,
         "dropped": status.dropped,
         "health": assembly.machine.health or "ok",
     }

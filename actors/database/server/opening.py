@@ -17,10 +17,13 @@ from rayft.actors.database.server.keeper import ServerKeeper
 from rayft.actors.database.server.rollbacks import RollbackGuard
 from rayft.actors.database.server.server_settings import ServerSettings
 from rayft.actors.database.state_machine.divergence import Divergence
+from rayft.actors.database.state_machine.failed_entry import take_awaits_leader
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.state_machine.without_graph.log_only import LogOnlyReplica
 from rayft.actors.database.state_machine.without_graph.quarantine import (
+    DivergenceRecord,
     resume,
+    with_base,
 )
 from rayft.actors.database.state_machine.without_graph.witness import WitnessReplica
 from rayft.actors.database.storage.damage import DamageError
@@ -69,6 +72,11 @@ class OpenedState:
         )
         self.snapshots = self.keeper.snapshots
         self.case = resume(disk, self.snapshots)
+        # Such a server starts as in quarantine, but its case is not stored, and no file is moved.
+        failure = take_awaits_leader(disk)
+        self.awaits_leader = bool(failure) and self.case is None
+        if self.awaits_leader:
+            self.case = with_base(DivergenceRecord("", failure, 0, ""), self.snapshots)
         newest = self.settings.newest_format
         self.replica = (WitnessReplica if self.is_witness else Replica)(newest, self.keeper)
         try:

@@ -10,36 +10,50 @@ found a shorter log.
 No crash can cause either. A start is durable before a peer hears of it, and a committed entry is
 never truncated. A start that finds entries lost to damage is exempt, since its floor protects them.
 
-A peer only ignores a suspect, and sends it the sighting, because an introduction may be outdated.
-The running server judges that evidence itself, and retires its directory.
+A peer ignores a suspect, which keeps that vote out of all of the peer's majorities. It also sends
+the suspect the sighting. One of two things follows:
+
+* The suspect has had no leader since the rollback. It has then nothing that others lack, and
+  retires its directory, before it can form a majority with servers that know nothing.
+* It has *gone on* with a majority, which may have acknowledged writes. Then it stays, and the
+  histories have forked. A leader sends its ``History`` to the members that do not follow it. One
+  that ignores this leader, or has committed other entries, is in the minority, and retires. So
+  does a suspect that has gone on, once it has no leader but the one that sends the sighting.
 """
 
 from __future__ import annotations
 
 import threading
 import zlib
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from typing import NoReturn
 
 from msgspec import DecodeError, Struct, msgpack
 
 from rayft.actors.base.errors import DiskFailure, RolledBack
 from rayft.actors.base.logs import log
-from rayft.actors.database.rpc.peer_messages import Sighting
+from rayft.actors.database.rpc.peer_messages import History, Sighting
 from rayft.actors.database.storage.data_directory import (
     ROLLED_BACK_FILE,
     STARTS_FILE,
     ServerIdentity,
+    forked_text,
     rolled_back_text,
 )
 from rayft.actors.database.storage.disk import Disk
+from rayft.actors.raft.log import UNKNOWN_TERM, RaftLog
 
-__all__ = ["RollbackGuard", "Start"]
+__all__ = ["RollbackGuard", "Start", "committed_terms"]
 
 # The starts that a directory lists. All of them travel in each introduction.
 STARTS_MAX = 256
 # The peers that are remembered. Ids are never reused, so the least recently met are forgotten.
 SIGHTINGS_MAX = 256
+# The starts of each peer that are remembered, to tell a suspect since when it differs.
+PEER_STARTS_MAX = 32
+# The terms in a ``History``. A member that is further behind is not compared.
+TERMS_MAX = 32
 # Growing indexes are saved at this interval, and a new start of a peer with the next sweep.
 SAVE_SECONDS = 2.0
 
@@ -51,6 +65,7 @@ class _Stored(Struct):
     directory: str  # the file is void in a directory with another id
     starts: list[Start] = []
     sightings: list[Sighting] = []
+    peer_starts: dict[int, Sequence[Start]] = {}
 
 
 def _contradicts(seen: Sighting, incarnation: int, starts: Sequence[Start]) -> bool:
@@ -69,6 +84,35 @@ def _start_id(starts: Sequence[Start], incarnation: int) -> str:
     return next((start_id for number, start_id, _ in starts if number == incarnation), "")
 
 
+def _found_after_rollback(seen: Sighting, starts: Sequence[Start]) -> int | None:
+    """The last index at the first start that is certainly after the rollback in ``seen``."""
+    is_shared = _start_id(starts, seen.incarnation) == seen.start_id
+    first = seen.incarnation + 1 if is_shared else seen.incarnation
+    found = [index for number, _, index in starts if number >= first]
+    return next(iter(found or [index for _, _, index in starts[-1:]]), None)
+
+
+def committed_terms(raft_log: RaftLog) -> tuple[tuple[int, int], ...]:
+    """The ``terms`` of a leader's ``History``."""
+    terms: list[tuple[int, int]] = []
+    last = raft_log.commit_index
+    while last >= max(raft_log.base_index, 1) and len(terms) < TERMS_MAX:
+        term = raft_log.term_at(last)
+        last = raft_log.find_conflict_by_term(last, term - 1).index
+        terms.append((max(last + 1, raft_log.base_index), term))
+    return tuple(terms)
+
+
+def _has_other_commits(raft_log: RaftLog, history: History) -> bool:
+    """Whether a log and a leader have committed different entries, which Raft alone never does."""
+    index = min(raft_log.commit_index, history.commit_index)
+    theirs = next((term for first, term in history.terms if first <= index), None)
+    if theirs is None:
+        return False
+    own = raft_log.term_at(index)
+    return raft_log.base_term < theirs if own == UNKNOWN_TERM else own != theirs
+
+
 class RollbackGuard:
     """One server's starts and its sightings of others. Any thread may call its methods."""
 
@@ -80,7 +124,10 @@ class RollbackGuard:
         self._sightings = {seen.server_id: seen for seen in stored.sightings}
         self._saved = dict(self._sightings)
         self._save_at = 0.0
-        self._peer_starts: dict[int, Sequence[Start]] = {}
+        self._peer_starts = dict(stored.peer_starts)
+        self.has_had_leader = False  # in this process; the server loop sets it
+        # The incarnation and start id of each ignored peer, unless that start is a past one.
+        self._ignored: dict[int, tuple[int, str]] = {}
         self._suspects: dict[int, int] = {}  # the incarnation that was refused last, by server id
         self._lock = threading.Lock()
         self._writing = threading.Lock()
@@ -94,19 +141,21 @@ class RollbackGuard:
 
     def meet(
         self, server_id: int, directory: str, incarnation: int, starts: Sequence[Start]
-    ) -> Sighting | None:
-        """Record a peer's introduction, or return the sighting that contradicts it."""
+    ) -> tuple[Sighting, ...]:
+        """Record a peer's introduction, or return the sightings that contradict it."""
         with self._lock:
             seen = self._sightings.get(server_id)
             if seen is None or seen.directory != directory:
                 seen = Sighting(server_id, directory, 0, "", 0)
+                self._peer_starts.pop(server_id, None)
             if _contradicts(seen, incarnation, starts):
                 if incarnation >= seen.incarnation:
                     self._suspects[server_id] = incarnation
-                return seen
-            self._peer_starts[server_id] = starts
+                return self._ignore(seen, incarnation, starts)
+            self._peer_starts[server_id] = starts[-PEER_STARTS_MAX:]
             if incarnation > seen.incarnation:
                 self._suspects.pop(server_id, None)
+                self._ignored.pop(server_id, None)
                 self._sightings.pop(server_id, None)
                 start_id = _start_id(starts, incarnation)
                 self._sightings[server_id] = seen._replace(
@@ -116,7 +165,19 @@ class RollbackGuard:
             for oldest in list(self._sightings)[:-SIGHTINGS_MAX]:
                 del self._sightings[oldest]
                 self._peer_starts.pop(oldest, None)
-            return None
+            return ()
+
+    def _ignore(
+        self, seen: Sighting, incarnation: int, starts: Sequence[Start]
+    ) -> tuple[Sighting, ...]:
+        """Return the evidence against a peer: the first start that it has lost, and ``seen``."""
+        known = self._peer_starts.get(seen.server_id, ())
+        start_id = _start_id(starts, incarnation)
+        if incarnation >= seen.incarnation or start_id != _start_id(known, incarnation):
+            self._ignored[seen.server_id] = incarnation, start_id
+        earlier = (Sighting(seen.server_id, seen.directory, *start[:2], 0) for start in known)
+        lost = [one for one in earlier if _contradicts(one, incarnation, starts)]
+        return *lost[:1], seen
 
     def is_certain(self, seen: Sighting, incarnation: int, starts: Sequence[Start]) -> bool:
         """Whether an introduction that contradicts a sighting cannot just be an outdated one."""
@@ -137,22 +198,77 @@ class RollbackGuard:
             for peer in peers:
                 self._raise(self._sightings[peer]._replace(stored_index=durable[peer]))
             sightings = [self._sightings[peer] for peer in peers]
-        own = self._identity
-        start = own.incarnation, _start_id(self.starts, own.incarnation)
-        return (*sightings, Sighting(own.server_id, own.directory, *start, durable[own.server_id]))
+        return *sightings, self.own_sighting(durable[self._identity.server_id])
 
-    def hear(self, sightings: Iterable[Sighting]) -> None:
-        """Take a peer's sightings. Raises ``RolledBack`` if one contradicts this directory."""
+    def own_sighting(self, stored_index: int = 0) -> Sighting:
         own = self._identity
-        for seen in sightings:
-            is_own = (seen.server_id, seen.directory) == (own.server_id, own.directory)
-            if is_own and _contradicts(seen, own.incarnation, self.starts):
-                log.error("the directory was rolled back", seen=seen, start=self.starts[-1:])
-                text = rolled_back_text(own.server_id)
-                self._disk.replace(ROLLED_BACK_FILE, f"{text}\n".encode())
-                raise RolledBack(text)
-            with self._lock:
+        start_id = _start_id(self.starts, own.incarnation)
+        return Sighting(own.server_id, own.directory, own.incarnation, start_id, stored_index)
+
+    def hear(self, sightings: Sequence[Sighting], last_index: int, leader: int) -> None:
+        """Take a peer's sightings, given the end of this server's log, and its leader or 0.
+
+        Raises ``RolledBack`` if one contradicts this directory, unless the server has gone on. A
+        leader ends its sightings with its own, and speaks for a majority.
+        """
+        own = self._identity
+        with self._lock:
+            for seen in sightings:
+                self._pardon(seen)
                 self._raise(seen)
+        against = [
+            seen
+            for seen in sightings
+            if (seen.server_id, seen.directory) == (own.server_id, own.directory)
+            and _contradicts(seen, own.incarnation, self.starts)
+        ]
+        if not against:
+            return
+        found = {_found_after_rollback(seen, self.starts) for seen in against}
+        has_gone_on = self.has_had_leader or found - {None, last_index}
+        speaker = sightings[-1].server_id
+        is_outvoted = speaker != own.server_id and leader in (0, speaker)
+        if has_gone_on and not is_outvoted:
+            log.warning("a peer has seen another state of this directory", seen=against)
+            return
+        log.error("the directory was rolled back", seen=against, start=self.starts[-1:])
+        self._retire(rolled_back_text(own.server_id))
+
+    def hear_history(self, history: History, raft_log: RaftLog, leader: int) -> None:
+        """Raise ``RolledBack`` if a working majority has another history than this server.
+
+        ``leader`` is the one that this server follows or is, or 0.
+        """
+        sender = history.leader
+        if history.receiver._replace(stored_index=0) != self.own_sighting():
+            return
+        if self._ignored.get(sender.server_id) == (sender.incarnation, sender.start_id):
+            has_forked = not leader
+        else:
+            is_admitted = self.admits(sender.server_id, sender.directory, sender.incarnation)
+            has_no_other = leader in (0, sender.server_id)
+            has_forked = is_admitted and has_no_other and _has_other_commits(raft_log, history)
+        if has_forked:
+            log.error("the majority has another history", history=history)
+            self._retire(forked_text(self._identity.server_id))
+
+    def _retire(self, text: str) -> NoReturn:
+        self._disk.replace(ROLLED_BACK_FILE, f"{text}\n".encode())
+        raise RolledBack(text)
+
+    def _pardon(self, seen: Sighting) -> None:
+        """Admit a suspect again, if the leader says that it has stored all that it had lost."""
+        known = self._sightings.get(seen.server_id)
+        if (
+            known
+            and self._ignored.get(seen.server_id) == (seen.incarnation, seen.start_id)
+            and seen.directory == known.directory
+            and seen.incarnation >= known.incarnation
+            and seen.stored_index >= max(known.stored_index, 1)
+        ):
+            self._sightings[seen.server_id] = seen
+            del self._ignored[seen.server_id]
+            self._suspects.pop(seen.server_id, None)
 
     def _raise(self, seen: Sighting) -> None:
         """Raise the index of a sighting, if ``seen`` is of the same start."""
@@ -182,7 +298,10 @@ class RollbackGuard:
         with self._writing:
             with self._lock:
                 sightings = dict(self._sightings)
-            stored = _Stored(self._identity.directory, list(self.starts), list(sightings.values()))
+                peer_starts = dict(self._peer_starts)
+            stored = _Stored(
+                self._identity.directory, list(self.starts), list(sightings.values()), peer_starts
+            )
             data = msgpack.encode(stored)
             self._disk.replace(STARTS_FILE, _checksum(data) + data)
             self._saved = sightings

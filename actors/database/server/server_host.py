@@ -17,7 +17,11 @@ from rayft.actors.database.server.keeper import ServerKeeper
 from rayft.actors.database.server.mailbox import Mailbox
 from rayft.actors.database.server.server_settings import ServerSettings
 from rayft.actors.database.state_machine.divergence import Divergence
-from rayft.actors.database.state_machine.failed_entry import note_failed_index, read_failed_index
+from rayft.actors.database.state_machine.failed_entry import (
+    note_awaits_leader,
+    note_failed_index,
+    read_failed_index,
+)
 from rayft.actors.raft.core import RaftCore
 from rayft.actors.raft.round_trip import QuorumRoundTrip
 
@@ -86,8 +90,10 @@ class ServerHost:
     def diverged(self, divergence: Divergence) -> None:
         self._keeper.open_case(divergence)
 
-    def entry_failed(self, index: int) -> None:
+    def entry_failed(self, index: int, awaits_leader: str) -> None:
         note_failed_index(self._directory.disk, index)
+        if awaits_leader:
+            note_awaits_leader(self._directory.disk, awaits_leader)
 
     def send_image(self, peer: int, wanted: ImageWanted) -> None:
         self._send_image(peer, wanted)

@@ -38,7 +38,13 @@ from rayft.actors.base.errors import (
     RolledBack,
     ServerRemoved,
 )
-from rayft.actors.base.formats import OLDEST_PEER, installed_version, outdated_text, skipped_text
+from rayft.actors.base.formats import (
+    FORKS,
+    OLDEST_PEER,
+    installed_version,
+    outdated_text,
+    skipped_text,
+)
 from rayft.actors.base.host_report import APPLIED_INDEX, BUILDING_INDEX, START_PROBLEM, host_items
 from rayft.actors.base.installation import installation
 from rayft.actors.base.logs import configure_logs, event_file, log
@@ -122,6 +128,8 @@ class ServerProcess:
         self._removal = ""
         # The servers that were refused as removed, but may yet be added.
         self._turned_away: dict[int, Introduction] = {}
+        # The servers that seem rolled back, and whether each has been sent the evidence.
+        self._suspects: dict[int, tuple[Introduction, bool]] = {}
         self._refused_by: dict[int, str] = {}
         self._restart_wanted = threading.Event()
         self._host_report: dict[str, str] = {}
@@ -344,6 +352,11 @@ class ServerProcess:
             return
         if server_id == self._settings.server_id:
             return
+        is_foreign = sender.cluster_id and newcomer.cluster_id not in ("", sender.cluster_id)
+        if is_foreign:  # first, since other refusals would end a server of that cluster
+            objection = sender.objection(server_id, 0, cluster_id=newcomer.cluster_id)
+            self._refuse(newcomer, FOREIGN, objection)
+            return
         if self._assembly.server.was_removed(server_id) and self._is_retired(server_id):
             self._turned_away[server_id] = newcomer
             self._transport.refuse(newcomer, REMOVED, _left_text(server_id))
@@ -364,9 +377,14 @@ class ServerProcess:
         if evidence := self._assembly.check_start(
             server_id, directory, incarnation, newcomer.starts
         ):
-            with suppress(RayError):
-                newcomer.handle.deliver.remote(evidence)
+            # A server of release 0.10.0 retires on one peer's word, so it is told by majorities.
+            is_told = newcomer.format >= FORKS or self._assembly.is_in_majority
+            self._suspects[server_id] = newcomer, is_told
+            if is_told:
+                with suppress(RayError):
+                    newcomer.handle.deliver.remote(evidence)
             return
+        self._suspects.pop(server_id, None)
         objection = sender.objection(server_id, incarnation, directory, newcomer.cluster_id)
         if not objection:
             if self._transport.meet(newcomer):
@@ -385,8 +403,15 @@ class ServerProcess:
                 self._mailbox.post(met)
         elif sender.is_stranger(server_id, directory):
             self._refuse(newcomer, LOST, lost_directory_text(server_id))
-        elif newcomer.cluster_id not in ("", sender.cluster_id):
-            self._refuse(newcomer, FOREIGN, objection)
+
+    def _review_suspects(self) -> None:
+        """Meet the suspects again that are pardoned, or that can be told now."""
+        assembly = self._assembly
+        for suspect, is_told in list(self._suspects.values()):
+            start = suspect.server_id, suspect.directory, suspect.incarnation
+            if assembly.rollbacks.admits(*start) or (not is_told and assembly.is_in_majority):
+                self._suspects.pop(suspect.server_id, None)
+                self._meet_server(suspect)
 
     def _is_only_in_further_groups(self, host: int) -> bool:
         catalog = self._catalog_file.catalog
@@ -400,6 +425,10 @@ class ServerProcess:
     def refused(self, by: int, kind: str, reason: str) -> None:
         """Handle this server's rejection by server ``by``. ``transport.py`` defines ``kind``."""
         if self._incarnation == 0 or self._stopping.is_set():
+            return
+        if kind != FOREIGN and self._assembly.is_in_majority and by != self._assembly.core.leader:
+            # The majority takes this server, and only its leader speaks for it.
+            log.warning("a refusal is ignored", by=by, kind=kind, reason=reason)
             return
         is_outside = self._catalog_file.catalog.version and not self._assembly.sender.cluster_id
         # Ignore the refusal if this server never was a member. It only looks removed because a
@@ -492,6 +521,7 @@ class ServerProcess:
         while not self._stopping.wait(_seconds_to_sweep()):
             self._assembly.sweep()
             self._channels.sweep()
+            self._review_suspects()
             self._secrets = self._secrets_watch.report(time.time())
             if self._index_builds.is_starting:
                 self._progress_items()

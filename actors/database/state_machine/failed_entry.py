@@ -8,6 +8,8 @@ remedies in order:
 2. If another server leads, it takes that server's state (``without_graph/quarantine.py``). The
    leader that executed the entry does not apply it, and so may have got past it. A follower whose
    graph refuses what the leader has executed begins with this step, because it has diverged.
+   A server replays its log before it has met anybody, so it may have no leader yet. It then notes
+   the failure in the file ``awaits-leader``, and restarts to wait (``without_graph/waiting.py``).
 3. Otherwise it stops until an operator starts it again, and keeps its files. So at least one
    directory remains that a corrected version can open, or ``rayft recover --before-entry``.
 """
@@ -28,14 +30,17 @@ __all__ = [
     "databases_of",
     "failure_text",
     "final_failure",
+    "note_awaits_leader",
     "note_failed_index",
     "read_failed_index",
+    "take_awaits_leader",
 ]
 
 # These errors say nothing about the entry: they are due to the host, or have remedies of their own.
 OTHER_CAUSES = (RayftError, DamageError, OSError, MemoryError)
 
 _FILE = "failed-entry"
+_AWAITS_FILE = "awaits-leader"
 _CAUSE_CHARS_MAX = 300
 
 
@@ -49,6 +54,21 @@ def read_failed_index(disk: Disk) -> int:
         return int(disk.read(_FILE))
     except (FileNotFoundError, ValueError):
         return 0
+
+
+def note_awaits_leader(disk: Disk, text: str) -> None:
+    """Have the next start wait for a leader. ``text`` describes the failed entry."""
+    disk.replace(_AWAITS_FILE, text.encode(errors="replace"))
+
+
+def take_awaits_leader(disk: Disk) -> str:
+    """The text of ``note_awaits_leader``, or "". Only one start gets it; the next tries again."""
+    try:
+        text = disk.read(_AWAITS_FILE).decode(errors="replace")
+    except FileNotFoundError:
+        return ""
+    disk.remove(_AWAITS_FILE)
+    return text
 
 
 def databases_of(command: log_commands.Command) -> tuple[int, ...]:

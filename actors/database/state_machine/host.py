@@ -58,8 +58,11 @@ class Host(Protocol):
     def diverged(self, divergence: Divergence) -> None:
         """Record that this server's graph has diverged. The caller then raises ``Diverged``."""
 
-    def entry_failed(self, index: int) -> None:
-        """Record the ``failed_index`` of the next process. The caller then ends this one."""
+    def entry_failed(self, index: int, awaits_leader: str) -> None:
+        """Record the ``failed_index`` of the next process. The caller then ends this one.
+
+        Unless ``awaits_leader`` is empty, it describes the failure, and that process only waits.
+        """
 
     def send_image(self, peer: int, wanted: ImageWanted) -> None:
         """Send a piece of a snapshot to a witness, or to a server in quarantine."""

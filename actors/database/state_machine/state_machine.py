@@ -522,12 +522,13 @@ class StateMachine:
         text = failure_text(first, last, self.replica.failed_databases(), error)
         is_repeated = last <= self.host.failed_index
         is_refused = isinstance(error, GraphError) and not isinstance(error, CorruptionError)
-        follows = self.replica.soft_state.leader not in (0, self.host.server_id)
-        if follows and (is_repeated or is_refused):
+        leader = self.replica.soft_state.leader
+        without_state = {0, self.host.server_id, *self.host.witnesses()}
+        if leader not in without_state and (is_repeated or is_refused):
             self._give_up(Divergence(last, last, text))
-        if is_repeated:
+        if is_repeated and not set(self.host.voters()) - without_state:
             raise final_failure(text, last) from error
-        self.host.entry_failed(last)
+        self.host.entry_failed(last, awaits_leader=text if is_repeated else "")
         raise EntryFailed(text) from error
 
     def _give_up(self, divergence: Divergence) -> NoReturn:

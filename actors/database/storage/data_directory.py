@@ -56,6 +56,7 @@ __all__ = [
     "ServerIdentity",
     "check_in_place",
     "check_not_rolled_back",
+    "forked_text",
     "lock_holder",
     "removed_text",
     "rolled_back_text",
@@ -303,17 +304,40 @@ def rolled_back_text(server_id: int) -> str:
     return (
         f"The data directory of server {server_id} is older than other servers have seen it: it "
         "was restored from a snapshot or a copy, or its disk has lost synced writes. It must not "
-        "take part again, because its vote could undo acknowledged writes. Choose an id N that was "
-        "never used, start the server on an empty directory with rayft --server_id N --join, and "
-        f"run REPLACE SERVER {server_id} BY N AT 'host:rpc_port'. If no majority is left, run "
-        "rayft recover on the newest directory."
+        "take part again, because its vote could undo acknowledged writes. "
+        f"{_replacement_text(server_id)} If no majority is left, run rayft recover on the newest "
+        "directory."
+    )
+
+
+def forked_text(server_id: int) -> str:
+    """The error and remedy for a server whose history the majority has left."""
+    return (
+        f"The other servers have gone on from an earlier state than server {server_id} has seen, "
+        "as after a restore from disk snapshots. They are the majority, so this server steps "
+        "aside. Its directory is kept, and may have writes that they lack: to read those, run "
+        f"rayft recover on a copy of it. {_replacement_text(server_id)}"
+    )
+
+
+def _replacement_text(server_id: int) -> str:
+    return (
+        "Choose an id N that was never used, start the server on an empty directory with rayft "
+        f"--server_id N --join, and run REPLACE SERVER {server_id} BY N AT 'host:rpc_port'."
     )
 
 
 def check_not_rolled_back(path: Path, server_id: int) -> None:
-    """Raise ``RolledBack`` if a directory was retired for that reason."""
-    if os.path.exists(path / ROLLED_BACK_FILE):
-        raise RolledBack(f"{path}: {rolled_back_text(server_id)}")
+    """Raise ``RolledBack`` if a directory was retired for a rollback or a fork."""
+    if not os.path.exists(path / ROLLED_BACK_FILE):
+        return
+    with suppress(OSError, ValueError):
+        if (path / ROLLED_BACK_FILE).read_text("utf-8").strip() == forked_text(server_id):
+            raise RolledBack(f"{path}: {forked_text(server_id)}")
+    raise RolledBack(
+        f"{path}: {rolled_back_text(server_id)} Release 0.10.0 also retired servers that were "
+        "working; for those, see 'Disk snapshots' in the manual."
+    )
 
 
 def _unusable(path: Path, error: OSError) -> DirectoryRefused:

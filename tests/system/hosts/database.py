@@ -68,7 +68,7 @@ class HostedDatabase:
     ) -> None:
         self.rig = rig
         self._hosts = rig.hosts[:members]
-        self._environment = list(_TLS) if tls else []
+        self.environment = list(_TLS) if tls else []
         self.commands: dict[int, Command] = {}
         listed = [[host.number, host.address, RPC_PORT] for host in self._hosts]
         constants = {**json.loads((ROOT / "raft.json").read_text()), **raft}
@@ -103,7 +103,7 @@ class HostedDatabase:
         """What a host does at the end of its start. ``server``: if not that of its number."""
         self.commands[host.number] = host.start(
             "env",
-            *self._environment,
+            *self.environment,
             "sh",
             "-c",
             _SERVICE,

@@ -132,7 +132,7 @@ class OneMachine:
 
     witnesses = voters
 
-    def entry_failed(self, index: int) -> None:
+    def entry_failed(self, index: int, awaits_leader: str) -> None:
         self.failed_index = index
 
     def post_applied(self, *news: Any) -> None:

@@ -39,7 +39,14 @@ from rayft.actors.database.storage.snapshots import SnapshotStore, mark_of
 from rayft.actors.raft.membership import Membership
 from rayft.actors.raft.messages import Entry
 
-__all__ = ["DivergenceRecord", "QuarantinedMachine", "is_open_case", "open_case", "resume"]
+__all__ = [
+    "DivergenceRecord",
+    "QuarantinedMachine",
+    "is_open_case",
+    "open_case",
+    "resume",
+    "with_base",
+]
 
 CASES_MAX = 3
 FORMAT_VERSION = 1
@@ -91,7 +98,7 @@ def resume(disk: Disk, snapshots: SnapshotStore) -> DivergenceRecord | None:
     case = cases[-1]
     if not case.aside:
         if case.base_index < 0:
-            case = _with_base(case, snapshots)
+            case = with_base(case, snapshots)
             _write(disk, [*cases[:-1], case])
         snapshots.set_aside(case.folder)
         case = replace(case, aside=True)
@@ -111,7 +118,8 @@ def is_open_case(disk: Disk) -> bool:
     return bool(cases) and not cases[-1].closed
 
 
-def _with_base(case: DivergenceRecord, snapshots: SnapshotStore) -> DivergenceRecord:
+def with_base(case: DivergenceRecord, snapshots: SnapshotStore) -> DivergenceRecord:
+    """Add to a case the snapshot at which the log begins."""
     name = snapshots.newest()
     if name is None:
         return replace(case, base_index=0)

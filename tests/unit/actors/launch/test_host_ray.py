@@ -44,6 +44,7 @@ def heads(monkeypatch: pytest.MonkeyPatch) -> dict[int, HeadAnswer | NoHead]:
     """The answers of the hosts that run, by server id. Nothing uses the network."""
     answers: dict[int, HeadAnswer | NoHead] = {}
     monkeypatch.setattr(ray_node, "_own_addresses", {})
+    monkeypatch.setattr(HostRay, "_statuses", lambda self, members: iter(()))
     monkeypatch.setattr(host_ray, "is_listening", lambda host, _: int(host[-1]) in answers)
     monkeypatch.setattr(
         host_ray, "probe_head", lambda host, _: answers.get(int(host[-1]), NoHead.SILENT)

@@ -31,6 +31,17 @@ def add_bug(monkeypatch, error=AssertionError, write_sets_min=1):
     monkeypatch.setattr(replica, "apply_logged", faulty)
 
 
+def with_bug(run):
+    """Give the bug to one server alone."""
+
+    def faulty():
+        with pytest.MonkeyPatch.context() as patch:
+            add_bug(patch)
+            return run()
+
+    return faulty
+
+
 def new_cluster(size=3, **options):
     cluster = LittleCluster(size, **options)
     cluster.ask(ChangeDatabases, change=encode_change(CreateDatabase("shop")))
@@ -78,6 +89,29 @@ def test_followers_take_the_state_of_the_leader_that_executed_the_entry(monkeypa
         server.start()
     assert supervise(cluster) == []
     assert node_counts(cluster) == [2, 2, 2]
+    assert cluster.write("CREATE ()").status is Status.DONE
+
+
+@pytest.mark.parametrize("failing", [[3], [2, 3]])
+@pytest.mark.parametrize("leader_returns_after", [0, 2])
+def test_followers_that_replay_before_they_meet_a_leader_take_its_state(
+    failing, leader_returns_after
+):
+    cluster = new_cluster()
+    poison_and_stop(cluster)
+    healthy = [one for one in cluster.servers.values() if one.id not in failing]
+    for server in map(cluster.servers.get, failing):
+        server.run = with_bug(server.run)
+    for _ in range(4 + leader_returns_after):
+        for server in map(cluster.servers.get, failing):
+            assert not has_ended(server)
+            if not server.alive:
+                server.start()
+        cluster.pass_time(6 if leader_returns_after else 0)
+    for server in healthy:
+        server.start()
+    assert supervise(cluster) == []
+    assert node_counts(cluster) == [3, 3, 3]
     assert cluster.write("CREATE ()").status is Status.DONE
 
 

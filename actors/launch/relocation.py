@@ -1,0 +1,100 @@
+"""Keeps a directory that starts at a new address away from the cluster that it was copied from.
+
+A copy of a directory cannot be told from the directory itself. If it called the addresses in its
+log, the servers there would take it for a newer start of the original, and drop the original. So a
+directory that has *moved* calls only the hosts of its coordination file, from then on. A server
+that has really moved loses nothing by that: the others learn its address from the log, and call it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from rayft.actors.base.addresses import join_host_port, parse_address, write_host_port
+from rayft.actors.base.config import Member
+from rayft.actors.base.errors import DirectoryRefused, RayftError
+from rayft.actors.database.storage.data_directory import DataDirectory
+from rayft.actors.launch import ray_node
+from rayft.actors.launch.hint_files import known_members, read_hints, write_hints
+
+__all__ = ["Relocation"]
+
+Status = Mapping[str, Any]
+
+
+class Relocation:
+    """Whether the data directory of the server ``own`` has ever had another address."""
+
+    def __init__(self, directory: Path, own: Member) -> None:
+        self._directory = directory
+        self._own = own
+        self._file = directory.with_suffix(".moved")
+        is_used = DataDirectory.holds_identity(directory)  # else the hints are another directory's
+        self.has_moved = is_used and bool(read_hints(self._file))
+        hinted = {one.server_id: _address(one) for one in known_members(directory) if is_used}
+        self._hinted = hinted.get(own.server_id, "")
+        self.note_recorded(self._hinted)
+
+    def note_recorded(self, address: str) -> None:
+        """Take an address that the cluster has recorded for this server; "" stands for none."""
+        if address and not self.has_moved and not _is_same_place(address, _address(self._own)):
+            self.has_moved = True
+            write_hints(self._file, {"from": address})
+
+    def check_not_beside_original(
+        self,
+        cluster_id: str,
+        others: Sequence[Member],
+        ask: Callable[[Sequence[Member]], Iterable[Status]],
+    ) -> None:
+        """Raise ``DirectoryRefused`` if the original runs, and ``others`` has one of its peers.
+
+        ``ask`` returns the status of the servers that answer on some hosts.
+        """
+        own = self._own
+        if self._hinted == _address(own):
+            return
+        recorded = {self._hinted} if self._hinted else _addresses(ask(others), own.server_id)
+        for address in recorded:
+            if _is_same_place(address, _address(own)):
+                continue
+            for status in ask([Member(own.server_id, *parse_address(address))]):
+                if (status["server_id"], status["cluster_id"]) != (own.server_id, cluster_id):
+                    continue
+                for other in others:
+                    peers = _addresses([status], other.server_id)
+                    if any(_is_same_place(peer, _address(other)) for peer in peers):
+                        raise DirectoryRefused(self._copy_text(address, other))
+
+    def _copy_text(self, original: str, listed: Member) -> str:
+        return (
+            f"{self._directory} is a copy of server {self._own.server_id}, which runs at "
+            f"{original}, and the coordination file names {_address(listed)} of that cluster. "
+            "Nothing was started. To move the server, stop it there, and copy its directory again. "
+            "To start a separate cluster, run rayft recover on the copy, and list only this host."
+        )
+
+
+def _address(member: Member) -> str:
+    return write_host_port(member.host, member.rpc_port)
+
+
+def _addresses(statuses: Iterable[Status], server_id: int) -> set[str]:
+    """The addresses that some servers have recorded for a member."""
+    members = (member for status in statuses for member in status["members"])
+    return {address for member_id, _, address in members if member_id == server_id and address}
+
+
+def _is_same_place(first: str, second: str) -> bool:
+    """Whether two addresses are equal, or have equal ports and names of the same host."""
+    first_host, first_port = parse_address(first)
+    second_host, second_port = parse_address(second)
+    if join_host_port(first_host, first_port) == join_host_port(second_host, second_port):
+        return True
+    try:
+        is_same_host = ray_node.address_of(first_host) == ray_node.address_of(second_host)
+    except RayftError:  # a name is unknown
+        return False
+    return is_same_host and first_port == second_port

@@ -1,0 +1,62 @@
+"""A directory at a new address is kept away from the cluster of its original."""
+
+import pytest
+
+from rayft.actors.base.config import Member
+from rayft.actors.base.errors import DirectoryRefused
+from rayft.actors.database.storage.data_directory import DataDirectory
+from rayft.actors.launch.hint_files import remember_members
+from rayft.actors.launch.relocation import Relocation
+
+ORIGINALS = {number: f"10.0.0.{number}:7001" for number in (1, 2, 3)}
+COPY = Member(1, "10.0.1.1", 7001)
+
+
+@pytest.fixture
+def directory(tmp_path):
+    DataDirectory.open(tmp_path / "server_1", 1, durable=False).close()
+    return tmp_path / "server_1"
+
+
+@pytest.mark.parametrize(
+    ("own", "has_moved"),
+    [(Member(1, "10.0.0.1", 7001), False), (Member(1, "10.0.0.1", 7002), True), (COPY, True)],
+)
+def test_a_move_is_remembered_after_the_log_has_the_new_address(directory, own, has_moved):
+    relocation = Relocation(directory, own)
+    relocation.note_recorded("")
+    assert not relocation.has_moved
+    relocation.note_recorded(ORIGINALS[1])
+    remember_members(directory, {1: f"{own.host}:{own.rpc_port}"})
+    assert Relocation(directory, own).has_moved == has_moved
+
+
+@pytest.mark.parametrize("has_hints", [False, True])
+@pytest.mark.parametrize(
+    ("listed", "running", "cluster_id", "is_refused"),
+    [
+        ("10.0.0.2", {1, 2}, "ours", True),
+        ("10.0.0.2", {2}, "ours", False),  # a move
+        ("10.0.1.2", {1, 2}, "ours", False),  # the file lists only copies
+        ("10.0.0.2", {1, 2}, "recovered", False),
+    ],
+)
+def test_a_copy_does_not_start_among_the_originals(
+    directory, has_hints, listed, running, cluster_id, is_refused
+):
+    def ask(members):
+        rows = [(number, "VOTER", address) for number, address in ORIGINALS.items()]
+        answering = (one for one in members if one.server_id in running)
+        return [
+            {"server_id": m.server_id, "cluster_id": "ours", "members": rows} for m in answering
+        ]
+
+    if has_hints:
+        remember_members(directory, ORIGINALS)
+    relocation = Relocation(directory, COPY)
+    others = [Member(2, listed, 7001)]
+    if is_refused:
+        with pytest.raises(DirectoryRefused, match=r"copy of server 1, which runs at 10\.0\.0\.1"):
+            relocation.check_not_beside_original(cluster_id, others, ask)
+    else:
+        relocation.check_not_beside_original(cluster_id, others, ask)
