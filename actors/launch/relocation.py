@@ -22,6 +22,7 @@ from rayft.actors.launch.hint_files import known_members, read_hints, write_hint
 __all__ = ["Relocation"]
 
 Status = Mapping[str, Any]
+Ask = Callable[[Sequence[Member]], Iterable[Status]]
 
 
 class Relocation:
@@ -47,7 +48,7 @@ class Relocation:
         self,
         cluster_id: str,
         others: Sequence[Member],
-        ask: Callable[[Sequence[Member]], Iterable[Status]],
+        ask: Ask,
     ) -> None:
         """Raise ``DirectoryRefused`` if the original runs, and ``others`` has one of its peers.
 
@@ -56,22 +57,29 @@ class Relocation:
         own = self._own
         if self._hinted == _address(own):
             return
-        recorded = {self._hinted} if self._hinted else _addresses(ask(others), own.server_id)
-        for address in recorded:
-            if _is_same_place(address, _address(own)):
+        for status in ask(others):
+            recorded = _address_in(status, own.server_id)
+            if status["cluster_id"] != cluster_id or not recorded:
                 continue
-            for status in ask([Member(own.server_id, *parse_address(address))]):
-                if (status["server_id"], status["cluster_id"]) != (own.server_id, cluster_id):
-                    continue
-                for other in others:
-                    peers = _addresses([status], other.server_id)
-                    if any(_is_same_place(peer, _address(other)) for peer in peers):
-                        raise DirectoryRefused(self._copy_text(address, other))
+            if _is_same_place(recorded, _address(own)):
+                continue
+            if own.server_id in status.get("connected", ()):
+                raise DirectoryRefused(self._copy_text(recorded, status["server_id"]))
+            # Release 0.10.0 does not say whom it reaches, so the original itself is asked.
+            if "connected" not in status:
+                self._ask_original(recorded, status, ask)
 
-    def _copy_text(self, original: str, listed: Member) -> str:
+    def _ask_original(self, address: str, peer: Status, ask: Ask) -> None:
+        """Raise ``DirectoryRefused`` if a server at ``address`` shares a cluster with ``peer``."""
+        own = self._own.server_id
+        for status in ask([Member(own, *parse_address(address))]):
+            if (status["server_id"], status["cluster_id"]) == (own, peer["cluster_id"]):
+                raise DirectoryRefused(self._copy_text(address, peer["server_id"]))
+
+    def _copy_text(self, original: str, listed: int) -> str:
         return (
             f"{self._directory} is a copy of server {self._own.server_id}, which runs at "
-            f"{original}, and the coordination file names {_address(listed)} of that cluster. "
+            f"{original}, and the coordination file names server {listed} of that cluster. "
             "Nothing was started. To move the server, stop it there, and copy its directory again. "
             "To start a separate cluster, run rayft recover on the copy, and list only this host."
         )
@@ -81,10 +89,9 @@ def _address(member: Member) -> str:
     return write_host_port(member.host, member.rpc_port)
 
 
-def _addresses(statuses: Iterable[Status], server_id: int) -> set[str]:
-    """The addresses that some servers have recorded for a member."""
-    members = (member for status in statuses for member in status["members"])
-    return {address for member_id, _, address in members if member_id == server_id and address}
+def _address_in(status: Status, server_id: int) -> str:
+    """The address that a server has recorded for a member, or ""."""
+    return next((address for one, _, address in status["members"] if one == server_id), "")
 
 
 def _is_same_place(first: str, second: str) -> bool:

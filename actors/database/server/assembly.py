@@ -239,13 +239,14 @@ class Assembly:
 
     def _new_upkeep(self, thread: MachineThread) -> Upkeep:
         members = partial(other_members, self.core)
-        return Upkeep(thread, self.snapshots, self._around.spawn, members, self._connected)
+        return Upkeep(thread, self.snapshots, self._around.spawn, members, self.connected)
 
-    def _connected(self) -> list[int]:
+    def connected(self) -> list[int]:
+        """The ids of the servers that this one reaches."""
         return [server for server, _ in self._links.connected()]
 
     def _reachable_members(self) -> set[int]:
-        return other_members(self.core) & set(self._connected())
+        return other_members(self.core) & set(self.connected())
 
     def _send_image(self, peer: int, wanted: ImageWanted) -> None:
         self.log_thread.send_image(peer, wanted, self.machine_thread.save_now)
@@ -298,7 +299,7 @@ class Assembly:
             self.machine.quarantine(self.case, self.directory.disk, self.snapshots)
         elif self.case is not None and isinstance(self.machine, WaitingMachine):
             timeout_s = self.settings.election_timeout_max_ms / 1000
-            self.machine.wait(self.case.found, self._connected, timeout_s)
+            self.machine.wait(self.case.found, self.connected, timeout_s)
         elif isinstance(self.machine, WitnessMachine):
             self.machine.witness(self.directory.disk, self.snapshots)
 

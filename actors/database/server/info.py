@@ -88,6 +88,7 @@ def server_status(assembly: Assembly, refused_by: Mapping[int, str]) -> dict[str
             for m in status.membership.members
         ],
         "found_address": assembly.found_address,
+        "connected": assembly.connected(),
         "dropped": status.dropped,
         "health": assembly.machine.health or "ok",
     }

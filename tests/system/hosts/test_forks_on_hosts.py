@@ -88,7 +88,7 @@ def wait_for_write(database, server):
 
 
 def wait_for_output(database, host, text):
-    eventually(lambda: text in database.commands[host].output, text, START_SECONDS)
+    database.commands[host].wait_for(text, seconds=START_SECONDS)
 
 
 def test_copies_leave_the_originals_alone(with_spare_hosts):
@@ -146,7 +146,7 @@ def test_the_recipe_for_a_copy_and_a_move(with_spare_hosts):
     eventually(has_moved, "server 3 is back at its new address", START_SECONDS)
     before = database.lives()
 
-    (recipe,) = (one for one in examples("reference/disks.md", {}) if one.kind == "copy")
+    (recipe,) = (one for one in examples("reference/disks.md", {7001: 7001}) if one.kind == "copy")
     cluster = json.loads((data(rig[5]) / "server_3/identity.json").read_text())["cluster_id"]
     rayft = 'rayft() { python3 -m rayft.actors.cli "$@"; }'
     script = f"{rayft}\n{{\n{recipe.code}}} <<< {cluster}"

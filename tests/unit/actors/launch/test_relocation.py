@@ -31,6 +31,7 @@ def test_a_move_is_remembered_after_the_log_has_the_new_address(directory, own, 
     assert Relocation(directory, own).has_moved == has_moved
 
 
+@pytest.mark.parametrize("is_old", [False, True])
 @pytest.mark.parametrize("has_hints", [False, True])
 @pytest.mark.parametrize(
     ("listed", "running", "cluster_id", "is_refused"),
@@ -42,14 +43,18 @@ def test_a_move_is_remembered_after_the_log_has_the_new_address(directory, own, 
     ],
 )
 def test_a_copy_does_not_start_among_the_originals(
-    directory, has_hints, listed, running, cluster_id, is_refused
+    directory, is_old, has_hints, listed, running, cluster_id, is_refused
 ):
     def ask(members):
         rows = [(number, "VOTER", address) for number, address in ORIGINALS.items()]
-        answering = (one for one in members if one.server_id in running)
-        return [
-            {"server_id": m.server_id, "cluster_id": "ours", "members": rows} for m in answering
-        ]
+        for member in (one for one in members if one.server_id in running):
+            status = {"server_id": member.server_id, "cluster_id": "ours", "members": rows}
+            is_original = member.host.startswith("10.0.0.")
+            yield (
+                status
+                if is_original and is_old
+                else status | {"connected": [*running] * is_original}
+            )
 
     if has_hints:
         remember_members(directory, ORIGINALS)

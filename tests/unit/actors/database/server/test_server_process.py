@@ -11,6 +11,7 @@ from rayft.actors.base import formats
 from rayft.actors.database.databases.catalog import Catalog, GroupRecord
 from rayft.actors.database.rpc.envelope import EnvelopeSealer
 from rayft.actors.database.rpc.introduction import Introduction
+from rayft.actors.database.rpc.transport import FOREIGN, LOST, OUTDATED, REMOVED
 from rayft.actors.database.server.server_process import ServerProcess
 
 
@@ -48,3 +49,46 @@ def test_the_first_groups_upgrade_does_not_end_the_hosts_of_other_groups(group, 
     old = {"format": formats.NEWEST - 1, "group": group}
     server.introduce([Introduction("server", host, 1, None, **old) for host in (2, 3, 4)])
     assert refused == expected
+
+
+@pytest.mark.parametrize("kind", [LOST, OUTDATED, REMOVED])
+@pytest.mark.parametrize(("leader", "ends"), [(0, True), (2, True), (1, False), (3, False)])
+def test_only_its_leader_can_refuse_a_server_that_has_one(kind, leader, ends):
+    server, ended = ServerProcess(SimpleNamespace(server_id=1, group=0)), []
+    server._incarnation = 1
+    server._catalog_file = SimpleNamespace(catalog=Catalog())
+    core = SimpleNamespace(leader=leader)
+    server._assembly = SimpleNamespace(is_in_majority=bool(leader), core=core)
+    server._end = lambda *verdict: ended.append(verdict)
+    server.refused(2, kind, "why")
+    assert ended == [(kind, "why")] * ends
+
+
+def test_a_recovered_copy_does_not_tell_the_originals_that_they_were_removed():
+    server, kinds = ServerProcess(SimpleNamespace(server_id=1, group=0)), []
+    server._catalog_file = SimpleNamespace(catalog=Catalog())
+    server._assembly = SimpleNamespace(
+        sender=EnvelopeSealer(1, 1, "ab" * 16), server=SimpleNamespace(was_removed=lambda _: True)
+    )
+    server._refuse = lambda _, kind, reason: kinds.append(kind)
+    server.introduce([Introduction("server", 2, 1, None, cluster_id="cd" * 16)])
+    assert kinds == [FOREIGN]
+
+
+def test_a_server_that_retires_on_any_word_gets_the_evidence_only_from_a_majority():
+    server, sent = ServerProcess(SimpleNamespace(server_id=1, group=0)), []
+    server._assembly = SimpleNamespace(
+        sender=EnvelopeSealer(1, 1, ""),
+        server=SimpleNamespace(was_removed=lambda _: False),
+        check_start=lambda *_: b"evidence",
+        rollbacks=SimpleNamespace(admits=lambda *_: False),
+        is_in_majority=False,
+    )
+    handle = SimpleNamespace(deliver=SimpleNamespace(remote=sent.append))
+    server.introduce([Introduction("server", 2, 1, handle, format=formats.FORKS - 1)])
+    server._review_suspects()
+    assert sent == []
+    server._assembly.is_in_majority = True
+    server._review_suspects()
+    server._review_suspects()
+    assert sent == [b"evidence"]
