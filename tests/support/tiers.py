@@ -1,7 +1,8 @@
 """A plugin that sorts the files of tests into tiers, and runs one tier (tests/README.md).
 
 A file is ``quick`` unless its ``pytestmark`` has the mark ``extended`` or ``slow``. Pytest without
-a path or ``-m`` runs the quick tier, and says so. A file or folder that is named runs whole.
+a path or ``-m`` runs the quick tier, and says so. A file that is named runs whole, and a folder
+runs without its slow tests, which can take hours.
 """
 
 from __future__ import annotations
@@ -57,15 +58,36 @@ def pytest_ignore_collect(collection_path, config):
     return None  # False would override --ignore
 
 
+def _names_a_folder(config: pytest.Config) -> bool:
+    """Whether the command line selects the tests by a folder, and not by a tier or a mark."""
+    if config.option.tier or config.option.markexpr:
+        return False
+    return any((config.invocation_params.dir / name).is_dir() for name in config.option.file_or_dir)
+
+
 def pytest_collection_modifyitems(config, items):
     if tier := _chosen_tier(config):
-        kept = []
-        left_out = []
-        for item in items:
-            marks = {mark.name for mark in item.iter_markers()}
-            (kept if tier_of_marks(marks) == tier else left_out).append(item)
-        config.hook.pytest_deselected(items=left_out)
-        items[:] = kept
+        tiers = {tier}
+    elif _names_a_folder(config):
+        tiers = {"quick", "extended"}
+    else:
+        return
+    kept = []
+    left_out = []
+    for item in items:
+        marks = {mark.name for mark in item.iter_markers()}
+        (kept if tier_of_marks(marks) in tiers else left_out).append(item)
+    config.hook.pytest_deselected(items=left_out)
+    items[:] = kept
+
+
+def pytest_sessionstart(session):
+    reporter = session.config.pluginmanager.get_plugin("terminalreporter")
+    if reporter and _names_a_folder(session.config):
+        reporter.write_line(
+            "A folder runs with its extended tests, which take up to an hour in all. `-m slow` "
+            "selects its slow ones, and `--tier=quick` the quick ones."
+        )
 
 
 def pytest_terminal_summary(terminalreporter, config):

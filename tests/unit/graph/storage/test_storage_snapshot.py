@@ -208,6 +208,8 @@ def test_compressed_bytes_that_are_none() -> None:
 def test_damage_under_a_good_checksum_is_corruption_too() -> None:
     """A writer with a bug, not a disk: what a section says is checked, not only its sum."""
     frames = list(write_snapshot(sample(60)))
+    tried = 0
+    refused = 0
     for number, frame in enumerate(frames[1:], 1):
         tag, flags, raw_length, _ = struct.unpack_from("<BBII", frame)
         raw = zstandard.decompress(frame[14:]) if flags & 4 else frame[14:]
@@ -217,7 +219,9 @@ def test_damage_under_a_good_checksum_is_corruption_too() -> None:
             head = struct.pack("<BBII", tag, 0, raw_length, raw_length)
             crc = struct.pack("<I", zlib.crc32(damaged, zlib.crc32(head)))
             forged = [*frames[:number], head + crc + bytes(damaged), *frames[number + 1 :]]
+            tried += 1
             try:
                 digest(read_snapshot(forged))
             except CorruptionError:
-                pass
+                refused += 1
+    assert refused > tried / 2, (refused, tried)  # the others change only a value
