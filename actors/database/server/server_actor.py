@@ -1,6 +1,8 @@
 """A Raft server as a Ray actor: the mailbox of a ``ServerProcess``.
 
-Everything reaches the server as an actor call that only puts something into a queue and returns:
+By default, messages of servers and gateways arrive through sockets (``rpc/channels.py``), and the
+timer needs no call. With ``--transport=ray``, or while there is no socket, they are calls of the
+first four methods, which only put them into the same ``Mailbox``. The others are always calls.
 
     deliver       messages of other servers    own thread, so that they never wait for clients
     deliver_bulk  their entries and snapshots  own queue, so that heartbeats never wait for them
@@ -9,9 +11,6 @@ Everything reaches the server as an actor call that only puts something into a q
     introduce     a new server or gateway, or a new incarnation of one
     watch         returns when the server stops; ends in an error when its process dies
     refused       a member says that this server must not take part, and why
-
-All of the first four go into the same ``Mailbox``. Without ``--transport=ray``, the first
-three get there through channels (``actors/database/rpc/channels.py``), and the timer needs no call.
 
 Calls between servers are one-way: nobody waits for an answer, and a message that is lost is sent
 again by Raft.

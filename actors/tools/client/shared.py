@@ -278,7 +278,8 @@ class SharedPool(DirectoryPool):
             raise NotReachable(
                 f"Process {process} serves {self.root}, and is suspended, as by Ctrl-Z. Nothing "
                 f"was done. Resume it with fg or kill -CONT {process}, or kill it: another process "
-                "then takes its place. With background=True, no program serves the others."
+                "then takes its place. If every program opens the directory with background=True, "
+                "suspending one does not stop the others."
             )
 
     def open_socket(self) -> socket.socket:

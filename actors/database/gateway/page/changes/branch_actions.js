@@ -46,8 +46,8 @@ function outcomes(conflicts, side, parent) {
       deletedInBranch: deletion("BRANCH"),
       duplicate:
         entity === "node"
-          ? `Two nodes with one key become one node, with the labels, properties and relationships of both, and the values of ${winner}. If the node of ${loser} is older than the branch, it stays apart, with the key that it has in ${winner}.`
-          : `Of two relationships with one key, that of ${loser} is deleted. If it is older than the branch, it stays, with the key that it has in ${winner}.`,
+          ? `Two nodes with one key become one node, with the labels, properties and relationships of both, and the values of ${winner}. But if the node of ${loser} existed before the branch, both nodes stay, and it keeps the key that it has in ${winner}.`
+          : `Of two relationships with one key, that of ${loser} is deleted. But if it existed before the branch, it stays, with the key that it has in ${winner}.`,
       schema: `An index or a constraint that both have defined is as in ${winner}.`,
       constraint:
         "The merged data would break a constraint. The merge is refused until that is corrected.",
