@@ -71,6 +71,7 @@ __all__ = [
     "OLDEST",
     "OLDEST_PEER",
     "OLDEST_PEER_RELEASE",
+    "SPLIT_PROJECTIONS",
     "ZONE_OFFSETS",
     "ZONE_RULES",
     "appendable",
@@ -118,6 +119,8 @@ FORKS = 12
 
 # From this format on, a branch can be updated, and a merge can name the state that was reviewed.
 BRANCH_REVIEWS = 12
+# From this format on, a projection may be committed in parts (``graph/gds/split_changes.py``).
+SPLIT_PROJECTIONS = 12
 
 # From this format on, a migration of date-times begins by fixing its rules, and covers triggers.
 ZONE_RULES = 12

@@ -31,7 +31,8 @@ from rayft.graph.algorithms import (
 )
 from rayft.graph.algorithms.options import Option
 from rayft.graph.algorithms.projection import BOTH, IN, OUT, Columns, Graph, PagedGraph
-from rayft.graph.cypher.runtime.budget import Budget
+from rayft.graph.cypher.runtime.budget import Budget, exceeds_budget
+from rayft.graph.errors import LimitError
 
 __all__ = ["ALGORITHMS", "Algorithm", "Job", "Runner", "result_bytes", "run_charged", "run_here"]
 
@@ -112,7 +113,14 @@ def run_here(job: Job, budget: Budget) -> Columns:
             (*names, node_values.of_list(names[0], given, budget) if type(given) is list else given)
             for *names, given in options[algorithm.properties]
         ]
-    columns = algorithm.run(job.graph, options, budget, job.wanted)
+    left_bytes = budget.left_bytes
+    try:
+        columns = algorithm.run(job.graph, options, budget, job.wanted)
+    except LimitError:
+        if budget.left_bytes >= 0:
+            raise
+        needed = max(int(algorithm.memory(job.graph, options)), left_bytes - budget.left_bytes)
+        raise exceeds_budget(f"The algorithm {job.algorithm}", needed, left_bytes) from None
     if "summary" not in job.wanted:
         columns.pop("summary", None)
     return columns

@@ -224,9 +224,11 @@ def project(
             yield Graph(ids, near, far, found.get("ids"), found.get("weights"))
 
     counts = counts_of(root)
-    count = counts.relationship_count if types is None else sum(map(counts.type_count, types))
+    count = counts.relationship_count if types is None else sum(map(counts.type_count, {*types}))
     if is_paged(len(ids), count):
         return PagedGraph(ids, pages, positions.size_bytes)
+    if part is None and len(ids) == counts.node_count and root.restrictions is None:
+        budget.check_estimate("The algorithm's copy of the graph", 8 * (1 + len(readers)) * count)
     held = []
     for page in pages():
         budget.charge(page.size_bytes - ids.nbytes)

@@ -7,22 +7,30 @@ by name alone if they have none of that name themselves and exactly one other us
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from typing import Any
 
 from rayft.graph.cypher.operators.base import Execution
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.cypher.runtime.evaluation import Context
-from rayft.graph.errors import ErrorText, GraphError
+from rayft.graph.errors import ErrorText, GraphError, too_large
 from rayft.graph.gds.configuration import refusal
 from rayft.graph.gds.packed_projection import PackedProjection
-from rayft.graph.storage.projections import CatalogAction, CatalogChange, StoredProjection
+from rayft.graph.gds.split_changes import needs_own_statement, split
+from rayft.graph.storage.projections import (
+    DRAFT_OWNER,
+    CatalogAction,
+    CatalogChange,
+    StoredProjection,
+)
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.values.temporal.values import epoch_nanos
 
-__all__ = ["UserCatalog", "alter", "create", "drop", "now_ms"]
+__all__ = ["UserCatalog", "alter", "create", "drop", "drop_drafts", "now_ms"]
 
 _NAME_CHARS_MAX = 1_000
+# A change is split from this share of a transaction's limit on, since the log adds some bytes.
+_FULL_SHARE = 0.999
 
 
 class UserCatalog:
@@ -31,6 +39,14 @@ class UserCatalog:
     def __init__(self, context: Context) -> None:
         if not isinstance(context.budget, Budget):
             raise refusal("The GDS graph catalog cannot be read where a constant is expected.")
+        if (parts := context.budget.write_parts) and parts[0].is_projection:
+            raise too_large(
+                ErrorText(
+                    "This statement makes a projection that is too large for one transaction, so "
+                    "it cannot use the graph catalog afterwards.",
+                    "Run that call as a statement of its own.",
+                )
+            )
         self._context = context
         self._budget = context.budget
         self.caller = context.budget.caller
@@ -44,7 +60,8 @@ class UserCatalog:
     def visible(self) -> list[StoredProjection]:
         """All projections that the caller may see, the oldest first."""
         user, sees_all = self.identity, self.caller.administers and not self.visibility()
-        return [each for each in self._entries.values() if sees_all or each.owner == user]
+        found = [each for each in self._entries.values() if each.owner != DRAFT_OWNER]
+        return [each for each in found if sees_all or each.owner == user]
 
     def has_own(self, name: Any) -> bool:
         return (self.identity, _checked_name(name)) in self._entries
@@ -166,9 +183,24 @@ def drop(execution: Execution, stored: StoredProjection) -> None:
     )
 
 
+def drop_drafts(execution: Execution, names: Container[str]) -> None:
+    """Remove the drafts with these names, if there are any (``split_changes.py``)."""
+    for draft in execution.context.root.projections.drafts:
+        if draft.name in names:
+            drop(execution, draft)
+
+
 def _apply(execution: Execution, change: CatalogChange) -> None:
     if execution.writer is None:
         raise refusal(
             "A graph cannot be projected in SHOW, or in a query with CALL IN TRANSACTIONS."
         )
+    budget, size = execution.budget, change.size_bytes
+    if (bytes_max := budget.write_bytes_max) is not None and size > _FULL_SHARE * bytes_max:
+        if budget.write_parts is not None and execution.writer.write_set.empty:
+            budget.check_room(size)
+            budget.write_parts += split(change, execution.context.random.getrandbits(63), budget)
+            return
+        if size > bytes_max:
+            raise needs_own_statement(size, bytes_max)
     execution.writer.apply(WriteSet(projections=(change,)))

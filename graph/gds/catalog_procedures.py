@@ -17,7 +17,7 @@ from rayft.graph.gds.declaring import CATALOG, Rows, procedure, readable_size
 from rayft.graph.gds.estimates import ESTIMATE, estimate_projection
 from rayft.graph.gds.packed_projection import PackedProjection
 from rayft.graph.gds.statistics import centrality_distribution
-from rayft.graph.storage.projections import StoredProjection
+from rayft.graph.storage.projections import DRAFT_OWNER, StoredProjection
 from rayft.graph.values.temporal.values import date_time_of_instant
 
 __all__ = ["CATALOG_PROCEDURES"]
@@ -41,8 +41,12 @@ def _drop(call: Call, names: Any, fail_if_missing: bool, database: str, owner: s
         raise refusal(
             f"To drop a graph of the database `{database}`, use a session on that database."
         )
+    names = names if isinstance(names, list) else [names]
+    if owner == DRAFT_OWNER and known.caller.administers:  # the leader cleans up
+        catalog_access.drop_drafts(call.execution, names)
+        return
     look_up = known.get if fail_if_missing else known.find
-    found = [look_up(each, owner) for each in (names if isinstance(names, list) else [names])]
+    found = [look_up(each, owner) for each in names]
     for stored in {id(each): each for each in found if each is not None}.values():
         description = _description(call, stored)
         catalog_access.drop(call.execution, stored)
@@ -103,10 +107,10 @@ def _degrees(projection: PackedProjection) -> dict[str, Any]:
     used = budget.used_bytes
     for name, part in projection.types.items():
         if part.header["undirected"]:
-            sources = projection.relationships(name).directed().sources
-            degrees += np.bincount(sources, minlength=len(degrees))
-        else:
-            degrees += part.array("degrees", budget)
+            for page in projection.pages(name, None):
+                is_counted = (page.sources != page.targets) | (not part.header["aggregated"])
+                np.add.at(degrees, page.targets[is_counted], 1)
+        degrees += part.array("degrees", budget)
         budget.release(budget.used_bytes - used)
     return centrality_distribution(degrees)
 

@@ -42,6 +42,7 @@ from rayft.graph.gds.draft import (
 from rayft.graph.gds.jobs import running
 from rayft.graph.gds.packed_projection import ALL, Relationships
 from rayft.graph.gds.parts import Array
+from rayft.graph.gds.projection_size import ProjectedType, check_fits
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.base.numbering import Numbering
 from rayft.graph.storage.reading.interface import GraphReads
@@ -161,6 +162,8 @@ def project(
         draft = _read_nodes(execution, configuration["nodeProjection"])
         positions = positions_by_id(draft.ids, budget)
         types = configuration["relationshipProjection"]
+        projected = [_projected(root, entry) for entry in types.values()]
+        check_fits(root, budget, draft.ids, positions, projected)
         for done, (type_name, entry) in enumerate(types.items()):
             budget.progress = (done + 1) / (len(types) + 1)
             strict = configuration["validateRelationships"]
@@ -196,17 +199,27 @@ def _read_nodes(execution: Execution, labels: Entries) -> ProjectionDraft:
     return draft
 
 
-def _read_type(
-    root: GraphReads, budget: Budget, positions: Numbering, entry: Configuration, strict: bool
-) -> Iterator[Relationships]:
+def _projected(root: GraphReads, entry: Configuration) -> ProjectedType:
     ways = _aggregations(entry)
     readers = {
         name: partial(_read_values, root, entry["properties"][name], way)
         for name, way in ways.items()
     }
-    types = None if entry["type"] == "*" else [entry["type"]]
+    return ProjectedType(
+        None if entry["type"] == "*" else (entry["type"],),
+        "in" if entry["orientation"] == "REVERSE" else "out",
+        readers,
+        bool({entry["aggregation"], *ways.values()} - {"DEFAULT", "NONE"}),
+    )
+
+
+def _read_type(
+    root: GraphReads, budget: Budget, positions: Numbering, entry: Configuration, strict: bool
+) -> Iterator[Relationships]:
+    ways = _aggregations(entry)
+    types, _, readers, merges = _projected(root, entry)
     undirected = entry["orientation"] == "UNDIRECTED"
-    merges, held = {entry["aggregation"], *ways.values()} - {"DEFAULT", "NONE"}, []
+    held = []
     for near, far, values in relationship_pages(
         root, budget, positions, types, readers, on_left_out=_refuse_left_out if strict else None
     ):

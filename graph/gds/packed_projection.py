@@ -157,20 +157,19 @@ class PackedProjection:
         self.stored = stored
         self.name = stored.name
         self.budget = budget
-        self._graph = ProjectionPart(stored.parts[_GRAPH])
+        self._graph = self._part(_GRAPH)
         self.header = self._graph.header
         (self.node_count,) = self._graph.shape("steps")
         self.labels = self._parts(_LABEL)
         self.properties = self._parts(PROPERTY)
         self.types = self._parts(TYPE)
 
+    def _part(self, name: str) -> ProjectionPart:
+        return ProjectionPart(*[self.stored.parts[key] for key in self.stored.slice_names(name)])
+
     def _parts(self, prefix: str) -> dict[str, ProjectionPart]:
-        parts = self.stored.parts.items()
-        return {
-            name[len(prefix) :]: ProjectionPart(data)
-            for name, data in parts
-            if name.startswith(prefix)
-        }
+        names = [name for name in self.stored.parts if name.startswith(prefix)]
+        return {name[len(prefix) :]: self._part(name) for name in names}
 
     @cached_property
     def ids(self) -> Array:
@@ -207,6 +206,8 @@ class PackedProjection:
         part, budget = self.types[name], self.budget
         for key in properties:
             self.chosen(f"property of `{name}`", part.header["properties"], (key,), wildcard=False)
+        size_bytes = 8 * (1 + len(properties)) * part.shape("targets")[0]
+        budget.check_estimate(f"Unpacking the relationships `{name}`", size_bytes)
         targets = part.array("targets", budget)
         budget.charge(targets.nbytes)
         return Relationships(

@@ -15,7 +15,7 @@ import json
 import math
 import struct
 from collections import deque
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 import numpy as np
@@ -93,19 +93,49 @@ def pack(
     return b"".join([_LENGTH.pack(len(text)), text, *stored])
 
 
+def _range_of(slices: Iterable[bytes], start: int, size: int) -> list[memoryview]:
+    """Views of a range of the concatenated ``slices``."""
+    views = []
+    for data in slices:
+        if start < len(data) and start + size > 0:
+            views.append(memoryview(data)[max(start, 0) : start + size])
+        start -= len(data)
+    return views
+
+
+class _Concatenated:
+    """Reads several buffers as one file, without joining them."""
+
+    def __init__(self, views: Iterable[memoryview]) -> None:
+        self._views = deque(views)
+
+    def read(self, size: int) -> bytes:
+        if not self._views:
+            return b""
+        view = self._views.popleft()
+        if len(view) > size:
+            self._views.appendleft(view[size:])
+        return view[:size].tobytes()
+
+
+def _stream(stored: list[memoryview]) -> zstandard.ZstdDecompressionReader:
+    source: Any = stored[0] if len(stored) == 1 else _Concatenated(stored)
+    return zstandard.ZstdDecompressor().stream_reader(source)
+
+
 class ProjectionPart:
-    """An encoded part of a projection. Its arrays are decompressed only on demand."""
+    """An encoded part of a projection, in slices. Its arrays are decompressed only on demand."""
 
     __slots__ = ("_arrays", "header")
 
-    def __init__(self, data: bytes) -> None:
-        position = _LENGTH.size + _LENGTH.unpack_from(data)[0]
-        header, listed = json.loads(data[_LENGTH.size : position])
+    def __init__(self, *slices: bytes) -> None:
+        (length,) = _LENGTH.unpack_from(slices[0])
+        header, listed = json.loads(b"".join(_range_of(slices, _LENGTH.size, length)))
+        position = _LENGTH.size + length
         self.header: dict[str, Any] = header
-        self._arrays: dict[str, tuple[np.dtype[Any], list[int], memoryview]] = {}
+        self._arrays: dict[str, tuple[np.dtype[Any], list[int], list[memoryview]]] = {}
         for name, dtype, shape, size in listed:
-            stored = memoryview(data)[position : position + size]
-            self._arrays[name] = np.dtype(dtype), shape, stored
+            self._arrays[name] = np.dtype(dtype), shape, _range_of(slices, position, size)
             position += size
 
     def __contains__(self, name: str) -> bool:
@@ -121,9 +151,7 @@ class ProjectionPart:
         The n-th bytes of all numbers are stored together, so each n has its own stream reader.
         """
         dtype, (count,), stored = self._arrays[name]
-        readers = [
-            zstandard.ZstdDecompressor().stream_reader(stored) for _ in range(dtype.itemsize)
-        ]
+        readers = [_stream(stored) for _ in range(dtype.itemsize)]
         for plane, reader in enumerate(readers):
             reader.seek(plane * count)
         for start in range(0, count, rows):
@@ -137,6 +165,6 @@ class ProjectionPart:
         budget.check()
         budget.charge(size)
         with budget.reserving(size):
-            planes = np.frombuffer(zstandard.ZstdDecompressor().decompress(stored), np.uint8)
+            planes = np.frombuffer(_stream(stored).read(size), np.uint8)
             plain = np.ascontiguousarray(planes.reshape(dtype.itemsize, -1).T)
         return plain.reshape(-1).view(dtype).reshape(shape)

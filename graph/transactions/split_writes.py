@@ -3,7 +3,8 @@
 A procedure such as ``gds.fastRP.write`` learns the size of its result as it runs. If that exceeds
 the limit of a transaction, and the caller allows it, the procedure writes nothing, and leaves the
 parts of its write in ``Result.parts``. The caller then runs them as it runs the batches of
-``CALL { } IN TRANSACTIONS`` (``in_transactions.py``).
+``CALL { } IN TRANSACTIONS`` (``in_transactions.py``). A large projection is committed in the same
+way, but is visible only after its last part (``graph/gds/split_changes.py``).
 """
 
 from __future__ import annotations
@@ -33,15 +34,25 @@ __all__ = ["SplitWrite", "may_split"]
 
 
 def may_split(prepared: Prepared) -> bool:
-    """Whether a statement is one call of ``gds`` whose writes no later clause can read."""
+    """Whether a statement is one call of ``gds`` whose writes no later clause can read.
+
+    A statement that only changes projections is checked as it runs (``UserCatalog``).
+    """
     shape, statement = prepared.shape, prepared.shape.statement
-    if not shape.analysed.only_gds_writes or prepared.only_catalog or shape.pieces:
+    if not shape.analysed.only_gds_writes or shape.pieces:
         return False
+    if prepared.only_catalog:
+        return True
     assert isinstance(statement, Query), "only a query calls procedures"
     clauses = [clause for part in statement.parts for clause in part.clauses]
     others = [clause for clause in clauses if not isinstance(clause, Return | With)]
     is_one_call = len(others) == 1 and isinstance(others[0], CallProcedure)
     return is_one_call and not has_pattern(tuple(clauses))
+
+
+def _after_commit(error: GraphError) -> GraphError:
+    cause = error.message if error.parts is None else error.parts.cause
+    return GraphError(f"{cause} The projection was committed before that.", code=error.code)
 
 
 class _PartOperator(Operator):
@@ -91,6 +102,8 @@ class SplitWrite:
 
     def ended(self, error: GraphError) -> GraphError:
         """Extend the error that aborts the statement to say how much stays written."""
+        if self._result.parts[0].is_projection:
+            return error if self.batches < len(self._result.parts) else _after_commit(error)
         rows, message = [part.rows for part in self._result.parts], error.message
         if self.batches and error.parts is not None:  # its outcome would be that nothing was done
             message = f"{error.parts.cause} {error.parts.remedy}".rstrip()

@@ -91,6 +91,7 @@ class OpenTransaction(Struct, eq=False):
     # The transaction has read a file, or called a user's function.
     has_outside_effects: bool = False
     is_batched: bool = False  # the statement is a CALL IN TRANSACTIONS, which cannot be retried
+    is_split: bool = False  # the statement commits one large result in parts
     has_turn: bool = False  # its first statement was given a turn (``isolation/turns.py``)
     commit_refreshes: int = 0  # how often its COMMIT has met a conflict
     bound: Bound | None = None  # the binding of the first statement

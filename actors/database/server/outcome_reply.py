@@ -32,6 +32,12 @@ def outcome_reply(executor: Executor, replica: Replica, context: RequestContext)
         # No right is checked: the write is done, and its database may be gone by now.
         engine = executor.binder.engine(context.database.record)
         prepared = context.prepared = engine.prepare(request.statement.query)
+        if prepared.only_catalog and may_split(prepared):
+            raise GraphError(
+                "The server that ran the statement was lost. The statement has taken effect as a "
+                "whole or not at all, and gds.graph.list() shows which.",
+                code=codes.COMMIT_OUTCOME_UNKNOWN,
+            )
         if prepared.in_transactions or may_split(prepared):
             batches = replica.outcomes.batches(context.gateway, request.write)
             raise GraphError(

@@ -95,6 +95,7 @@ class BatchedRun:
         self._context = context
         self._transaction = context.transaction
         self._transaction.is_batched = True
+        self._transaction.is_split = split is not None
         self._root, self._index = view.root, view.index
         self._version = view.version  # the ids in the statement's rows are those of this version
         self._has_gap = False  # a proposed batch was undone; set by the state machine's thread

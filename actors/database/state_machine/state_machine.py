@@ -34,6 +34,7 @@ from rayft.actors.database.rpc.peer_messages import (
 )
 from rayft.actors.database.rpc.repair_messages import DamageReport
 from rayft.actors.database.state_machine import log_commands
+from rayft.actors.database.state_machine.abandoned_drafts import AbandonedDrafts
 from rayft.actors.database.state_machine.commands import CommandQueue
 from rayft.actors.database.state_machine.commit.writer import Writer
 from rayft.actors.database.state_machine.divergence import DigestWatch, Divergence
@@ -118,6 +119,7 @@ class StateMachine:
             replica, self._transactions, executor.prepare, writer.resubmit, settings, self._clock
         )
         self.expiry = Expiry(replica, databases, runtime, self.own_writes, writer.long_writes)
+        self._drafts = AbandonedDrafts(databases, self._transactions, self.own_writes)
         self._trigger_users = writer.firer.users
         self._backlogs = TriggerBacklogs(
             replica, databases, self.own_writes, self._trigger_users, self._clock
@@ -398,6 +400,8 @@ class StateMachine:
         self.commands.sweep()
         self.commands.migrate_privileges()
         self.expiry.sweep(now)
+        if self.starts_own_writes and self.replica.leading_term:
+            self._drafts.sweep(now)
         self.writer.firer.sweep(now)
         self._compare_digests()
         self._report_room()

@@ -40,6 +40,7 @@ __all__ = [
     "StatementCaller",
     "WritePart",
     "chunk_bytes",
+    "exceeds_budget",
     "vector_bytes",
 ]
 
@@ -115,6 +116,7 @@ class WritePart(Struct, frozen=True):
 
     rows: int
     write: Callable[[Any], object]  # takes the ``ProcedureWrites`` of that transaction
+    is_projection: bool = False  # it changes only the catalog, where the last part shows all
 
 
 class QueryLimits(Struct, eq=False, frozen=True):
@@ -381,6 +383,16 @@ class Budget:
             if self._written > _REPORT_BYTES:
                 self._report()
 
+    def check_room(self, growth_bytes: int) -> None:
+        """Raise ``GraphError`` if the server has no room for the graph to grow by these bytes."""
+        if self._memory is not None:
+            self._memory.admit(self._written + growth_bytes)
+
+    def check_estimate(self, what: str, size_bytes: int) -> None:
+        """Raise ``LimitError`` at once if the statement cannot hold so many more bytes."""
+        if size_bytes > self.left_bytes:
+            raise exceeds_budget(what, size_bytes, self.left_bytes)
+
     def require(self, right: Right, name: str, /) -> None:
         """Raises GraphError if the user lacks the right that the procedure ``name`` requires."""
         if self._authorize is not None:
@@ -515,6 +527,17 @@ class _NestedMemory:
         self._reserved.close()
         if self.outer is not None and size_bytes:
             self._reserved.enter_context(self.outer.reserving(size_bytes))
+
+
+def exceeds_budget(what: str, size_bytes: int, left_bytes: int) -> LimitError:
+    """The error for work that cannot be divided, and needs more memory than the statement has."""
+    return LimitError(
+        ErrorText(
+            f"{what} needs about {-(-size_bytes >> 20)} MiB, but {max(left_bytes, 0) >> 20} MiB "
+            "are left of the query's memory budget.",
+            "Raise --query_memory_limit, or choose fewer labels, types or properties.",
+        )
+    )
 
 
 def vector_bytes(vector: Vector) -> int:

@@ -3,6 +3,10 @@
 The catalog is a part of the root, so it is forked, committed, replicated and saved with the graph.
 It is immutable. A projection consists of named *parts*, which are opaque bytes here. A server that
 applies a change therefore only stores the bytes, however large the projection is.
+
+A change that is too large for one transaction is *split*. Its parts are cut into *slices*, which
+several transactions add to a *draft*: an entry that no user owns or sees. The last transaction
+attaches the draft's slices to the projection, which copies no bytes.
 """
 
 from __future__ import annotations
@@ -11,24 +15,31 @@ import struct
 from collections.abc import Iterable, Iterator, Mapping
 from enum import IntEnum
 from functools import cached_property
+from itertools import count, takewhile
 
 from msgspec import Struct, field
+from msgspec.structs import replace
 from zlib_ng.zlib_ng import crc32
 
 from rayft.graph.errors import ConflictError, CorruptionError, ErrorText, LimitError
 
 __all__ = [
+    "DRAFT_OWNER",
     "CatalogAction",
     "CatalogChange",
     "ProjectionCatalog",
     "StoredProjection",
     "catalog_parts",
+    "slice_name",
     "with_catalog_part",
 ]
 
 # Each change copies the dictionaries of projections and of parts, so both must stay small.
 PROJECTIONS_MAX = 1_000
 PARTS_MAX = 10_000
+# No user's name or identity, and no part's own name, begins with this character.
+_RESERVED = "\0"
+DRAFT_OWNER = _RESERVED
 
 _HEAD = struct.Struct("<BqqII")
 _LENGTH = struct.Struct("<I")
@@ -40,6 +51,7 @@ class CatalogAction(IntEnum):
     CREATE = 1
     ALTER = 2
     DROP = 3
+    ATTACH = 4  # ``removed`` names a draft, whose slices move to the projection
 
 
 class CatalogChange(Struct, frozen=True):
@@ -71,21 +83,26 @@ class CatalogChange(Struct, frozen=True):
         """Decode the output of ``encode``. Raises ``CorruptionError``."""
         try:
             action, identity, time_ms, added, removed = _HEAD.unpack_from(data)
-            count = 2 + removed + 2 * added
-            position, fields = _HEAD.size + _LENGTH.size * count, []
-            for length in struct.unpack_from(f"<{count}I", data, _HEAD.size):
+            total = 2 + removed + 2 * added
+            position, fields = _HEAD.size + _LENGTH.size * total, []
+            for length in struct.unpack_from(f"<{total}I", data, _HEAD.size):
                 fields.append(data[position : position + length])
                 position += length
             if position != len(data):
                 raise ValueError("its length is wrong")
-            texts = [text.decode("utf-8", "surrogatepass") for text in fields[: count - added]]
-            parts = dict(zip(texts[2 + removed :], fields[count - added :], strict=True))
+            texts = [text.decode("utf-8", "surrogatepass") for text in fields[: total - added]]
+            parts = dict(zip(texts[2 + removed :], fields[total - added :], strict=True))
             names = tuple(texts[2 : 2 + removed])
             return CatalogChange(
                 CatalogAction(action), texts[0], texts[1], identity, time_ms, parts, names
             )
         except (struct.error, ValueError) as error:
             raise CorruptionError(f"a change of the graph catalog is damaged: {error}") from error
+
+
+def slice_name(part: str, number: int) -> str:
+    """The key of a part's slice in ``StoredProjection.parts``. The first has the part's name."""
+    return f"{_RESERVED}{number}{_RESERVED}{part}" if number else part
 
 
 class StoredProjection(Struct, frozen=True, dict=True):
@@ -96,6 +113,11 @@ class StoredProjection(Struct, frozen=True, dict=True):
     identity: int
     modified_ms: int
     parts: Mapping[str, bytes]
+
+    def slice_names(self, part: str) -> list[str]:
+        """The keys in ``parts`` whose bytes make up a part, in their order."""
+        names = (slice_name(part, number) for number in count())
+        return list(takewhile(self.parts.__contains__, names))
 
     @cached_property
     def size_bytes(self) -> int:
@@ -119,6 +141,10 @@ class ProjectionCatalog(Struct, frozen=True):
     def size_bytes(self) -> int:
         return sum([projection.size_bytes for projection in self.entries.values()])
 
+    @property
+    def drafts(self) -> list[StoredProjection]:
+        return [each for each in self.entries.values() if each.owner == DRAFT_OWNER]
+
     def changed(self, changes: Iterable[CatalogChange]) -> ProjectionCatalog:
         """Return the catalog after some changes.
 
@@ -128,7 +154,14 @@ class ProjectionCatalog(Struct, frozen=True):
         entries = dict(self.entries)
         for change in changes:
             key = change.owner, change.name
-            changed = _changed(entries.get(key), change)
+            if change.action is CatalogAction.ATTACH:
+                draft = entries.pop((DRAFT_OWNER, "".join(change.removed)), None)
+                if draft is None:
+                    raise _conflict(change)
+                alteration = replace(change, added=draft.parts, removed=())
+                changed = _changed(entries.get(key), alteration)
+            else:
+                changed = _changed(entries.get(key), change)
             if changed is None:
                 del entries[key]
             else:
@@ -143,6 +176,16 @@ class ProjectionCatalog(Struct, frozen=True):
         return ProjectionCatalog(entries)
 
 
+def _conflict(change: CatalogChange) -> ConflictError:
+    which = "this projection" if change.owner == DRAFT_OWNER else f"the projection `{change.name}`"
+    return ConflictError(
+        ErrorText(
+            f"Another transaction has created, changed or dropped {which} since this one began.",
+            outcome="Nothing of it was done; run it again.",
+        )
+    )
+
+
 def _changed(before: StoredProjection | None, change: CatalogChange) -> StoredProjection | None:
     parts = {} if before is None else before.parts
     expected = None if change.action is CatalogAction.CREATE else change.identity
@@ -151,16 +194,11 @@ def _changed(before: StoredProjection | None, change: CatalogChange) -> StoredPr
         or not parts.keys() >= set(change.removed)
         or not parts.keys().isdisjoint(change.added)
     ):
-        raise ConflictError(
-            ErrorText(
-                "Another transaction has created, changed or dropped the projection "
-                f"`{change.name}` since this one began.",
-                outcome="Nothing of it was done; run it again.",
-            )
-        )
+        raise _conflict(change)
     if change.action is CatalogAction.DROP:
         return None
-    parts = {name: data for name, data in parts.items() if name not in change.removed}
+    removed = {key for name in change.removed if before for key in before.slice_names(name)}
+    parts = {name: data for name, data in parts.items() if name not in removed}
     parts.update(change.added)
     if len(parts) > PARTS_MAX:
         raise LimitError(
@@ -172,10 +210,12 @@ def _changed(before: StoredProjection | None, change: CatalogChange) -> StoredPr
 def catalog_parts(catalog: ProjectionCatalog) -> Iterator[bytes]:
     """Serialize a catalog as byte strings, which ``with_catalog_part`` decodes one by one."""
     for each in catalog.entries.values():
-        which = each.owner, each.name, each.identity, each.modified_ms
-        yield CatalogChange(CatalogAction.CREATE, *which).encode()
+        which = each.owner, each.name, each.identity
+        yield CatalogChange(CatalogAction.CREATE, *which, 0).encode()
         for name, data in each.parts.items():
-            yield CatalogChange(CatalogAction.ALTER, *which, {name: data}).encode()
+            yield CatalogChange(CatalogAction.ALTER, *which, 0, {name: data}).encode()
+        # The time stands apart, so that the blocks of the parts stay the same when one is added.
+        yield CatalogChange(CatalogAction.ALTER, *which, each.modified_ms).encode()
 
 
 def with_catalog_part(catalog: ProjectionCatalog, data: bytes) -> ProjectionCatalog:

@@ -1,4 +1,4 @@
-"""Counts the bytes that checkpoints write and move while relationships are loaded at random."""
+"""Counts the bytes that checkpoints write and move while a graph or a projection grows."""
 
 from __future__ import annotations
 
@@ -11,10 +11,12 @@ from rayft.actors.database.storage import merging
 from rayft.actors.database.storage.disk import FileDisk
 from rayft.actors.database.storage.snapshots import SnapshotMeta, SnapshotStore
 from rayft.graph.storage.adjacency.runs import AdjacencyRun
+from rayft.graph.storage.projections import CatalogAction, CatalogChange
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored import groups
 from rayft.graph.storage.stored.roots import adopt
 from rayft.graph.storage.write_set import WriteSet
+from tests.support.block_store import BlockStore
 
 pytestmark = pytest.mark.extended(needs="large data")
 
@@ -108,3 +110,15 @@ def test_no_merge_takes_all_lists_of_hubs(tmp_path: Path, monkeypatch: pytest.Mo
     before = load.written_bytes
     load.checkpoint(is_loading=False)
     assert load.written_bytes - before < load.store.blocks.base.size // 100
+
+
+@pytest.mark.parametrize("size_bytes", [10**5, 10**6])
+def test_a_new_part_of_a_projection_does_not_rewrite_the_others(size_bytes: int) -> None:
+    root, store = Root.empty(), BlockStore()
+    for action, time_ms, parts in (
+        (CatalogAction.CREATE, 1, {"large": bytes(size_bytes)}),
+        (CatalogAction.ALTER, 2, {"small": b"x"}),
+    ):
+        root.apply(WriteSet(projections=(CatalogChange(action, "", "g", 7, time_ms, parts),)))
+        assert store.reopened(root).projections == root.projections
+    assert store.written < 1_000

@@ -1,0 +1,101 @@
+"""Refuses a native projection that cannot fit, before its relationships are read and sorted.
+
+How well relationships compress depends on the graph. So some stretches of each type are packed as
+the projection would pack them, and their size is scaled to the whole. A projection that surely fits
+is not sampled, and one that is close to a limit is tried.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import NamedTuple
+
+import numpy as np
+
+from rayft.graph.algorithms.projection import PAGE_ROWS
+from rayft.graph.cypher.runtime.budget import Budget
+from rayft.graph.gds.parts import Array, pack
+from rayft.graph.gds.split_changes import needs_own_statement
+from rayft.graph.storage.base.numbering import Numbering
+from rayft.graph.storage.reading.interface import GraphReads
+
+__all__ = ["ProjectedType", "check_fits"]
+
+# A projection that is smaller than this before compression is quickly made, so it is just tried.
+_SAMPLED_BYTES_MIN = 128 * 2**20
+_STRETCHES = 8
+_STRETCH_ROWS = 1 << 18
+# A projection is refused only if this share of its estimate exceeds a limit.
+_SURE_SHARE = 0.8
+
+
+class ProjectedType(NamedTuple):
+    """The relationships that become one type. ``readers`` give their properties, by id."""
+
+    types: tuple[str, ...] | None
+    direction: str
+    readers: Mapping[str, Callable[[Array], Array]]
+    is_merged: bool  # parallel relationships are merged, for which all are held in memory
+
+    @property
+    def row_bytes(self) -> int:
+        return 4 + 8 * len(self.readers)
+
+
+def check_fits(
+    root: GraphReads,
+    budget: Budget,
+    ids: Array,
+    positions: Numbering,
+    projected: Sequence[ProjectedType],
+) -> None:
+    """Raise ``GraphError`` if the relationships among the nodes ``ids`` exceed a limit."""
+    most = sum([root.relationship_count * each.row_bytes for each in projected])
+    if most < _SAMPLED_BYTES_MIN or not len(ids):
+        return
+    stored = held = 0.0
+    for each in projected:
+        count, size = _sampled(root, budget, ids, positions, each)
+        if each.is_merged:
+            held = max(held, count * (4 + each.row_bytes))
+        else:
+            stored += size
+    estimate = int(stored)
+    bytes_max = budget.write_bytes_max
+    if budget.write_parts is None and bytes_max is not None and _SURE_SHARE * stored > bytes_max:
+        raise needs_own_statement(estimate, bytes_max)
+    if _SURE_SHARE * max(stored, held) > budget.left_bytes:
+        budget.check_estimate("The projection", int(max(stored, held)))
+    budget.check_room(int(_SURE_SHARE * stored))
+
+
+def _sampled(
+    root: GraphReads, budget: Budget, ids: Array, positions: Numbering, projected: ProjectedType
+) -> tuple[float, float]:
+    """Estimate the number of a type's projected relationships, and their packed bytes."""
+    selection = projected.direction, projected.types
+    ends = np.empty(len(ids), np.int64)
+    for start in range(0, len(ids), PAGE_ROWS):
+        budget.check()
+        ends[start : start + PAGE_ROWS] = root.degree(ids[start : start + PAGE_ROWS], *selection)
+    total = int(ends.cumsum(out=ends)[-1])
+    rows = min(_STRETCH_ROWS, total // _STRETCHES)
+    count = size = 0.0
+    for number in range(_STRETCHES):
+        # A stretch has whole nodes. One that lies within a hub's list counts as empty.
+        begin = total * number // _STRETCHES
+        first, stop = ends.searchsorted([begin, begin + rows], "right").tolist()
+        before = int(ends[first - 1]) if first else 0
+        if first == stop or ends[stop - 1] - before > 2 * _STRETCH_ROWS:
+            continue
+        _, relationships, neighbours = root.expand(ids[first:stop], *selection)
+        targets = positions[neighbours]
+        kept = relationships[targets >= 0]
+        arrays = {f":{name}": read(kept) for name, read in projected.readers.items()}
+        used = budget.used_bytes
+        packed = len(pack({}, {"targets": targets[targets >= 0], **arrays}, budget))
+        budget.release(budget.used_bytes - used)
+        share = total / _STRETCHES / len(relationships)
+        count += len(kept) * share
+        size += packed * share
+    return count, size
