@@ -72,6 +72,8 @@ class Keys:
     identity: NodeIdentity | None = (
         None  # how these nodes are found if the import has not made them
     )
+    # Whether the id space knows a composite id by the text of its parts, without a separator.
+    is_joined: bool = False
 
     def text(self, row: int) -> str:
         """The id of one row."""

@@ -22,7 +22,7 @@ from typing import Any, Final
 import numpy as np
 import numpy.typing as npt
 
-from rayft.actors.tools.transfer.entity_batches import Keys
+from rayft.actors.tools.transfer.entity_batches import KEY_SEPARATOR, Keys
 from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["NOWHERE", "IdTable"]
@@ -180,6 +180,8 @@ def _in_digits(numbers: IntArray) -> tuple[bytes, IntArray, IntArray]:
 
 def _names(keys: Keys) -> npt.NDArray[np.int64]:
     """The 128-bit fingerprint of each id, by which the table stores it."""
+    if keys.is_joined:
+        keys = Keys(keys.space, [text.replace(KEY_SEPARATOR, "") for text in keys.texts()])
     values = keys.values
     if isinstance(values, np.ndarray) and len(values) and values.min() >= 0:
         data, starts, lengths = _in_digits(values)

@@ -61,6 +61,7 @@ __all__ = [
     "SHOWN_MAX",
     "ImportReport",
     "Importer",
+    "TooManyBadRows",
     "check",
     "check_size",
     "distinct_nodes",
@@ -105,6 +106,10 @@ _OF_SIZE: Final = (
     "Neo.ClientError.Transaction.TransactionHookFailed",
     "Neo.ClientError.General.LimitReached",
 )
+
+
+class TooManyBadRows(ImportStopped):
+    """The same import would stop at the same row again."""
 
 
 @dataclass
@@ -247,7 +252,7 @@ class Importer:
     def _skip(self, row: Skipped) -> None:
         self.report.skip(row)
         if self.report.skipped_count > self._skipped_max:
-            raise ImportStopped(
+            raise TooManyBadRows(
                 f"{str(row).rstrip('.')}. The input has more bad rows than --bad-tolerance allows "
                 f"({self._skipped_max:,})"
             )

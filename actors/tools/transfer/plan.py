@@ -22,7 +22,7 @@ from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.entity_batches import ImportInput
 from rayft.actors.tools.transfer.existing import has_first_nodes
 from rayft.actors.tools.transfer.files import Files, name_of
-from rayft.actors.tools.transfer.importer import Importer, ImportReport
+from rayft.actors.tools.transfer.importer import Importer, ImportReport, TooManyBadRows, check
 from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
 from rayft.actors.tools.transfer.mapping.mapping_file import (
     MappingFile,
@@ -86,6 +86,7 @@ class ImportPlan:
     notes: list[str]
     doubts: list[Question]  # the questions that nobody has answered, and that need no answer
     offers: list[Choice]  # suggested flags that would extract more nodes from the tables
+    bad_row_estimate: int
 
     @classmethod
     def of(
@@ -114,7 +115,15 @@ class ImportPlan:
         notes = [files.shown(note) for note in (*files.notes, *proposal.notes)]
         doubts = [replace(one, text=files.shown(one.text)) for one in proposal.doubts]
         return cls(
-            files, mapped, options, proposal.is_guessed, append, notes, doubts, proposal.offers
+            files,
+            mapped,
+            options,
+            proposal.is_guessed,
+            append,
+            notes,
+            doubts,
+            proposal.offers,
+            proposal.bad_row_estimate,
         )
 
     def fitted_to(self, database: ImportTarget | None) -> ImportPlan:
@@ -147,7 +156,8 @@ class ImportPlan:
         options = self.options
         parts = (mappings, options.delimiter, options.encoding, options.dialect, self.append)
         text = msgspec.json.encode(parts, order="deterministic").decode()
-        for unused in (',"properties":[]', ',"trims_members":false', ',"keeps_misfits":false'):
+        switches = ("trims_members", "keeps_misfits", "many", "joined")
+        for unused in (',"properties":[]', *(f',"{name}":false' for name in switches)):
             # Omit newer fields at their defaults, so that an import begun by an earlier release
             # keeps its name.
             text = text.replace(unused, "")
@@ -186,6 +196,24 @@ class ImportPlan:
                 "has the first nodes of these files already, and the files have no keys for "
                 "matching existing nodes. --append imports them again, as duplicates"
             )
+
+    def refuse_bad_rows(self, database: ImportTarget, skipped_max: int) -> None:
+        """Raise ``FileProblem`` if the import is known to stop halfway at too many bad rows.
+
+        The estimates only decide whether a dry run is worth its time.
+        """
+        tables = {mapped.table for mapped in self.tables}
+        estimate = max(self.bad_row_estimate, sum(table.unmatched_count() for table in tables))
+        if estimate <= skipped_max:
+            return
+        report = check(self.sources, database)
+        if (count := report.skipped_count) > skipped_max:
+            first = (
+                f"nothing was imported: the input has {count:,} bad rows or references, and "
+                f"--bad-tolerance allows {skipped_max:,}. To import the rest, and keep a foreign "
+                f"key without its node as a property, add --bad-tolerance {count}"
+            )
+            raise FileProblem("\n".join([first, "In that import:", *report.problems()]))
 
 
 @contextmanager
@@ -232,6 +260,7 @@ def carried_out(
         )
     if not goes_on(cluster, [name, *(script.name for script in scripts)]):
         plan.refuse_doubles(cluster)
+        plan.refuse_bad_rows(cluster, skipped_max)
     confirm(plan)
     constrain_keys(cluster, plan.tables)
     report = ImportReport()
@@ -277,9 +306,18 @@ def import_rows(importer: Importer, sources: Sequence[ImportInput]) -> ImportRep
         if importer.is_empty:
             importer.forget()
             raise FileProblem(f"{error}. No rows were imported") from None
+        advice = "Run the same command again to continue"
+        if isinstance(error, TooManyBadRows):
+            advice = (
+                "To continue without such rows, raise --bad-tolerance and run the command again"
+            )
+        elif isinstance(error, FileProblem):
+            advice = (
+                "If the cause is not in the input itself, run the same command again to continue"
+            )
         raise ImportStopped(
-            f"{error}. The import stopped. Run the same command again to continue, or rayft "
-            "import --undo to delete what was imported"
+            f"{error}. The import stopped. {advice}, or rayft import --undo to delete what was "
+            "imported"
         ) from None
 
 

@@ -295,4 +295,5 @@ def _reworded(message: str) -> str:
             return flag[0]
         return f"{name}=True" if _DEFAULTS[name] is False else f"{name}="
 
+    message = re.sub(r"--bad-tolerance (?=\d)", "bad_tolerance=", message)
     return _FLAG.sub(argument, message).replace(" command again", " call again")

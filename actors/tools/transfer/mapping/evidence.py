@@ -225,7 +225,7 @@ class Evidence:
     # ----------------------------------------------------------------- a table's own key
 
     def _may_be_own_key(self, target: Target) -> bool:
-        if self.profile.has_repeats(self.column) or self.column in self.profile.lists:
+        if self.profile.has_repeats(self.column) or self.column in self.profile.members:
             return False
         if self.is_own(target):  # a second id of the same rows
             return not names.relates_rows(self.name, target.subject)

@@ -217,7 +217,8 @@ class MappedTable:
             return Keys(f"the rows of {self.table.origin}", rows.places())
         label, properties = "".join(mapping.labels[:1]), mapping.key_properties
         space = key_space(mapping.space, label, properties or mapping.key)
-        return rows.keys(mapping.key, space, label, properties, "the row has no id")
+        keys = rows.keys(mapping.key, space, label, properties, "the row has no id")
+        return replace(keys, is_joined=mapping.joined)
 
     def _rows(self, filled: Sequence[str] = ()) -> Iterator[_RowConverter]:
         """Yield the table's rows in blocks, skipping rows with a null in a ``filled`` column."""
@@ -338,7 +339,8 @@ class _RowConverter:
 
     def keys_of(self, reference: Reference, missing: str) -> Keys:
         space = key_space(reference.space, reference.label, reference.key)
-        return self.keys(reference.columns, space, reference.label, reference.key, missing)
+        keys = self.keys(reference.columns, space, reference.label, reference.key, missing)
+        return replace(keys, is_joined=reference.joined)
 
     def keys(
         self, names: Sequence[str], space: str, label: str, key: tuple[str, ...], missing: str

@@ -28,6 +28,7 @@ _SHAPE: Final = [
     "key",
     "unique",
     "space",
+    "joined",
     "start",
     "end",
     "references",

@@ -39,6 +39,8 @@ class ReferenceEntry(_Strict):
     reverse: bool = False
     create: bool = False
     properties: tuple[str, ...] = ()
+    many: bool = False
+    joined: bool = False
 
 
 class TableEntry(_Strict):
@@ -57,6 +59,7 @@ class TableEntry(_Strict):
     key: tuple[str, ...] = ()
     unique: bool = True
     space: str | None = None
+    joined: bool = False
     start: ReferenceEntry | None = None
     end: ReferenceEntry | None = None
     references: tuple[ReferenceEntry, ...] = ()

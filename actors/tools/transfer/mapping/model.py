@@ -31,6 +31,8 @@ class Reference:
     reverse: bool = False  # whether that relationship points at the row's own node
     create: bool = False  # whether a node that does not exist is created
     properties: tuple[str, ...] = ()  # columns stored on the created node, not the row's own
+    many: bool = False  # whether the column holds lists, of which each member names a node
+    joined: bool = False  # as in ``TableMapping``
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,6 +55,7 @@ class TableMapping:
     # By default, an unlisted column becomes a property of the same name, unless it identifies an
     # end node or holds labels or types. An ``ImportColumn`` with an empty name is not stored.
     columns: Mapping[str, ImportColumn] = field(default_factory=dict)
+    joined: bool = False  # whether a key of several columns is, in its id space, their joined text
 
     @property
     def ends(self) -> tuple[Reference, ...]:
@@ -99,6 +102,9 @@ class TableMapping:
             and bool(self.labels or self.label_columns or self.references),
             "a reference with properties needs the option create": any(
                 one.properties and not one.create for one in references
+            ),
+            "a reference with the option many needs one column, and no properties": any(
+                one.many and (len(one.columns) != 1 or one.properties) for one in references
             ),
             "each reference needs a type": not all(one.type for one in self.references),
             "a reference needs a label, and as many key properties as columns": any(

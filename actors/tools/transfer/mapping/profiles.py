@@ -65,7 +65,8 @@ class TableProfile:
         self._pieces: dict[str, list[IntArray]] = {name: [] for name in table.header}
         self._shares: dict[tuple[str, ...], float] = {}
         self._values: dict[tuple[str, ...], IntArray] = {}
-        self.lists: set[str] = set()
+        # For each column with lists of possible ids, the name under which their members are hashed.
+        self.members: dict[str, str] = {}
         self._is_read = False
         self._guesses: dict[
             str, tuple[TypeGuess, ImportColumn]
@@ -150,6 +151,11 @@ class TableProfile:
 
     def filled_count(self, name: str) -> int:
         return int(np.count_nonzero(self._hashes[name] != _MISSING))
+
+    def count_outside(self, name: str, hashes: IntArray) -> int:
+        """Count a column's values, or the members of its lists, that are not among ``hashes``."""
+        cells = self._hashes[self.members.get(name, name)]
+        return int(np.count_nonzero(~np.isin(cells, hashes) & (cells != _MISSING)))
 
     def is_filled(self, name: str) -> bool:
         return not (self._hashes[name] == _MISSING).any()

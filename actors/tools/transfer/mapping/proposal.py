@@ -77,6 +77,7 @@ class Proposal:
     doubts: list[Question] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
     offers: list[Choice] = field(default_factory=list)  # suggestions for ``--extract``
+    bad_row_estimate: int = 0
     is_guessed: bool = False  # whether any table's kind (nodes or relationships) was inferred
 
 
@@ -196,6 +197,7 @@ class _Proposer:
                 self._set_ends(draft)
             else:
                 self._find_references(draft)
+        self._join_ids()
         self._find_composite_references()
         for draft in drafts:
             if not draft.kind and not draft.is_open:
@@ -220,6 +222,7 @@ class _Proposer:
         proposal.questions += later
         if not proposal.questions:
             proposal.tables = [(draft.profile.table, draft.mapping()) for draft in drafts]
+            proposal.bad_row_estimate = sum(draft.bad_row_estimate(drafts) for draft in drafts)
         for table, mapping in proposal.tables:
             columns = [name for one in mapping.references for name in one.columns]
             if table.source_table and not all(mapping.column(name).name for name in columns):
@@ -683,6 +686,17 @@ class _Proposer:
             f"{table.origin} refers to the rows of {end.table} by their own key. Import the "
             f"referenced table without --id, or skip the referring table: --kind {table.name}=skip"
         )
+
+    def _join_ids(self) -> None:
+        """Let one column name a node with several ``:ID`` columns, as neo4j-admin 5 does."""
+        ends = [end for draft in self._drafts for end in draft.ends]
+        spaces = {end.space for end in ends if len(end.columns) == 1} - {None}
+        composite = [d for d in self._drafts if d.space in spaces and len(d.key) > 1]
+        for draft in composite:
+            draft.joined = True
+        spaces = {draft.space for draft in composite}
+        for draft in self._drafts:
+            draft.ends = [replace(end, joined=end.space in spaces) for end in draft.ends]
 
     def _type_as_ids(self, draft: MappingDraft, end: Reference) -> None:
         """With ``--id-type``, parse an end column as integers if its nodes' ids are integers.
