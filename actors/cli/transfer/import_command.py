@@ -124,7 +124,8 @@ class _ImportCommand(click.Command):
 @_repeated_option(
     "--reference",
     "COLUMN=LABEL",
-    "A foreign key, and the nodes that it refers to: LABEL, LABEL.PROPERTY or none.",
+    "A foreign key or a list of them, and the nodes that it refers to: LABEL, LABEL.PROPERTY, "
+    "*.PROPERTY for those of several tables, or none.",
 )
 @_repeated_option(
     "--extract",
@@ -139,6 +140,17 @@ class _ImportCommand(click.Command):
     "--keep-column",
     "COLUMN",
     "Store a foreign key as a property, in addition to its relationship. '*' stores all of them.",
+)
+@_repeated_option("--type-column", "COLUMN", "The column with the type of each relationship.")
+@_repeated_option(
+    "--unnest",
+    "COLUMN",
+    "Import a list of objects deep in a JSON file, such as data.items, as a table.",
+)
+@_repeated_option(
+    "--split",
+    "COLUMN",
+    "Make one table of the JSON objects with each value of this column, such as type.",
 )
 @_repeated_option("--kind", "TABLE=KIND", "What a table's rows are: nodes, relationships or skip.")
 @_repeated_option("--table", "NAME", "A sheet or table to take from a file or database.")

@@ -58,7 +58,9 @@ def open_files(
         named = flags["nodes"], flags["relationships"]
         earlier = earlier_mapping(flags["save_mapping"]) if flags["save_mapping"] else None
         ignored = earlier.ignores if earlier else None
-        return find_files(paths, *named, options, nested, external, ignored), None
+        files = find_files(paths, *named, options, nested, external, ignored)
+        files.saved_options = earlier.options if earlier else None
+        return files, None
     check_mapping_flags(flags, options)
     saved = MappingFile(flags["mapping"])
     return saved.open_files(paths, options, nested, external), saved

@@ -214,7 +214,7 @@ def _destinations(table: MappedTable) -> Iterator[tuple[str, Sequence[str], dict
     """Yield (NODE or RELATIONSHIP, labels or type, {column: property}) for each entity in a row."""
     mapping = table.mapping
     for one in (*mapping.ends, *mapping.references):
-        if one.label and one.space is None:
+        if one.label and one.space is None and not one.many:
             keys = dict(zip(one.columns, one.key, strict=True))
             yield _NODE, [one.label], keys | {n: mapping.column(n).name for n in one.properties}
     keys = {name: mapping.column(name).name for name in mapping.own_columns(table.table.header)}

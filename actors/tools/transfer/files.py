@@ -27,6 +27,7 @@ from rayft.actors.tools.transfer.mapping.options import (
     NamedTable,
     column_among,
 )
+from rayft.actors.tools.transfer.mapping.reshaping import reshaped
 from rayft.actors.tools.transfer.sources.address import SourceAddress, is_address
 from rayft.actors.tools.transfer.sources.external import ExternalSources
 from rayft.actors.tools.transfer.sources.sql_tables import Relation, TableRequest, means_table
@@ -90,6 +91,8 @@ class Files:
     external: ExternalSources | None = None
     # Whether the mapping that is being saved again ignores a column of a SQL table.
     was_ignored: IgnoresColumn | None = None
+    saved_options: MappingOptions | None = None  # those of the mapping that is being saved again
+    _opened: list[NamedTable] | None = None  # the tables before ``reshape``
     _exports: dict[Path, dict[Path, DeclaredTable]] = field(default_factory=dict)
 
     @property
@@ -99,6 +102,15 @@ class Files:
     def shown(self, text: str) -> str:
         """Replace the temporary paths of downloaded files in a message with their URLs."""
         return self.external.shown(text) if self.external else text
+
+    def reshape(self, options: MappingOptions) -> None:
+        """Apply ``--unnest`` and ``--split`` to the tables as they were opened."""
+        self._opened = self._opened or self.tables
+        self.tables, unused = reshaped(self._opened, options.of_files(self.saved_options))
+        for flag, text in unused:
+            if text in getattr(options, flag):
+                wanted = "list of objects" if flag == "unnest" else "column"
+                raise FileProblem(f"--{flag}: no JSON file has a {wanted} {text!r}")
 
     def add(
         self,

@@ -59,6 +59,7 @@ ShowProgress = Callable[[int], AbstractContextManager[Callable[..., None]]]
 def propose_for(
     files: Files, options: MappingOptions, database: ImportTarget | None, *, refreshes: bool = False
 ) -> Proposal:
+    files.reshape(options)
     return propose(
         files.tables, options, database, has_graph_files=bool(files.graphs), refreshes=refreshes
     )
@@ -161,6 +162,7 @@ class ImportPlan:
             # Omit newer fields at their defaults, so that an import begun by an earlier release
             # keeps its name.
             text = text.replace(unused, "")
+        text += "".join(f" {flag}" for flag in (*options.unnest, *options.split))
         return text + " without extra columns" * options.ignore_extra_columns
 
     def save(self, path: Path, original: MappingFile | None = None) -> ImportPlan:

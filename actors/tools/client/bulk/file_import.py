@@ -269,6 +269,7 @@ def _plan(
         earlier = earlier_mapping(target) if target else None
         ignored = earlier.ignores if earlier else None
         files = find_files(paths, *named, options, nested, external, ignored)
+        files.saved_options = earlier.options if earlier else None
         proposal = propose_for(files, options, database, refreshes=refreshes)
     plan = ImportPlan.of(files, proposal, options, append=arguments["append"], spelling=_arguments)
     return plan.save(target, saved) if target else plan
@@ -276,9 +277,9 @@ def _plan(
 
 def _arguments(choice: Choice) -> str:
     """Format the keyword arguments that select ``choice``."""
-    values: dict[str, list[str]] = {}
+    values: dict[str, list[str | bool]] = {}
     for flag, value in choice.flags:
-        values.setdefault(_argument_name(flag), []).append(value)
+        values.setdefault(_argument_name(flag), []).append(value or True)
     return ", ".join(f"{n}={given if given[1:] else given[0]!r}" for n, given in values.items())
 
 

@@ -227,6 +227,8 @@ def mapping_problems(
                 mapped,
                 f"{name} needs fixed labels and types, also at the ends of its relationships",
             )
+        if any(one.many for one in (*mapping.ends, *mapping.references)):
+            yield mapped, f"{name} has an array of foreign keys, which cannot be followed"
         for link in links:
             if makers[link[:2]] > 1:
                 yield mapped, f"{link} is mapped twice. Give each its own type"

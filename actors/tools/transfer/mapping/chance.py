@@ -43,7 +43,7 @@ def surprise(samples: Sequence[str], target: Target) -> float:
     texts = texts[:_PROBED_VALUES]
     are_numbers = 2 * sum(text.removeprefix("-").isdecimal() for text in texts) > len(texts)
     if not target.columns:  # the neighbours would have to be looked up in the graph
-        return 0 if are_numbers or max(map(len, texts)) == 1 else _LETTER_PREFIX + _TEXT
+        return 0 if are_numbers else _TEXT if max(map(len, texts)) < 3 else _LETTER_PREFIX + _TEXT
     found = target.has(_hashes(_neighbours(texts)))
     hits = np.count_nonzero(found)
     luck = (hits + 1) / (len(found) + 2)

@@ -48,6 +48,9 @@ def describe(mapped: MappedTable, *, shows_values: bool = True) -> Iterator[str]
 def _nodes(reference: Reference) -> str:
     if not reference.label:
         return f"({', '.join(reference.columns)})"
-    pairs = ", ".join(f"{k}: {c}" for k, c in zip(reference.key, reference.columns, strict=True))
+    each = "each of " * reference.many
+    pairs = ", ".join(
+        f"{k}: {each}{c}" for k, c in zip(reference.key, reference.columns, strict=True)
+    )
     pairs = ", ".join([pairs, *reference.properties])
     return f"(:{reference.label} {{{pairs}}}{', created if missing' * reference.create})"

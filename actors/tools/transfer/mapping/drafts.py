@@ -81,6 +81,10 @@ class MappingDraft:
             and (columns[name].type in _KEY_TYPES or self._has_whole_numbers(name))
         ]
 
+    def has_lists(self, name: str) -> bool:
+        """Whether a column's cells are lists, whose members may be ids."""
+        return name in self.profile.members or self.profile.columns[name].type.endswith("[]")
+
     def _has_whole_numbers(self, name: str) -> bool:
         """Whether a float column holds only integers, as pandas writes integers with nulls."""
         samples = self.profile.samples[name]
@@ -207,7 +211,7 @@ class MappingDraft:
                     column = replace(column, type="long")
                 # A node without a key is matched by its properties, so it keeps its foreign key
                 # columns as properties.
-                stays = not is_relationship and (name in self.key or not self.key)
+                stays = not is_relationship and (name in self.key or not self.key or reference.many)
                 columns[name] = column if stays or name in self.kept else replace(column, name="")
         for name, column in columns.items():
             is_empty = name in profile.unnamed and not profile.samples[name]
@@ -227,9 +231,11 @@ class MappingDraft:
             )
         type_column = self.type_column or "".join(profile.with_role("TYPE")[:1])
         kind = "".join(self.named.names[:1])
+        start, end = self.ends
+        if end.many and not (kind or type_column or self.type):
+            kind = names.list_type(end.columns[0], names.words(end.label))
         if not (kind or type_column):
             kind = self.type or names.type_of_table(profile.table.name, self.subject)
-        start, end = self.ends
         return replace(common, type=kind, type_column=type_column, start=start, end=end)
 
 

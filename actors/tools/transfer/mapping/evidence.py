@@ -49,7 +49,7 @@ _NAMES_OTHER_NUMBERING: Final = -7  # legacy_film_id for film_id
 # The weight of a column of which no value fits. A partial fit has its share of that.
 _MISSES: Final = -8
 _OWN_COUNTER: Final = -3  # the column numbers its table's rows from the start
-_OWN_NAME: Final = -4  # the column's name suits its own table as well
+_SAME_KIND: Final = -4  # by its name or its columns, that table has the same kind of rows
 _SAME_COLUMNS: Final = -7  # the tables are copies, or parts of one table
 _OTHER_REFERENCES: Final = 4  # for or against, as they agree in the joined rows
 _AUDIT_WORDS: Final = frozenset({"created", "updated", "modified", "update", "rowguid"})
@@ -73,7 +73,12 @@ class Evidence:
     ):
         self.profile = draft.profile
         self.column = column
-        self.name = draft.profile.columns[column].name or column
+        # ``column`` may also stand for the members of a column's lists.
+        lists = [name for name, members in draft.profile.members.items() if members == column]
+        self._has_members = bool(lists)
+        self.name = (
+            names.member_name(lists[0]) if lists else draft.profile.columns[column].name or column
+        )
         self._draft = draft
         self._subject = draft.subject
         self._samples = draft.profile.samples[column]
@@ -147,7 +152,8 @@ class Evidence:
             return False
         # A code may repeat its own row's id. So may a parent, but only in the root.
         own = [name for profile, name in target.columns if profile is self.profile]
-        if own and self.profile.equal_share(self.column, own[0]) >= (1 if self._is_role else 0.5):
+        echo = self.profile.equal_share(self.column, own[0]) if own and not self._has_members else 0
+        if echo >= (1 if self._is_role else 0.5):
             return False
         is_expected = self.rank(target) >= 0.5 or names.is_pointer(self.name)
         return self.share(target) >= (_FIT_MIN if is_expected else _UNNAMED_FIT_MIN)
@@ -225,7 +231,7 @@ class Evidence:
     # ----------------------------------------------------------------- a table's own key
 
     def _may_be_own_key(self, target: Target) -> bool:
-        if self.profile.has_repeats(self.column) or self.column in self.profile.members:
+        if self.profile.has_repeats(self.column) or self._has_members:
             return False
         if self.is_own(target):  # a second id of the same rows
             return not names.relates_rows(self.name, target.subject)
@@ -267,19 +273,25 @@ class Evidence:
         count = target.row_count() if target.columns else self._graph.count(target.label)
         weight += 0 if len(self.values) == count else _OWN_COUNTER
         names_neither = not (self._table_naming(target) or self.is_text or self._is_role)
-        return weight + (_OWN_NAME if self._names_own_table or names_neither else 0)
+        own, theirs = self._other_columns(target)
+        is_alike = self._names_own_table or 2 * len(own & theirs) >= max(len(own), 1)
+        return weight + (_SAME_KIND if is_alike or names_neither else 0)
 
     def is_own_id(self, target: Target) -> bool:
         """Whether the column rather identifies its own table's rows than those of the target."""
         return not self.is_own(target) and self.own_key_weight(target) < 0
 
-    def _has_same_columns(self, target: Target) -> bool:
+    def _other_columns(self, target: Target) -> tuple[set[names.Words], set[names.Words]]:
+        """The names of both tables' further columns, except those that any table may have."""
         stored = [c.name for table, _ in target.columns[:1] for c in table.columns.values()]
-        theirs = {*map(names.words, stored or self._graph.properties.get(target.label, ()))}
-        theirs -= {names.words(target.property)}
+        stored = stored or self._graph.properties.get(target.label, [])
+        theirs = {names.words(name) for name in stored if name != target.property}
         own = {names.words(name) for name in self._draft.plain_columns if name != self.column}
-        own = {words for words in own if _AUDIT_WORDS.isdisjoint(words)}
-        theirs = {words for words in theirs if _AUDIT_WORDS.isdisjoint(words)}
+        audits = {words for words in own | theirs if _AUDIT_WORDS.intersection(words)}
+        return own - audits, theirs - audits
+
+    def _has_same_columns(self, target: Target) -> bool:
+        own, theirs = self._other_columns(target)
         shared = len(own & theirs)
         if shared < 2:
             return bool(own) and own == theirs

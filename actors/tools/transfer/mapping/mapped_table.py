@@ -6,6 +6,7 @@ import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from dataclasses import replace
+from itertools import chain
 from typing import Any, Final
 
 import numpy as np
@@ -110,7 +111,7 @@ class MappedTable:
         return {
             f"{name} of {reference.label}" if name in taken else name: name
             for name in reference.columns
-            if not mapping.column(name).name
+            if not (mapping.column(name).name or reference.many)
         }
 
     def stored_fallbacks(self, reference: Reference) -> dict[str, str]:
@@ -141,7 +142,7 @@ class MappedTable:
         for reference in (*self.mapping.ends, *self.mapping.references):
             if not reference.create or bool(reference.properties) != with_properties:
                 continue
-            for rows in self._rows(reference.columns):
+            for rows in self._rows(reference.columns, [reference]):
                 values = dict(zip(reference.key, map(rows.vector, reference.columns), strict=True))
                 keys = rows.keys_of(reference, "")
                 values |= rows.properties(reference.properties)
@@ -155,14 +156,15 @@ class MappedTable:
     def relationships(self) -> Iterator[Batch]:
         if self.mapping.ends:
             ends = [name for end in self.mapping.ends for name in end.columns]
-            for rows in self._rows([name for name in ends if name in self.table.nullable_columns]):
+            nullable = [name for name in ends if name in self.table.nullable_columns]
+            for rows in self._rows(nullable, self.mapping.ends):
                 if rows.others and _NULL_ENDS not in self.table.notes:
                     self.table.notes.append(_NULL_ENDS)
                 yield self._relationships(rows)
         for reference in self.mapping.references:
-            for rows in self._rows(reference.columns):
+            for rows in self._rows(reference.columns, [reference]):
                 yield self._foreign_keys(rows, reference)
-                if self.mapping.key and rows.others:
+                if self.mapping.key and rows.others and not reference.many:
                     yield self._empty_foreign_keys(rows.others, reference)
 
     def _relationships(self, rows: _RowConverter) -> Batch:
@@ -206,9 +208,10 @@ class MappedTable:
         batch = rows.batch(
             *rows.names((), [reference.type]), keys[::-1] if own_end else keys, values
         )
-        single = (own_end, reference.label) if mapping.key else None
+        single = (own_end, reference.label) if mapping.key and not reference.many else None
         batch = replace(batch, properties={}, key_values=batch.properties)
-        batch = replace(batch, drops_key_values=len(values) < len(fallbacks))
+        drops_list = reference.many and not mapping.column(reference.columns[0]).name
+        batch = replace(batch, drops_key_values=drops_list or len(values) < len(fallbacks))
         return replace(batch, match_by=(), single=single, own_end=own_end)
 
     def _own_keys(self, rows: _RowConverter) -> Keys:
@@ -220,18 +223,41 @@ class MappedTable:
         keys = rows.keys(mapping.key, space, label, properties, "the row has no id")
         return replace(keys, is_joined=mapping.joined)
 
-    def _rows(self, filled: Sequence[str] = ()) -> Iterator[_RowConverter]:
-        """Yield the table's rows in blocks, skipping rows with a null in a ``filled`` column."""
-        for block in self._blocks(are_cut=bool(filled and self.mapping.references)):
-            rows = _RowConverter(self.table, self.mapping, block)
+    def _rows(
+        self, filled: Sequence[str] = (), references: Sequence[Reference] = ()
+    ) -> Iterator[_RowConverter]:
+        """Yield the table's rows in blocks, skipping rows with a null in a ``filled`` column.
+
+        A row is repeated for each member of its lists in ``references``.
+        """
+        mapping = self.mapping
+        lists = [one.columns[0] for one in references if one.many]
+        members = {name: _member_column(mapping.column(name)) for name in lists}
+        mapping = replace(mapping, columns={**mapping.columns, **members})
+        for block in self._blocks(are_cut=bool(filled and mapping.references)):
+            for name in lists:
+                block = self._with_members(block, name)
+            rows = _RowConverter(self.table, mapping, block)
             columns = [rows.cells(name) for name in filled if rows.text(name) is None]
             if any(None in cells for cells in columns):
                 empty = [None in cells for cells in zip(*columns, strict=True)]
                 rows = _RowConverter(
-                    self.table, self.mapping, take_records(block, [not e for e in empty])
+                    self.table, mapping, take_records(block, [not e for e in empty])
                 )
-                rows.others = _RowConverter(self.table, self.mapping, take_records(block, empty))
+                rows.others = _RowConverter(self.table, mapping, take_records(block, empty))
             yield rows
+
+    def _with_members(self, block: TableBlock, name: str) -> TableBlock:
+        """Replace each row by one for each distinct member of its list in a column."""
+        column = self.mapping.column(name)
+        place = self.table.header.index(name)
+        # A row of relationships is reported if an empty list would make its properties vanish.
+        empty = [None] if self.mapping.ends and self._own_columns else []
+        lists = [_members(column, cell) or empty for cell in column.cleaned(block.columns[place])]
+        rows = np.repeat(np.arange(len(lists)), list(map(len, lists))).tolist()
+        columns = [list(map(list(cells).__getitem__, rows)) for cells in block.columns]
+        columns[place] = list(chain.from_iterable(lists))
+        return TableBlock(block.lines[rows], columns, block.broken, block.file)
 
     def _blocks(self, *, are_cut: bool) -> Iterator[TableBlock]:
         """Yield the table's blocks. ``are_cut`` splits large ones into ``BLOCK_ROWS`` rows each.
@@ -248,6 +274,18 @@ class MappedTable:
                 yield from (take_records(block, parts == n) for n in range(parts[-1] + 1))
             else:
                 yield block
+
+
+def _member_column(column: ImportColumn) -> ImportColumn:
+    return replace(column, type=column.type.removesuffix("[]"), escaped=False)
+
+
+def _members(column: ImportColumn, cell: Any) -> list[Any]:
+    if isinstance(cell, str) and column.is_list:
+        texts = split_list(cell, column.reading.array_delimiter, column.escaped)
+        cell = list(filter(None, map(str.strip, texts)))
+    members = cell if isinstance(cell, list) else [cell]
+    return list({repr(member): member for member in members if member is not None}.values())
 
 
 def ends_in_footer(block: TableBlock) -> bool:

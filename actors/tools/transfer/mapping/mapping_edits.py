@@ -18,6 +18,7 @@ from rayft.actors.tools.transfer.mapping.mapping_entries import (
     TableEntry,
 )
 from rayft.actors.tools.transfer.mapping.options import MappingOptions, NamedTable, column_in
+from rayft.actors.tools.transfer.mapping.targets import ANY_LABEL
 
 __all__ = ["updated_entry", "with_saved_names", "without_references_to"]
 
@@ -107,6 +108,15 @@ def updated_entry(
     if flagged(*options.id) or f"{table.name}.none".lower() in map(str.lower, options.id):
         entry.key = proposed.key
         taken.update(name for name in proposed.key if not saved.property_of(name))
+    if entry.start and proposed.start and (typing := flagged(*options.type_column)):
+        entry.type = proposed.type
+        entry.type_column = proposed.type_column
+        taken |= typing
+    # A flag may have made the rows the target of a reference.
+    is_pooled = (proposed.space or "").startswith(f"{ANY_LABEL}.")
+    if is_pooled and not entry.start and entry.key in ((), proposed.key) and entry.space is None:
+        entry.key = proposed.key
+        entry.space = proposed.space
     for reference in entry.all_references if options.create_nodes else ():
         reference.create = bool(reference.label)
     columns = {name: one for name, one in entry.columns.items() if name not in gone}

@@ -46,6 +46,7 @@ from rayft.actors.tools.transfer.sources.sql_tables import (
 )
 from rayft.actors.tools.transfer.tables.csv_columns import NATIVE, ImportColumn, is_type
 from rayft.actors.tools.transfer.tables.csv_dialects import DIALECTS
+from rayft.actors.tools.transfer.tables.json_tables import JsonTable
 from rayft.actors.tools.transfer.tables.table import RAY_PART, Table
 from rayft.actors.tools.transfer.tables.type_guess import DATABASE_NULLS
 from rayft.actors.tools.transfer.typed_text import UNKNOWN_DECIMAL, TextConventions
@@ -77,7 +78,12 @@ class MappingFile:
         if {document.dialect, *(entry.dialect for entry in self._entries)} - {"", *DIALECTS}:
             raise FileProblem(f"{path}: the dialect must be one of {', '.join(DIALECTS)}")
         self.options = MappingOptions(
-            document.delimiter, document.encoding, document.dialect, document.ignore_extra_columns
+            document.delimiter,
+            document.encoding,
+            document.dialect,
+            document.ignore_extra_columns,
+            unnest=document.unnest,
+            split=document.split,
         )
 
     def replace_entries(self, entries: list[TableEntry]) -> None:
@@ -111,6 +117,7 @@ class MappingFile:
             else:
                 files.queries[path := files.local_path(first)] = queries
                 files.add([path], options)
+        files.reshape(options)
         return files
 
     def ignores(self, relation: Relation, column: str) -> bool:
@@ -256,6 +263,8 @@ class MappingFile:
     def _still_exists(self, entry: TableEntry, opened: Sequence[Table]) -> bool:
         """Whether the source may still have the table of an entry that this run has not opened."""
         for table in opened:
+            if isinstance(table, JsonTable) and table.split_by and table.family == entry.table:
+                return False
             if isinstance(table, SqlTable) and entry.files == tuple(table.sources):
                 known = (_entries_of([entry], one) for one in table.catalog.values())
                 return bool(entry.query) or any(known)
@@ -439,6 +448,8 @@ def _document(
         encoding=options.encoding,
         dialect=options.dialect,
         ignore_extra_columns=options.ignore_extra_columns,
+        unnest=options.unnest,
+        split=options.split,
         seen_tables=seen_tables,
     )
 
@@ -452,8 +463,7 @@ def _text(given: MappingDocument) -> str:
         for entry in whole.tables:
             entry.files = ()
     document = msgspec.json.decode(msgspec.json.encode(whole))
-    if not whole.seen_tables:
-        document.pop("seen_tables", None)
+    document = {name: value for name, value in document.items() if value != [] or name == "tables"}
     for written in document["tables"]:
         ends = written.get("start"), written.get("end")
         for part in (written, *ends, *written.get("references", ())):

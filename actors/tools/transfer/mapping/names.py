@@ -10,10 +10,11 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Sequence
-from functools import cache
+from functools import cache, lru_cache
 from typing import Final
 
 __all__ = [
+    "EDGE_TABLES",
     "Words",
     "contradicts",
     "dates_an_event",
@@ -27,8 +28,10 @@ __all__ = [
     "label_of",
     "label_of_column",
     "likeness",
+    "list_type",
     "may_number_rows",
     "measures",
+    "member_name",
     "names_place",
     "points_upward",
     "reference_type",
@@ -42,11 +45,14 @@ __all__ = [
 
 Words = tuple[str, ...]
 
+_NAMES_CACHED: Final = 4_096  # each column is compared with each table, several times
+
 
 def _set(text: str) -> frozenset[str]:
     return frozenset(text.split())
 
 
+EDGE_TABLES: Final = ("edge", "link", "relationship", "relation", "rel")
 _ID_WORDS: Final = _set("id key no nr num number code ref fk pk sk uuid guid nummer #")
 _PREPOSITIONS: Final = _set("by to via of in at from for with")
 _AMOUNTS: Final = _set("count total max min avg per qty quantity amount sort display")
@@ -136,6 +142,7 @@ def _shared_word(subjects: Sequence[Words], place: int) -> str:
     return word if is_shared and (word,) not in different else ""
 
 
+@lru_cache(_NAMES_CACHED)
 def stem(column: str) -> Words:
     """Split a column's name into words, and drop id markers such as "id", "key" and "no"."""
     parts = [word for word in words(column) if not word.isdigit()]
@@ -151,6 +158,7 @@ def stem(column: str) -> Words:
     return tuple(kept)
 
 
+@lru_cache(_NAMES_CACHED)
 def is_id_like(column: str) -> bool:
     """Whether a column's name suggests that it holds ids."""
     parts = [word for word in words(column) if not word.isdigit()]
@@ -183,6 +191,7 @@ def measures(column: str) -> bool:
     return not _MEASURES.isdisjoint(stem(column)[-1:])
 
 
+@lru_cache(_NAMES_CACHED)
 def is_pointer(column: str) -> bool:
     """Whether a column's name clearly suggests a foreign key, as "id" or "ref" does.
 
@@ -194,6 +203,7 @@ def is_pointer(column: str) -> bool:
     return has_word or is_fused or (len(parts) > 1 and parts[-1] in ("via", "to", "by"))
 
 
+@lru_cache(_NAMES_CACHED)
 def likeness(column: str, subject: Words) -> int:
     """Score how well a column's name matches a table's name.
 
@@ -296,6 +306,19 @@ def type_of_table(name: str, subject: Words) -> str:
     """The relationship type for a table: the words of ``subject``, spelled as in ``name``."""
     pairs = zip(spelled(name), words(name), strict=True)
     return "_".join([own for own, word in pairs if {own, word} & {*subject}] or subject).upper()
+
+
+def member_name(column: str) -> str:
+    """A name for one member of a column's lists, such as ``genre_id`` for ``genreIds``."""
+    return "_".join("id" if word == "ids" else word for word in words(column)) or column
+
+
+def list_type(column: str, subject: Words) -> str:
+    """The relationship type for a list of keys, such as ``HAS_GENRE`` or ``DEPENDS_ON``."""
+    parts = [word for word in spelled(column) if member_name(word) not in _ID_WORDS]
+    if len(parts) > 1 and (parts[0] in ("has", "is") or parts[-1] in (*_PREPOSITIONS, "on")):
+        return "_".join(parts).upper()
+    return reference_type("_".join([*parts[:-1], *map(member_name, parts[-1:])]), subject)
 
 
 def reference_type(column: str, subject: Words) -> str:

@@ -43,10 +43,11 @@ class Choice:
     """A possible answer to a ``Question``: its description, and the flags that select it."""
 
     meaning: str
-    flags: tuple[tuple[str, str], ...]
+    flags: tuple[tuple[str, str], ...]  # a switch has an empty value
 
     def __str__(self) -> str:
-        return " ".join(f"--{flag} {shlex.quote(value)}" for flag, value in self.flags)
+        words = ((f"--{flag}", value)[: 1 + bool(value)] for flag, value in self.flags)
+        return " ".join(map(shlex.join, words))
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,6 +88,9 @@ class MappingOptions:
     id_type: str = ""
     trim_strings: bool = False
     keep_column: tuple[str, ...] = ()  # COLUMN, or * for all foreign keys
+    unnest: tuple[str, ...] = ()  # COLUMN with lists of JSON objects, or the path of such a list
+    split: tuple[str, ...] = ()  # COLUMN with the type of each JSON object
+    type_column: tuple[str, ...] = ()  # COLUMN with the type of each relationship
 
     @property
     def reading(self) -> TextConventions:
@@ -102,6 +106,8 @@ class MappingOptions:
             self.encoding or other.encoding,
             self.dialect or other.dialect,
             self.ignore_extra_columns or other.ignore_extra_columns,
+            unnest=tuple(dict.fromkeys((*other.unnest, *self.unnest))),
+            split=tuple(dict.fromkeys((*other.split, *self.split))),
         )
 
     def checked(self) -> MappingOptions:
@@ -134,15 +140,19 @@ class MappingOptions:
         """Return a copy of these options with the flags of a choice added."""
         options = self
         for flag, value in choice.flags:
-            name = {"from": "start", "to": "end"}.get(flag, flag)
+            name = {"from": "start", "to": "end"}.get(flag, flag.replace("-", "_"))
             old = getattr(options, name)
-            options = replace(options, **{name: (*old, value) if isinstance(old, tuple) else value})  # type: ignore[arg-type]
+            new: Any = (*old, value) if isinstance(old, tuple) else value or True
+            options = replace(options, **{name: new})
         return options
 
 
 def column_in(table: Table, text: str) -> str:
     """Resolve ``COLUMN`` or ``TABLE.COLUMN`` to a column of ``table``, or "" if none matches."""
-    return column_among(table.name, table.header, text)
+    found = column_among(table.name, table.header, text)
+    if found or table.family == table.name:
+        return found
+    return column_among(table.family, table.header, text)
 
 
 def column_among(table: str, columns: Sequence[str], text: str) -> str:

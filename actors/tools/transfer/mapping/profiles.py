@@ -11,6 +11,8 @@ from collections import Counter
 from collections.abc import Container, Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property
+from itertools import chain, islice
+from types import NoneType
 from typing import Any, Final
 
 import numpy as np
@@ -37,6 +39,7 @@ __all__ = ["TableProfile"]
 # The most cells that are hashed, at eight bytes each. Only the first rows of a larger table are
 # hashed.
 HASHED_CELLS_MAX: Final = 20_000_000
+_MEMBERS_MAX: Final = 200_000  # the most members of one column's lists that are hashed
 SAMPLE_VALUES: Final = 200
 _SAMPLE_ROWS: Final = 1_000
 _MISFITS_SHOWN: Final = 3
@@ -67,6 +70,7 @@ class TableProfile:
         self._values: dict[tuple[str, ...], IntArray] = {}
         # For each column with lists of possible ids, the name under which their members are hashed.
         self.members: dict[str, str] = {}
+        self._member_counts: Counter[str] = Counter()
         self._is_read = False
         self._guesses: dict[
             str, tuple[TypeGuess, ImportColumn]
@@ -178,6 +182,15 @@ class TableProfile:
         other_ids, other_cells = map(other.cells, theirs)
         _, rows, other_rows = np.intersect1d(ids, other_ids, return_indices=True)
         return float(np.mean(cells[rows] == other_cells[other_rows])) if len(rows) else 0.0
+
+    def has_variants(self, name: str) -> bool:
+        """Whether all rows with one value in a column have a cell that all with another lack."""
+        _, groups, sizes = np.unique(self._hashes[name], return_inverse=True, return_counts=True)
+        for other in self.columns:
+            filled = np.bincount(groups, self._hashes[other] != _MISSING)
+            if other != name and (filled == sizes).any() and (filled == 0).any():
+                return True
+        return False
 
     def determines(self, name: str, other: str) -> bool:
         """Whether the column ``name`` functionally determines the column ``other``."""
@@ -354,8 +367,21 @@ class TableProfile:
                 "as a second header or a row of units would. Leave one row of names above the data"
             )
 
+    def _hash_members(self, name: str, cells: Sequence[Any], nulls: frozenset[str]) -> None:
+        """Hash the members of a column's lists as a column of their own, if they may be ids."""
+        lists = (cell if type(cell) is list else [cell] for cell in cells if cell is not None)
+        members = list(islice(chain.from_iterable(lists), _MEMBERS_MAX - self._member_counts[name]))
+        self._member_counts[name] += len(members)
+        if members and {str, int, NoneType}.issuperset(map(type, members)):
+            self.members[name] = own = f"{name}[]"
+            self._pieces.setdefault(own, [])
+            self.samples.setdefault(own, [])
+            self._hash(own, members, nulls)
+
     def _hash(self, name: str, cells: Sequence[Any], nulls: frozenset[str]) -> None:
         text = joined(cells)
+        if text is None and type(cells) is list and list in map(type, cells):
+            self._hash_members(name, cells, nulls)
         if text is None or ".0" in text or not nulls.isdisjoint(cells):
             cells = [_comparable(cell, nulls) for cell in cells]
         self._pieces[name].append(np.fromiter(map(hash, cells), np.int64, len(cells)))

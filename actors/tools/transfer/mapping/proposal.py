@@ -22,6 +22,7 @@ from rayft.actors.tools.transfer.cluster import ImportTarget
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.mapping import names
 from rayft.actors.tools.transfer.mapping.declarations import Declarations
+from rayft.actors.tools.transfer.mapping.documents import Documents, type_column
 from rayft.actors.tools.transfer.mapping.drafts import MappingDraft
 from rayft.actors.tools.transfer.mapping.evidence import (
     Evidence,
@@ -43,8 +44,10 @@ from rayft.actors.tools.transfer.mapping.options import (
     column_in,
 )
 from rayft.actors.tools.transfer.mapping.profiles import TableProfile
+from rayft.actors.tools.transfer.mapping.reshaping import flag_value
 from rayft.actors.tools.transfer.mapping.second_ids import with_second_ids
-from rayft.actors.tools.transfer.mapping.targets import GraphKeys, Target
+from rayft.actors.tools.transfer.mapping.targets import ANY_LABEL, GraphKeys, Target
+from rayft.actors.tools.transfer.tables.json_tables import JsonTable
 from rayft.actors.tools.transfer.tables.table import ForeignKey, Table
 from rayft.graph.storage.base.distinct import distinct
 
@@ -53,7 +56,6 @@ __all__ = ["Proposal", "propose"]
 # The label and key of the nodes that are created for an edge list without a node table.
 _IMPLIED_LABEL: Final = "Node"
 _IMPLIED_KEY: Final = "id"
-_EDGE_TABLES: Final = ("edge", "link", "relationship", "relation", "rel")
 _NOT_STORED: Final = (
     "foreign keys become relationships, and are not stored as properties. To store one as well, "
     "for example for the condition of a privilege, name it with --keep-column"
@@ -106,6 +108,7 @@ def propose(
 def _check_flags(tables: Sequence[Table], options: MappingOptions) -> None:
     flags = {"id": options.id, "from": options.start, "to": options.end}
     flags |= {"column": options.column, "reference": options.reference, "extract": options.extract}
+    flags["type-column"] = options.type_column
     flags["keep-column"] = tuple(text for text in options.keep_column if text != "*")
     for flag, text in ((flag, text) for flag, texts in flags.items() for text in texts):
         name = text.partition("=")[0].partition(",")[0]
@@ -144,6 +147,12 @@ def _relationship_key(draft: MappingDraft, ends: tuple[str, ...]) -> tuple[str, 
     return (*ends, *numbers) if numbers or (is_unique and not is_event) else ()
 
 
+def _is_derived(draft: MappingDraft) -> bool:
+    """Whether the user has asked for a JSON table, and so has said that its document is a graph."""
+    table = draft.profile.table
+    return isinstance(table, JsonTable) and table.is_derived
+
+
 def _subjects(tables: Sequence[Table]) -> list[names.Words]:
     """The subject of each table, which is its name as normalized words, such as ``("order",)``.
 
@@ -178,6 +187,7 @@ class _Proposer:
         ]
         self._declared = Declarations(self._drafts, self._types)
         self._declared.set_names()
+        self._documents = Documents(self._drafts, options, self._evidence)
 
     def run(self) -> Proposal:
         proposal, drafts = self._proposal, self._drafts
@@ -190,7 +200,7 @@ class _Proposer:
                 self._set_key(draft)
         self._share_id_space()
         for draft in drafts:
-            if not draft.kind:
+            if not (draft.kind or self._documents.split_flags(draft)):
                 self._find_edge_list(draft)
         for draft in drafts:
             if draft.kind == RELATIONSHIPS:
@@ -202,7 +212,12 @@ class _Proposer:
         for draft in drafts:
             if not draft.kind and not draft.is_open:
                 self._settle_kind(draft)
+        self._documents.fill_pools()
         for draft in drafts:
+            self._set_type_column(draft)
+            for text, choices in self._documents.doubts(draft, lambda: self._targets):
+                self._ask(draft, text, choices, is_optional=True)
+            proposal.offers += self._documents.offers(draft)
             if draft.kind == NODES and not draft.key and not draft.key_is_given:
                 self._complete_key(draft)
             self._extract(draft)
@@ -254,7 +269,8 @@ class _Proposer:
     ) -> None:
         answers = tuple(Choice(meaning, tuple(flags)) for meaning, flags in choices.items())
         questions = self._proposal.doubts if is_optional else self._proposal.questions
-        questions.append(Question(f"{draft.profile.table.origin}: {text}", answers))
+        if all(question.choices != answers for question in questions) or not _is_derived(draft):
+            questions.append(Question(f"{draft.profile.table.origin}: {text}", answers))
 
     def _others(self, draft: MappingDraft) -> list[MappingDraft]:
         return [other for other in self._drafts if other.subject != draft.subject]
@@ -306,6 +322,8 @@ class _Proposer:
             self._adopt_own_types(draft)
         profile, own = draft.profile, "".join(draft.labels[:1])
         for one in (*draft.ends, *draft.references.values()):
+            if one.many:
+                continue
             stored = dict(zip(one.columns, one.key, strict=False))
             stored |= {name: profile.columns[name].name for name in one.properties}
             for name, key in stored.items():
@@ -356,8 +374,12 @@ class _Proposer:
     def _ask_about_columns(self, draft: MappingDraft) -> None:
         profile, table = draft.profile, draft.profile.table.name
         for name, reason in profile.unstorable.items():
-            leave = {"leave it out": [("column", f"{table}.{name}=:IGNORE")]}
-            self._ask(draft, f"no property can hold the column {name!r}, {reason}", leave)
+            answers = {}
+            source = profile.table
+            if isinstance(source, JsonTable) and name in source.object_lists:
+                answers["import its objects as a table"] = [("unnest", flag_value(source, name))]
+            answers["leave it out"] = [("column", f"{source.family}.{name}=:IGNORE")]
+            self._ask(draft, f"no property can hold the column {name!r}, {reason}", answers)
         for name, guessed in profile.open.items():
             flag = guessed.open_flag
             choices = {meaning: [(flag, way)] for way, meaning in _WAYS[flag].items()}
@@ -392,7 +414,8 @@ class _Proposer:
             not clear or unique[0] == clear[0] or profile.distinct_share(*clear) < 0.5
         ):
             draft.key = (unique[0],)
-        elif table.foreign_keys:  # the source database declares keys, but no primary key here
+        # The database declares no primary key here, or each type of object may have its own ids.
+        elif table.foreign_keys or self._documents.split_flags(draft):
             return
         elif clear and not draft.named.kind and not self._numbered_within(draft, clear[0]):
             draft.key = (clear[0],)  # assume this key for now, to evaluate the other tables
@@ -478,6 +501,13 @@ class _Proposer:
     def _named_target(self, column: str, text: str) -> Reference:
         """Build a reference from ``column`` to ``text``: ``LABEL`` or ``LABEL.PROPERTY``."""
         label, _, key = text.partition(".")
+        if label == ANY_LABEL:
+            if (pool := self._documents.pool(key)) is None:
+                raise FileProblem(
+                    f"{text} needs tables in this import whose key is {key!r}, and in which no id "
+                    "occurs twice. Otherwise name a label"
+                )
+            return pool.reference(column)
         for target in sorted(self._targets, key=lambda target: not target.is_key):
             if target.label == label and key in ("", target.property):
                 return replace(target.reference(column), create=self._options.create_nodes)
@@ -497,8 +527,10 @@ class _Proposer:
         for column, text in flagged.items():
             if text != "none":
                 reference = self._named_target(column, text)
-                kind = names.reference_type(column, names.words(reference.label))
-                draft.references[column] = replace(reference, type=kind)
+                many = draft.has_lists(column)
+                name_type = names.list_type if many else names.reference_type
+                kind = name_type(column, names.words(reference.label) or ("node",))
+                draft.references[column] = replace(reference, type=kind, many=many)
         if draft.named.kind or draft.profile.is_neo4j or draft.is_open:
             return
         flagged |= dict.fromkeys(self._flagged(draft, self._options.extract), "")
@@ -559,6 +591,12 @@ class _Proposer:
         # A table's own key is a foreign key only if it is named after the target table.
         if is_key:
             targets = [t for t in targets if names.likeness(evidence.column, t.subject) == 3]
+        # An adjacency list refers to its nodes, and not the other way.
+        for owner, ((_, nodes), _) in self._documents.adjacency_lists.items():
+            if evidence.is_own(nodes):
+                targets = [t for t in targets if all(p is not owner.profile for p, _ in t.columns)]
+        if _is_derived(draft):
+            targets = self._documents.with_pools(evidence, targets)
         return with_second_ids(evidence, targets, self._graph)
 
     def _follow_verdict(
@@ -570,8 +608,13 @@ class _Proposer:
             # Skip a reference to a non-key column, such as a name, if the table also refers to
             # that target by id.
             if target.is_key or not self._has_id_of(draft, target):
-                draft.references[column] = replace(reference, create=self._options.create_nodes)
+                create = self._options.create_nodes and bool(reference.label)
+                many = draft.has_lists(column) and not draft.profile.table.source_table
+                draft.references[column] = replace(reference, create=create, many=many)
                 draft.profile.notes += self._declared.notes_on_guess(draft, column)
+            return
+        # ``Documents`` looks at the members of lists, and a split comes before all else.
+        if draft.has_lists(column) or self._documents.split_flags(draft):
             return
         name = f"{draft.profile.table.name}.{column}"
         links = {f"link it to {target}": str(target) for target in verdict.candidates}
@@ -590,7 +633,7 @@ class _Proposer:
             choices["keep it as a property"] = [("reference", f"{name}=none")]
             text = f"{column!r} is not linked, because {verdict.doubt}."
             self._ask(draft, text, choices, is_optional=True)
-        elif is_pointer and len(self._drafts) > 1:
+        elif is_pointer and len(self._drafts) > 1 and not self._documents.explains(draft, column):
             draft.profile.notes.append(
                 f"{column!r} matches no key, and stays a property; --reference overrides this"
             )
@@ -610,7 +653,7 @@ class _Proposer:
         pair = names.edge_columns(draft.id_columns)
         if pair is None or draft.profile.table.foreign_keys:
             return
-        has_edges_name = draft.subject[-1] in _EDGE_TABLES
+        has_edges_name = draft.subject[-1] in names.EDGE_TABLES
         if self._declared.is_complete(draft) and not (has_edges_name or draft.was_relationships):
             return
         if draft.precedent and draft.precedent.kind == NODES:
@@ -649,9 +692,10 @@ class _Proposer:
                 draft.ends.append(end)
                 if options.id_type:
                     self._type_as_ids(draft, end)
+        draft.ends = [replace(end, many=draft.has_lists(end.columns[0])) for end in draft.ends]
         if len(draft.ends) == 2 and draft.ends[0].columns == draft.ends[1].columns:
             raise FileProblem(f"{profile.table.origin}: --from and --to must name two columns")
-        if draft.subject[-1] in _EDGE_TABLES and not draft.named.names:
+        if draft.subject[-1] in names.EDGE_TABLES and not (draft.named.names or _is_derived(draft)):
             for name in draft.plain_columns:  # Gephi's Type says whether an edge is directed
                 kinds = {text.lower() for text in profile.samples[name]} - {
                     "directed",
@@ -737,8 +781,12 @@ class _Proposer:
             return named[0].reference(columns[0])
         if space and any(target.space is not None for target in self._table_targets):
             return shared  # do not match ids from other id spaces
-        evidence = self._evidence(draft, columns[0])
+        evidence = self._evidence(draft, profile.members.get(columns[0], columns[0]))
         verdict = judge_end(evidence, with_second_ids(evidence, self._targets, self._graph))
+        if isinstance(profile.table, JsonTable) and (_is_derived(draft) or not verdict.target):
+            pools = self._documents.with_pools(evidence, ())
+            if len(pools) == 1:
+                return pools[0].reference(columns[0])
         fitting = [verdict.target] if verdict.target else verdict.candidates
         pooled = [t for t in self._table_targets if t.space == "" and evidence.share(t) > 0]
         if has_members and (len(pooled) > 1 or all(t.space == "" for t in fitting)):
@@ -755,6 +803,17 @@ class _Proposer:
             return shared
         return Reference(columns, space or _IMPLIED_LABEL, (_IMPLIED_KEY,), create=True)
 
+    def _set_type_column(self, draft: MappingDraft) -> None:
+        flagged = "".join([*self._flagged(draft, self._options.type_column)][-1:])
+        if draft.kind == RELATIONSHIPS:
+            guessed = type_column(draft) if _is_derived(draft) and not draft.named.names else ""
+            draft.type_column = flagged or draft.type_column or guessed
+        elif draft.kind and f"{draft.profile.table.name}.{flagged}" in self._options.type_column:
+            raise FileProblem(
+                f"--type-column needs rows that are relationships: name the ends of "
+                f"{draft.profile.table.origin} with --from and --to"
+            )
+
     def _settle_kind(self, draft: MappingDraft) -> None:
         """Decide whether an undescribed table holds nodes, or relationships between two tables."""
         references = list(draft.references.values())
@@ -767,6 +826,10 @@ class _Proposer:
             return
         if (
             len(references) == 2
+            and not self._has_stated_list(draft)
+            and not (
+                _is_derived(draft) and draft.key and draft.subject[-1] not in names.EDGE_TABLES
+            )
             and not (is_referred_to or draft.has_own_id or self._are_twins(draft, ends))
             and self._declared.has_both_ends(draft, ends)
         ):
@@ -785,6 +848,10 @@ class _Proposer:
         elif not (draft.key or draft.key_is_given or is_referred_to or references or draft.doubts):
             self._ask_for_kind(draft)
 
+    def _has_stated_list(self, draft: MappingDraft) -> bool:
+        flagged = self._flagged(draft, self._options.reference)
+        return any(one.many for name, one in draft.references.items() if name in flagged)
+
     def _are_twins(self, draft: MappingDraft, ends: Sequence[str]) -> bool:
         """Whether two guessed ends are the same node in each row, which would give only loops."""
         first, second = draft.references.values()
@@ -796,6 +863,8 @@ class _Proposer:
     def _ask_for_kind(self, draft: MappingDraft) -> None:
         """Ask the user whether an unconnected table is an edge list or holds nodes."""
         profile, table = draft.profile, draft.profile.table
+        if self._documents.relationship_flags(draft) or self._documents.split_flags(draft):
+            return  # these are offered instead
         ends: Sequence[str] = ()
         pair = names.edge_columns(draft.id_columns) or tuple(draft.plain_columns[:2])
         if len(pair) == 2 and set(pair) <= set(draft.id_columns):

@@ -22,8 +22,9 @@ from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.storage.base.distinct import among
 from rayft.graph.values.vector import BoolArray, IntArray
 
-__all__ = ["GraphKeys", "Target"]
+__all__ = ["ANY_LABEL", "GraphKeys", "Target"]
 
+ANY_LABEL: Final = "*"  # in a flag, stands for all tables that have a key of some name
 LABELS_MAX: Final = 200  # the most labels of the graph that are searched for keys
 
 
@@ -60,7 +61,7 @@ class Target:
         return found
 
     def __str__(self) -> str:
-        return f"{self.label}.{self.property}"
+        return f"{self.label or ANY_LABEL}.{self.property}"
 
 
 class GraphKeys:

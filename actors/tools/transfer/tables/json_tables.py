@@ -21,11 +21,13 @@ from rayft.actors.tools.transfer.tables.csv_blocks import TableBlock
 from rayft.actors.tools.transfer.tables.table import ForeignKey, Table, blocks_of, table_name
 from rayft.actors.tools.transfer.text_files import TextFile
 
-__all__ = ["first_object", "json_tables"]
+__all__ = ["JsonTable", "first_object", "flat", "is_rows", "json_tables"]
 
 # The limit on distinct keys. With more, the keys are probably data, such as ids, and not column
 # names.
 COLUMNS_MAX: Final = 2_000
+
+_WRAPPED_LISTS_MAX: Final = 20
 
 _LINKS: Final = ("links", "edges")
 _ENDS: Final = ("source", "target")
@@ -40,28 +42,57 @@ _WRAPPERS: Final[dict[str, Callable[[str], Any]]] = {
 Rows = Callable[[], Iterable[tuple[int, Any]]]
 
 
-class _JsonTable(Table):
+class JsonTable(Table):
     """A table of JSON objects, each numbered by its line or its place in a list."""
+
+    is_derived = False  # whether ``--unnest`` or ``--split`` has made it
+    split_by = ""  # the column by whose value ``--split`` has chosen its rows
 
     def __init__(self, name: str, origin: str, path: Path, rows: Rows, nested: bool) -> None:
         self.allows_nested = nested
-        self._members = _whole if nested else _flat
-        self._rows = rows
+        self._members = _whole if nested else flat
+        self.rows = rows
+        # The lists of objects elsewhere in the document that are no tables, by their paths.
+        self.beside: dict[str, list[Any]] = {}
         names: dict[str, None] = {}
+        lists: dict[str, None] = {}
         count = 0
         for _, row in rows():
             count += 1
             if isinstance(row, dict):
-                names.update(dict.fromkeys(row if nested else _flat(row)))
+                cells = flat(row) if dict in map(type, row.values()) else row
+                names.update(dict.fromkeys(row if nested else cells))
+                if list in map(type, cells.values()) and len(lists) < COLUMNS_MAX:
+                    lists.update(dict.fromkeys(n for n, cell in cells.items() if is_rows(cell)))
             if len(names) > COLUMNS_MAX:
                 raise FileProblem(f"{origin} is not a table: it has over {COLUMNS_MAX:,} columns")
         if not names:
             raise FileProblem(f"{origin} is not a table: it needs an object for each row")
         self._names = list(names)
+        # The paths within the rows, such as ``data.items``, that lead to lists of objects.
+        self.object_lists = list(lists)
         super().__init__(name, origin, self._names, count, [path])
 
+    def derived(self, name: str, path: str, rows: Rows) -> JsonTable:
+        """Make a table of the file's rows at ``path``, or without one, in this table's place."""
+        origin = f"{self.paths[0]}[{path}]" if path else self.origin
+        table = JsonTable(name, origin, self.paths[0], rows, self.allows_nested)
+        table.sources = self.sources
+        table.addresses = self.addresses
+        if shown := self.addresses.get(str(self.paths[0])) if path else "":
+            table.origin = f"{shown}[{path}]"
+        table.is_derived = bool(path) or self.is_derived
+        table.part = name if path else self.part
+        if not path:
+            table.notes = [*self.notes]
+            table.beside = self.beside
+            table.primary_key = self.primary_key
+            table.is_numbered = self.is_numbered
+            table.ends = self.ends
+        return table
+
     def blocks(self) -> Iterator[TableBlock]:
-        return blocks_of(((line, self._cells(row)) for line, row in self._rows()), len(self._names))
+        return blocks_of(((line, self._cells(row)) for line, row in self.rows()), len(self._names))
 
     def _cells(self, row: Any) -> list[Any] | str:
         if isinstance(row, ValueError):
@@ -79,7 +110,7 @@ def json_tables(file: TextFile, nested: bool = False) -> list[Table]:
     path, name = file.path, table_name(file.path)
     filled = (row for _, row in _lines(file))
     if isinstance(next(filled, None), dict) and next(filled, None) is not None:
-        return [_JsonTable(name, str(path), path, partial(_lines, file), nested)]
+        return [JsonTable(name, str(path), path, partial(_lines, file), nested)]
     with file.open() as text:
         try:
             document = json.load(text)
@@ -87,13 +118,14 @@ def json_tables(file: TextFile, nested: bool = False) -> list[Table]:
             raise FileProblem(f"{path} is neither JSON nor JSON Lines: {error}") from None
     document = _from_split(document)
     members = document.items() if isinstance(document, dict) else ()
-    lists = {key: rows for key, rows in members if _is_rows(rows)}
+    lists = {key: rows for key, rows in members if is_rows(rows)}
     if not lists or path.name.lower().removesuffix(".gz").endswith(("jsonl", "ndjson")):
-        if isinstance(document, dict) and all(isinstance(row, dict) for row in document.values()):
+        is_keyed = isinstance(document, dict) and all(type(v) is dict for v in document.values())
+        if is_keyed and not _is_wrapper(document):
             raise FileProblem(f"{path} is not a table: write its rows as a list of objects")
         rows = document if isinstance(document, list) else [document]
-        return [_JsonTable(name, str(path), path, partial(enumerate, rows, 1), nested)]
-    tables: list[Table] = []
+        return [JsonTable(name, str(path), path, partial(enumerate, rows, 1), nested)]
+    tables: list[JsonTable] = []
     by_position = [key for key in _LINKS if _names_by_position(lists.get(key), lists.get("nodes"))]
     if by_position:
         nodes = enumerate(lists["nodes"])
@@ -102,7 +134,7 @@ def json_tables(file: TextFile, nested: bool = False) -> list[Table]:
         is_wrapper = len(lists) == 1 and key in ("data", "rows", "records", "results", "items")
         numbered = partial(enumerate, rows, 1)
         tables.append(
-            _JsonTable(name if is_wrapper else key, f"{path}[{key}]", path, numbered, nested)
+            JsonTable(name if is_wrapper else key, f"{path}[{key}]", path, numbered, nested)
         )
         tables[-1].part = key
         if key in by_position:
@@ -114,7 +146,17 @@ def json_tables(file: TextFile, nested: bool = False) -> list[Table]:
             tables[-1].primary_key, tables[-1].is_numbered = (_POSITION,), True
     if others := [key for key in document if key not in lists]:
         tables[0].notes.append(f"{', '.join(others)} beside it are not tables, and were left out")
-    return tables
+        tables[0].beside = _lists_in({key: document[key] for key in others})
+    return [*tables]
+
+
+def _lists_in(members: dict[str, Any]) -> dict[str, list[Any]]:
+    return {path: rows for path, rows in flat(members).items() if is_rows(rows)}
+
+
+def _is_wrapper(document: dict[str, Any]) -> bool:
+    """Whether a document holds a few lists of objects, rather than a row under each of its keys."""
+    return 0 < len(_lists_in(document)) <= _WRAPPED_LISTS_MAX
 
 
 def first_object(file: TextFile) -> dict[str, Any]:
@@ -159,7 +201,8 @@ def _names_by_position(links: Any, nodes: Any) -> bool:
     return True
 
 
-def _is_rows(value: Any) -> bool:
+def is_rows(value: Any) -> bool:
+    """Whether a value is a list of objects."""
     return isinstance(value, list) and bool(value) and isinstance(value[0], dict)
 
 
@@ -173,11 +216,12 @@ def _lines(file: TextFile) -> Iterator[tuple[int, Any]]:
                     yield number, ValueError(str(error))
 
 
-def _flat(row: dict[str, Any], prefix: str = "") -> dict[str, Any]:
+def flat(row: dict[str, Any], prefix: str = "") -> dict[str, Any]:
+    """Replace the objects within a row by their members, with names such as ``address.city``."""
     found: dict[str, Any] = {}
     for name, value in row.items():
         if isinstance(value, dict) and isinstance(value := _unwrapped(value), dict):
-            found.update(_flat(value, f"{prefix}{name}."))
+            found.update(flat(value, f"{prefix}{name}."))
         else:
             found[prefix + name] = value
     return found

@@ -71,6 +71,9 @@ class Table:
     ) -> None:
         """Flags and mappings refer to the table by ``name``. Messages show ``origin``."""
         self.name = name
+        self.family = (
+            name  # the table that this one was split from, by whose name flags know it too
+        )
         self.origin = origin
         self.raw_header = list(header)
         self.header = _distinct(header)

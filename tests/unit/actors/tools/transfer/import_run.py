@@ -21,10 +21,10 @@ class Command:
         self.said = ""
         self._capsys = capsys
 
-    def __call__(self, arguments: str, status: int = 0) -> None:
+    def __call__(self, arguments: str, status: int | None = 0) -> None:
         found = import_command.import_files(shlex.split(arguments))
         self.said = "".join(self._capsys.readouterr())
-        assert found == status, self.said
+        assert status in (found, None), self.said
 
     def write(self, files: dict[str, str]) -> None:
         for name, text in files.items():
