@@ -54,6 +54,7 @@ USES = {
         "database/server/server_process.py",
         "launch/bolt_options.py",
         "launch/ray_renewal.py",
+        "launch/start_check.py",
         "database/gateway/security/tokens.py",
         "tools/client/bolt_connection.py",
     ],
