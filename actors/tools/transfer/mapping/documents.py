@@ -132,9 +132,13 @@ class Documents:
     def with_pools(self, evidence: Evidence, targets: Sequence[Target]) -> list[Target]:
         """Replace the tables that share a key by their pool, if a column names several of them."""
         found = list(targets)
-        for pool in self._pools if evidence.is_text else ():
+        for pool in self._pools:
             members = [t for t in self._targets if t.property == pool.property]
-            if evidence.share(pool) > max(map(evidence.share, members)):
+            # The numbers of several tables are one series only if they were in one list.
+            is_one_list = len({table.table.family for table, _ in pool.columns}) == 1
+            if (evidence.is_text or is_one_list) and evidence.share(pool) > max(
+                map(evidence.share, members)
+            ):
                 found = [t for t in found if {*t.columns}.isdisjoint(pool.columns)] + [pool]
         return found
 

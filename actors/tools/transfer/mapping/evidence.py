@@ -75,7 +75,7 @@ class Evidence:
         self.column = column
         # ``column`` may also stand for the members of a column's lists.
         lists = [name for name, members in draft.profile.members.items() if members == column]
-        self._has_members = bool(lists)
+        self.has_members = bool(lists)
         self.name = (
             names.member_name(lists[0]) if lists else draft.profile.columns[column].name or column
         )
@@ -152,7 +152,7 @@ class Evidence:
             return False
         # A code may repeat its own row's id. So may a parent, but only in the root.
         own = [name for profile, name in target.columns if profile is self.profile]
-        echo = self.profile.equal_share(self.column, own[0]) if own and not self._has_members else 0
+        echo = self.profile.equal_share(self.column, own[0]) if own and not self.has_members else 0
         if echo >= (1 if self._is_role else 0.5):
             return False
         is_expected = self.rank(target) >= 0.5 or names.is_pointer(self.name)
@@ -231,7 +231,7 @@ class Evidence:
     # ----------------------------------------------------------------- a table's own key
 
     def _may_be_own_key(self, target: Target) -> bool:
-        if self.profile.has_repeats(self.column) or self._has_members:
+        if self.profile.has_repeats(self.column) or self.has_members:
             return False
         if self.is_own(target):  # a second id of the same rows
             return not names.relates_rows(self.name, target.subject)
@@ -336,7 +336,8 @@ def judge_foreign_key(evidence: Evidence, targets: Sequence[Target]) -> TargetVe
     if is_clear and weights[best] + evidence.spread(best) >= STRONG:
         return TargetVerdict(best)
     # A number without a telling name fits some counter in most imports, and is worth no question.
-    possible = tuple(target for target in rivals if rank >= 2 or weights[target] > 0)
+    is_telling = rank >= 2 or (evidence.has_members and evidence.is_own(best))
+    possible = tuple(target for target in rivals if is_telling or weights[target] > 0)
     if evidence.own_key_weight(best) < 0:
         return TargetVerdict(None, possible, "it may be an id of its own table's rows")
     doubt = "its values may fit by chance" if is_clear else "its values fit several keys"

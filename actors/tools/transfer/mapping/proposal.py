@@ -783,7 +783,8 @@ class _Proposer:
             return shared  # do not match ids from other id spaces
         evidence = self._evidence(draft, profile.members.get(columns[0], columns[0]))
         verdict = judge_end(evidence, with_second_ids(evidence, self._targets, self._graph))
-        if isinstance(profile.table, JsonTable) and (_is_derived(draft) or not verdict.target):
+        is_document = any(map(_is_derived, self._drafts))
+        if isinstance(profile.table, JsonTable) and (is_document or not verdict.target):
             pools = self._documents.with_pools(evidence, ())
             if len(pools) == 1:
                 return pools[0].reference(columns[0])

@@ -105,6 +105,18 @@ DOCUMENTS = {
         FILMS,
         ["Salt HAS_GENRE drama", "Salt HAS_GENRE war", "Tide HAS_GENRE war"],
     ),
+    "list of rows of the same table": (
+        rows("id name children", [1, "Ada", [2, 3]], [2, "Bob", []], [3, "Cy", []]),
+        ["Ada HAS_CHILD Bob", "Ada HAS_CHILD Cy"],
+    ),
+    "numbered nodes of several types": (
+        {
+            "nodes": rows("id type name born", [1, "pub", "Inn"])
+            + rows("id type name born", [2, "guest", "Ada", 1990], [3, "guest", "Bob", 1991]),
+            "links": rows("source target", [1, 2], [2, 3], [3, 1]),
+        },
+        ["Ada LINKS Bob", "Bob LINKS Inn", "Inn LINKS Ada"],
+    ),
     "rows within rows": (ORDERS, ["jam HAS_ORDER May", "tea HAS_ORDER May"]),
 }
 
