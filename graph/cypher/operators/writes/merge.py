@@ -179,7 +179,7 @@ class MergeOperator(WriteOperator):
 
     def _neighbours(self, execution: Execution, rows: Chunk, values: _Values) -> _Found:
         """Find the pattern by its plan, unless that would expand the same hubs for many rows."""
-        first = steps_of(self.plan.match)[0]
+        first = next(iter(steps_of(self.plan.match)), None)  # a plan in stages has no steps
         if not isinstance(first, p.Expand) or self.plan.bound != (first.source,):
             return self._matches(execution, rows, values)
         node, link = self.blueprint.nodes[0], self.blueprint.relationships[0]

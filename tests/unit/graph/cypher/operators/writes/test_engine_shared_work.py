@@ -11,6 +11,7 @@ from rayft.graph.cypher.codegen import NEVER, Policy
 from rayft.graph.cypher.codegen.run import FunctionRun
 from rayft.graph.cypher.operators.apply import RollUpOperator
 from rayft.graph.cypher.operators.writes import merge
+from rayft.graph.cypher.rules import stages
 from rayft.graph.engine import Engine
 from rayft.graph.errors import ConstraintError
 from rayft.graph.library.procedures.user_functions import describe_function, user_function
@@ -146,3 +147,13 @@ def test_a_batch_expands_a_hub_once(pattern):
 def test_a_duplicate_that_generated_code_leaves_is_an_error():
     error = _graph(40, _PIECES).error(f"{_START} SET n.id = my.f(i % 39)")
     assert isinstance(error, ConstraintError)
+
+
+def test_a_merge_from_a_bound_node_runs_in_a_plan_that_is_cut_into_stages(monkeypatch):
+    monkeypatch.setattr(stages, "_UNCUT_DEPTH_MAX", 0)
+    monkeypatch.setattr(stages, "_STAGE_STEPS", 3)
+    graph = Graph(
+        "UNWIND range(1, 6) AS x CALL (x) { CREATE (a:C {k: COUNT { (:A) }})"
+        " MERGE (a)-[:T]->(:Own {k: x % 2}) CREATE (a)-[:R {w: x}]->(:B) }"
+    )
+    assert graph.value("MATCH (:C)-[:T]->(o:Own) RETURN count(DISTINCT o)") == 6
