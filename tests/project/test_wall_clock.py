@@ -51,6 +51,7 @@ USES = {
     "the last take-over": ["database/state_machine/restoring/restore_state.py"],
     "the expiry of tokens": [
         "base/certificates.py",
+        "base/peer_certificates.py",
         "database/server/server_process.py",
         "launch/bolt_options.py",
         "launch/ray_renewal.py",
