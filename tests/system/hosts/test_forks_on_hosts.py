@@ -118,7 +118,7 @@ def test_copies_leave_the_originals_alone(with_spare_hosts):
             database.serve(rig[host], server=server)
         wait_for_write(database, 4)
         wait_for_write(database, 5)
-        assert database.rows([4])[3]["health"] != "up"
+        assert not database.rows([4])[3]["incarnation"], "the copies have met an original"
     assert count(database, 4) >= 5
     assert [count(database, server) for server in before] == [1, 1, 1]
     assert database.lives() == before
