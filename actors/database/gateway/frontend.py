@@ -11,6 +11,8 @@ import itertools
 from functools import cached_property
 from typing import TYPE_CHECKING
 
+from cachetools import LRUCache
+
 from rayft.actors.database.gateway.bolt_settings import BoltSettings
 from rayft.actors.database.gateway.cluster.client import READ_ONLY_BIT
 from rayft.actors.database.gateway.cluster.router import Router
@@ -32,6 +34,8 @@ if TYPE_CHECKING:
 
 __all__ = ["Frontend"]
 
+_PASSWORDS_MAX = 100
+
 
 class Frontend:
     """Manages the client connections of one gateway. It belongs to one event loop."""
@@ -45,6 +49,8 @@ class Frontend:
             for door in SocketKind
         }
         self.authenticator = self._authenticators[SocketKind.BOLT]
+        # By password. All connections of a port share one, which counts their wrong guesses.
+        self._of_ports: LRUCache[str, HandleAuthenticator] = LRUCache(_PASSWORDS_MAX)
         self._cohort = Cohort()
         self.times = RequestTimes()
         self.sessions: set[BoltProtocol] = set()
@@ -93,8 +99,11 @@ class Frontend:
     def _authenticator_of(self, visitor: Visitor) -> HandleAuthenticator:
         if not visitor.password:
             return self.authenticator
-        settings = self._bolt.authentication
-        return HandleAuthenticator(self._router, settings, self.secret, password=visitor.password)
+        if visitor.password not in self._of_ports:
+            self._of_ports[visitor.password] = HandleAuthenticator(
+                self._router, self._bolt.authentication, self.secret, password=visitor.password
+            )
+        return self._of_ports[visitor.password]
 
     def _pages_of(self, visitor: Visitor) -> Pages:
         return self._new_pages(self._authenticator_of(visitor)) if visitor.password else self._pages

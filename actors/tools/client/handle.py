@@ -696,9 +696,9 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
         address.
 
         Args:
-            password: what clients must log on with, under any user name. Guesses are not limited,
-                so draw it, as by ``secrets.token_urlsafe()``. Without it, every program on this
-                machine is an administrator at that port.
+            password: what clients must log on with, under any user name. Each wrong guess delays
+                later logins by a second. Without it, every program on this machine is an
+                administrator at that port.
 
         Raises:
             ConfigurationError: the port cannot be used, or is open already with another password.

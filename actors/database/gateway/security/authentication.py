@@ -254,6 +254,19 @@ class Authenticator:
             await asyncio.sleep(wait)
         return is_right
 
+    async def _is_only_password(self, given: str, password: str) -> bool:
+        """Check the one password of a port, as that of a user who has logged on before.
+
+        So a client that repeats an outdated password delays nobody. Raises ``LoginRefused`` while
+        too many guesses wait.
+        """
+        identity = _UserIdentity(None, CLUSTER.number, False, True, 0)
+        self._remember(identity, password)
+        known = self._known.setdefault((identity.login, ""), _KnownAddress())
+        if (wait := known.next_turn - self._clock() - TURN_SECONDS_MAX) > 0:
+            raise _throttled(wait)
+        return await self._prove_in_turn(identity, given, "")
+
     async def _prove_slowly(
         self, identity: _UserIdentity, name: str, password: str, host: str
     ) -> _UserIdentity:
@@ -267,11 +280,7 @@ class Authenticator:
 
     def _check_not_throttled(self, identity: _UserIdentity, name: str, host: str) -> None:
         if (wait := self._failures.wait(name, host)) > 0:
-            raise LoginRefused(
-                codes.AUTHENTICATION_RATE_LIMIT,
-                f"Too many wrong passwords. Try again in {ceil(wait)} s or later.",
-                name if identity.password else "",
-            )
+            raise _throttled(wait, name if identity.password else "")
 
     async def _prove_by_hash(
         self, identity: _UserIdentity, name: str, password: str, host: str
@@ -473,6 +482,11 @@ def _identity(found: dict[str, Any]) -> _UserIdentity:
 
 def _refused(message: str, user: str = "") -> LoginRefused:
     return LoginRefused(codes.UNAUTHORIZED, message, user)
+
+
+def _throttled(seconds: float, user: str = "") -> LoginRefused:
+    message = f"Too many wrong passwords. Try again in {ceil(seconds)} s or later."
+    return LoginRefused(codes.AUTHENTICATION_RATE_LIMIT, message, user)
 
 
 # Login throttling: the number of wrong passwords at which delays begin, and the range of delays.

@@ -89,10 +89,12 @@ class HandleAuthenticator(Authenticator):
         """Check a token, which may hold the gateway's secret, and return its login."""
         scheme = token.get("scheme", "none")
         if scheme == SECRET_SCHEME:
-            if not _holds(token, self._secret):
+            secret = str(token.get("credentials", "")).encode("utf-8", "replace")
+            if not hmac.compare_digest(secret, self._secret.encode()):
                 raise RequestFailed(codes.UNAUTHORIZED, _WRONG)
         elif self._password:
-            if scheme != "basic" or not _holds(token, self._password):
+            given = str(token.get("credentials", ""))
+            if scheme != "basic" or not await self._is_only_password(given, self._password):
                 raise RequestFailed(codes.UNAUTHORIZED, _WRONG_AT_PORT)
             return CLUSTER
         elif self._door is SocketKind.RAY:
@@ -100,11 +102,6 @@ class HandleAuthenticator(Authenticator):
         elif self._door is SocketKind.BOLT or scheme != "none":
             return await super().log_on(token, host)
         return TRUSTED
-
-
-def _holds(token: Mapping[str, Any], credentials: str) -> bool:
-    given = str(token.get("credentials", "")).encode("utf-8", "replace")
-    return hmac.compare_digest(given, credentials.encode())
 
 
 class HandleListener:

@@ -26,6 +26,7 @@ import neo4j
 import pytest
 
 import rayft
+from rayft.actors.database.gateway.security import authentication
 from rayft.actors.database.storage import disk
 from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.launch.in_process.database import InProcessDatabase, OpenMode
@@ -416,3 +417,20 @@ def test_a_port_with_a_password(tmp_path: Path, shared: bool) -> None:
             rayft.connect(address, auth=("neo4j", "sesame"))
         with rayft.connect(address, auth=("neo4j", "sésame")) as client:
             assert count(client) == count(pickle.loads(pickle.dumps(db))) == 1
+
+
+def test_a_port_limits_guesses_of_its_password(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(authentication, "GUESS_SECONDS", 1e6)
+
+    def refusal(password: str) -> str:
+        with pytest.raises(rayft.RayftError) as caught:
+            rayft.connect(address, auth=("neo4j", password))
+        return str(caught.value)
+
+    with rayft.open() as db:
+        address = db.serve(password="sesame")
+        for _ in range(5):  # a client with an outdated password is not guessing
+            assert "password is wrong" in refusal("outdated")
+        rayft.connect(address, auth=("neo4j", "sesame")).close()
+        assert "password is wrong" in refusal("second") and "is wrong" in refusal("third")
+        assert "Too many" in refusal("fourth") and "Too many" in refusal("sesame")
