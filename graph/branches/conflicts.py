@@ -155,9 +155,11 @@ def _entity(view: Root, id: int | None, of_nodes: bool) -> Node | Relationship |
 
 def definition(rule: Rule) -> dict[str, Any]:
     """An index or a constraint as the map that diffs and conflicts show."""
-    details = {}
-    if not isinstance(rule, IndexInfo) and rule.is_dependent and rule.type:
+    details: dict[str, Any] = {}
+    if not isinstance(rule, IndexInfo) and rule.type:
         details["enforcedLabel" if rule.enforced_label else "propertyType"] = rule.type
+    elif isinstance(rule, IndexInfo) and rule.options:
+        details["options"] = dict(rule.options)
     return {
         "name": rule.name,
         "type": rule.kind.upper(),

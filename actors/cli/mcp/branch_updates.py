@@ -1,4 +1,7 @@
-"""Keeps an agent's branch up to date while it has no changes, and otherwise tells the agent."""
+"""Keeps an agent's branch up to date while it has no changes, and otherwise tells the agent.
+
+A branch that somebody has created ``AS OF`` the past is meant to be behind, and is left there.
+"""
 
 from __future__ import annotations
 
@@ -18,6 +21,7 @@ __all__ = ["BranchUpdates"]
 # pause of that many times its length, in which the last note is repeated.
 _QUICK_SECONDS: Final = 0.5
 _PAUSE_FACTOR: Final = 10
+_STATUS: Final = "SHOW BRANCH STATUS $name YIELD changes, behind, ofPast"
 
 
 class BranchUpdates:
@@ -53,10 +57,10 @@ class BranchUpdates:
 
     def _look(self) -> str:
         try:
-            ((changes, behind),) = self._run("SHOW BRANCH STATUS $name YIELD changes, behind")
+            ((changes, behind, is_of_past),) = self._run(_STATUS)
         except QueryError:
             return "Whether this branch is behind its database is not known at the moment."
-        if behind and not changes:
+        if behind and not (changes or is_of_past):
             # A write that comes in between is kept by the update, or makes it fail.
             with suppress(QueryError):
                 self._run("UPDATE BRANCH $name")

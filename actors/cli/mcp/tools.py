@@ -18,7 +18,6 @@ from rayft.actors.cli.mcp.answers import AnswerLimits
 from rayft.actors.cli.mcp.branch_updates import BranchUpdates
 from rayft.actors.cli.mcp.rights import NO_GRANTS, Grants, confine
 from rayft.actors.cli.mcp.search import Search
-from rayft.actors.database.databases.positions import split_position
 from rayft.actors.database.statements.classification import Invalid, classify, use_clauses
 from rayft.actors.tools.client.display.summaries import note_line, plan_text
 from rayft.actors.tools.client.errors import QueryError
@@ -55,9 +54,7 @@ class AgentTools:
         self.timeout = timeout
         self._grants = grants
         self.db = confine(db.use(db.name), grants) if branch is None else self._open_branch(branch)
-        _, past = split_position(db.name or "")
-        follows = branch is not None and past is None  # a branch of the past stays there
-        self._updates = BranchUpdates(db, self.db.name or "", timeout) if follows else None
+        self._updates = None if branch is None else BranchUpdates(db, self.db.name or "", timeout)
 
     def _open_branch(self, name: str) -> Database:
         try:

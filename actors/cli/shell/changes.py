@@ -185,5 +185,6 @@ def _excerpt(text: str, start: int = 0) -> str:
 
 def _definition(rule: Mapping[str, Any]) -> str:
     owners = "|".join(map(cypher_name, rule["labelsOrTypes"])) or "all"
-    details = (str(rule[key]) for key in ("propertyType", "enforcedLabel") if key in rule)
+    details = [str(rule[key]) for key in ("propertyType", "enforcedLabel") if key in rule]
+    details += [shown(rule["options"])] if "options" in rule else []
     return " ".join([f"{owners}({', '.join(rule['properties'])})", *details])

@@ -84,6 +84,7 @@ class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
     # until START DATABASE clears this field.
     lost_group: int = 0
     closed_schema: bool = False  # a copy of its graph's ``Schema.is_closed``
+    is_of_past: bool = False  # whether a branch began with AS OF, and has not been renewed since
 
     @property
     def is_branch(self) -> bool:
@@ -95,11 +96,13 @@ class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
         return (self.name, *self.aliases)
 
     def stored_fields(self) -> tuple[Any, ...]:
-        """The fields to store. The last four are omitted until they are used."""
+        """The fields to store. The last five are omitted until they are used."""
         fields = structs.astuple(self)
-        if self.closed_schema:
+        if self.is_of_past:
             return fields
-        return fields[: -1 if self.lost_group else -2 if self.group or self.move_count else -4]
+        if self.closed_schema:
+            return fields[:-1]
+        return fields[: -2 if self.lost_group else -3 if self.group or self.move_count else -5]
 
     def with_graph_fields_of(self, other: DatabaseRecord) -> DatabaseRecord:
         """A copy in which the fields that mirror the graph are taken from ``other``.

@@ -49,11 +49,18 @@ def decode_row(encoded: bytes) -> list[Any]:
     return list(map(decode_parameters(encoded, HANDLE_DIALECT, RESULTS).get, COLUMNS))
 
 
-def conflict_error(branch: str, planned: BranchMerge, sees_schema: bool) -> GraphError:
+def conflict_error(
+    branch: str, planned: BranchMerge, sees_schema: bool, *, is_reviewed: bool
+) -> GraphError:
     """Build the error for a merge with conflicts. Its message lists the first few."""
     lines = "\n".join(map(_line, islice(_rows(planned, sees_schema), _CONFLICTS_IN_ERROR)))
     remedy = "Make the two sides agree, or add ON CONFLICT KEEP BRANCH or ON CONFLICT KEEP PARENT"
-    if planned.winner is not None:
+    if is_reviewed:
+        remedy = (
+            f"Run UPDATE BRANCH `{branch}` with ON CONFLICT KEEP BRANCH or KEEP PARENT, and review "
+            "the result"
+        )
+    elif planned.winner is not None:
         remedy = (
             "ON CONFLICT cannot resolve these conflicts: correct the data, or drop the constraint"
         )

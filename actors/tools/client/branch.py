@@ -106,6 +106,7 @@ class BranchMethods:
             keep: the side that wins where both have changed the same thing. All other changes of
                 both sides are merged.
             state: the ``state`` of a ``review``. Without it, all that the branch has now is merged.
+                It excludes ``keep``: resolve conflicts by ``update``, and review the result.
 
         Raises:
             MergeConflictError: the parent has changed the same things. Nothing was done.

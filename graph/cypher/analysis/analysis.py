@@ -336,6 +336,8 @@ class _Analysis(SubqueryAnalysis):
             elif signature.writes:
                 self.writes = True
         outputs = dict(signature.outputs) if signature is not None else {}
+        if signature is not None and clause.yields is None:
+            outputs = {name: outputs[name] for name in outputs if name not in signature.on_request}
         if clause.yields is not None:
             for column, name in clause.yields:
                 if signature is not None and column not in outputs:

@@ -44,6 +44,7 @@ class ProcedureSignature(Struct, frozen=True):
     writes: bool = False
     optional: int = 0
     memgraph: bool = False
+    on_request: tuple[str, ...] = ()  # the outputs that only a YIELD of their names gives
 
     @property
     def required(self) -> tuple[tuple[str, str], ...]:
@@ -59,6 +60,7 @@ def signature_of(name: str, procedure: Procedure, *, memgraph: bool = False) -> 
         procedure.writes,
         optional=len(procedure.defaults),
         memgraph=memgraph,
+        on_request=procedure.on_request,
     )
 
 

@@ -78,7 +78,8 @@ def _with_result(clauses: tuple[s.Clause, ...], procedures: Procedures) -> tuple
 def _yields(call: s.CallProcedure, procedures: Procedures) -> tuple[tuple[str, str], ...]:
     if call.yields is not None or not call.all_columns:
         return call.yields or ()
-    return tuple((column, column) for column in find_procedure(procedures, call.name).columns)
+    procedure = find_procedure(procedures, call.name)
+    return tuple((name, name) for name in procedure.columns if name not in procedure.on_request)
 
 
 def _handed_on(name: str) -> s.ProjectionItem:

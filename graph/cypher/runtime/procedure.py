@@ -103,6 +103,7 @@ class Procedure:
     only_catalog: bool = False  # whether it writes only GDS projections, as read-only users may
     # Whether the procedure needs the client's connection, so that only a gateway can run it.
     of_gateways: bool = False
+    on_request: tuple[str, ...] = ()  # the outputs that a call gets only if its YIELD names them
 
     @cached_property
     def columns(self) -> tuple[str, ...]:

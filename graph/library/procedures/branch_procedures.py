@@ -135,6 +135,7 @@ BRANCH_PROCEDURES: Final[Procedures] = {
         _BRANCH_OUTPUTS,
         compute=_diff,
         description="What this branch has changed since it was created, reset or merged.",
+        on_request=("state",),
     ),
     "rayft.past.diff": Procedure(
         "rayft.past.diff",

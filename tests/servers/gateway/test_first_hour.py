@@ -108,11 +108,13 @@ def test_from_three_files_to_a_merge(page: Any, db: rayft.Database) -> None:
     names = "MATCH (p:Product) WITH p ORDER BY p.name RETURN collect(p.name)"
     press(page, "Reset")
     answer(page, "Cancel")
-    press(page, "Merge, the branch wins")
+    press(page, "Resolve, the branch wins")
     look(page, "merge")
-    question = answer(page, "Merge, the branch wins")
+    question = answer(page, "Resolve, the branch wins")
     assert "1 conflict: A property that both have set gets the value of the branch." in question
     assert "1 conflict: Two nodes with one key become one node" in question
+    press(page, "Merge")
+    answer(page, "Merge")
     page.get_by_text("This branch has changed nothing.").wait_for()
     assert db.use("shop").query(names).single()[0] == [MARKUP, "cake", "mate"]
     merged = db.use("shop").query("MATCH (c:Customer {customer_id: 9}) RETURN c.name, c.city")

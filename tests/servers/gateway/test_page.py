@@ -369,13 +369,12 @@ def test_the_page_merges_only_what_it_shows(page: Any, gateway: GatewayProcess) 
         db.query("MATCH (p:Part {n: 1}) SET p.x = 'parent'")
         refresh("both have changed the property")
         db.query("MATCH (p:Part {n: 2}) SET p.x = 'unseen'")
-        confirm("Merge, the branch wins")
-        page.get_by_text("The conflicts are not those that are shown").wait_for()
+        confirm("Resolve, the branch wins")
+        page.get_by_role("cell", name="unseen").wait_for()
         values = "MATCH (p:Part) WITH p ORDER BY p.n RETURN collect(coalesce(p.x, ''))"
         assert db.query(values).single()[0] == ["parent", "unseen", ""]
 
-        refresh("2 conflicts")
-        confirm("Merge, the branch wins")
+        confirm("Merge")
         page.get_by_text("This branch has changed nothing.").wait_for()
         assert db.query(values).single()[0] == ["branch", "branch"]
     run_query(page, ":use\nDROP BRANCH seen; MATCH (p:Part) DETACH DELETE p")

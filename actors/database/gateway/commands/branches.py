@@ -38,9 +38,14 @@ __all__ = ["FUNCTIONS"]
 _POLL_SECONDS: Final = 0.1
 
 _COLUMNS: Final = ["name", "branch", "parent", "owner", "createdAt", "expiresAt", "memory"]
-_STATUS_COLUMNS: Final = ["changes", "behind", "warnings"]
+_STATUS_COLUMNS: Final = ["changes", "behind", "warnings", "ofPast"]
 _PAST_COLUMNS: Final = ["name", "retention", "oldest", "bytes", "limit"]
 _STATE_CHARS_MAX: Final = 100
+_STATE_AND_WINNER: Final = (
+    "A merge that names a state takes no ON CONFLICT KEEP, because the winner would change what no "
+    "diff has shown. Nothing was done. Resolve the conflicts by UPDATE BRANCH ... ON CONFLICT "
+    "KEEP, or update(keep=...) in Python, and then review and merge the result"
+)
 _LIFETIME_SECONDS_MAX: Final = 100 * 365 * 86_400
 
 
@@ -139,8 +144,10 @@ async def _change(context: CommandContext, action: c.BranchAction) -> Table | No
         case c.DropBranch():
             change = changes.DropBranch(*names, action.if_exists)
         case c.MergeBranch() if action.state is not None:
+            if action.keep:
+                raise changes.refused(_STATE_AND_WINNER)
             _require_reviews(context, "A merge that names a state")
-            change = changes.MergeReviewed(*names, action.keep, _state(context, action.state))
+            change = changes.MergeReviewed(*names, state=_state(context, action.state))
         case c.UpdateBranch():
             _require_reviews(context, "An update of a branch")
             change = changes.UpdateBranch(*names, action.keep)

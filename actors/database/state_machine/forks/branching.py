@@ -184,7 +184,9 @@ class Branching:
                 self._states.request(context, parent, position, partial(self._resume, context))
                 return
             self._states.confirm(parent, prepared, position)
-            decided = structs.replace(decided, as_of=prepared.last_index)
+            is_marked = self._replica.format >= formats.BRANCH_REVIEWS
+            stored = tuple(structs.replace(one, is_of_past=is_marked) for one in decided.stored)
+            decided = structs.replace(decided, stored=stored, as_of=prepared.last_index)
         if isinstance(change, _Merging):
             self._merge(context, change, self._databases.named(name), decided, prepared)
         else:
@@ -256,6 +258,7 @@ class Branching:
         parent.used_at = branch.used_at = context.deadline  # so that neither is closed
         ours = parent.view()
         theirs = branch.view()
+        is_of_past = branch.record.is_of_past
         with_names = self._guard.may(context.request, _P.TRIGGER, parent.record)
 
         def work() -> None:
@@ -266,7 +269,7 @@ class Branching:
             behind = reviewer.count(diff.diff(start, ours, check))
             behind += len(automation.differing_triggers(start, ours))
             warnings = automation.warnings(ours, theirs, with_names=with_names)
-            self._answer(context, [changes, behind, warnings])
+            self._answer(context, [changes, behind, warnings, is_of_past])
 
         if _is_large(parent, branch):
             self._side_work.run(context, work)
@@ -330,6 +333,8 @@ class Branching:
                 reviewer = self._reviewer(context.request, parent.record, check)
                 if reviewer.state(diff.diff(start, theirs, check)) != state:
                     raise _changed(branch.name, state)
+                if not reviewer.sees_schema and diff.rules_of(start) != diff.rules_of(theirs):
+                    raise _hidden()
             planned = merging.merge(
                 start, ours, theirs, check, winner=winner, restrictions=restrictions
             )
@@ -376,7 +381,9 @@ class Branching:
             self._answer(context, conflict_rows.encode_rows(planned, sees_schema))
             return None
         if planned.conflict_count and not planned.visible.has_hidden:
-            raise conflict_rows.conflict_error(branch.name, planned, sees_schema)
+            raise conflict_rows.conflict_error(
+                branch.name, planned, sees_schema, is_reviewed=isinstance(change, MergeReviewed)
+            )
         return self._prepare(request, written, planned, restrictions)
 
     def _prepare(

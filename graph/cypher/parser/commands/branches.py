@@ -6,7 +6,7 @@
                                [EXPIRES IN n unit]
     RESET BRANCH name [FROM database]
     DROP BRANCH name [IF EXISTS] [FROM database]
-    MERGE BRANCH name [INTO database] [AT STATE state] [ON CONFLICT KEEP {BRANCH | PARENT}]
+    MERGE BRANCH name [INTO database] [AT STATE state | ON CONFLICT KEEP {BRANCH | PARENT}]
     UPDATE BRANCH name [FROM database] [ON CONFLICT KEEP {BRANCH | PARENT}]
     SHOW BRANCH STATUS name [FROM database] [YIELD ... | WHERE ...]
     SHOW BRANCH CONFLICTS name [FROM database] [YIELD ... | WHERE ...]
@@ -121,7 +121,7 @@ BRANCH_FORMS: Final = (
     Form(
         "MERGE BRANCH",
         _merge,
-        "MERGE BRANCH name [INTO database] [AT STATE 'state'] [ON CONFLICT KEEP {BRANCH | PARENT}]",
+        "MERGE BRANCH name [INTO database] [AT STATE 'state' | ON CONFLICT KEEP {BRANCH | PARENT}]",
     ),
     Form(
         "UPDATE BRANCH",

@@ -11,6 +11,7 @@ import { valueView } from "../common/value_view.js";
 const CONFLICTS = `SHOW BRANCH CONFLICTS $name
 YIELD entity, id, labels, name, reason, kind, key, base, parent, branch`;
 const MERGE = "MERGE BRANCH $name AT STATE $state";
+const UPDATE = "UPDATE BRANCH $name";
 
 /** The conflicts that prevent a merge. `key` and `values` (base, parent, branch) are typed. */
 export async function conflictsOf(branch) {
@@ -50,9 +51,9 @@ function outcomes(conflicts, side, parent) {
           : `Of two relationships with one key, that of ${loser} is deleted. But if it existed before the branch, it stays, with the key that it has in ${winner}.`,
       schema: `An index or a constraint that both have defined is as in ${winner}.`,
       constraint:
-        "The merged data would break a constraint. The merge is refused until that is corrected.",
+        "The merged data would break a constraint. This is refused until that is corrected.",
       undeclared:
-        "The closed schema lacks a name of the merged data. The merge is refused until that is corrected.",
+        "The closed schema lacks a name of the merged data. This is refused until that is corrected.",
     })[kind];
   const sentences = [...Map.groupBy(conflicts, outcomeOf)].map(
     ([sentence, own]) => `${counted(own.length, "conflict")}: ${sentence}`,
@@ -60,44 +61,34 @@ function outcomes(conflicts, side, parent) {
   return [...sentences, "All other changes of both sides are kept."];
 }
 
-/** Raises an error unless a branch has these conflicts. Its state does not cover the parent's side. */
-async function checkConflicts(name, shown) {
-  if (JSON.stringify(await conflictsOf(name)) !== JSON.stringify(shown)) {
-    throw new Error("The conflicts are not those that are shown. Nothing was done. Press Refresh.");
-  }
-}
-
-/** The buttons for a branch that is shown in `state`, with these `conflicts`. */
+/**
+ * The buttons for a branch that is shown in `state`, with these `conflicts`. Conflicts are resolved
+ * in the branch, so that the view shows their outcome before the parent gets it.
+ */
 export function branchButtons(name, { state, conflicts, behind }) {
   const parent = parentOf(name);
-  const action = (
-    title,
-    question,
-    statement,
-    { details = [], wins = false, after = reopen } = {},
-  ) =>
+  const action = (title, question, statement, { details = [], after = reopen } = {}) =>
     button(title, async () => {
       if (!(await confirmed(question, title, details))) return;
-      if (wins) await checkConflicts(name, conflicts);
       await ask(statement, { name, state }, ON_SYSTEM);
       await refreshDatabases();
       after();
     });
-  const merge = `Merge ${name} into ${parent}?`;
+  const update = `Bring the changes of ${parent} into ${name}?`;
   const keeping = (side, winner) =>
-    action(`Merge, ${winner} wins`, merge, `${MERGE} ON CONFLICT KEEP ${side}`, {
-      wins: true,
-      details: outcomes(conflicts, side, parent),
+    action(`Resolve, ${winner} wins`, update, `${UPDATE} ON CONFLICT KEEP ${side}`, {
+      details: [
+        ...outcomes(conflicts, side, parent),
+        `${parent} does not change until you merge the result.`,
+      ],
     });
   return h(
     "div",
     { class: "bar end" },
     conflicts.length
       ? [keeping("BRANCH", "the branch"), keeping("PARENT", parent)]
-      : action("Merge", merge, MERGE),
-    behind > 0 &&
-      conflicts.length === 0 &&
-      action("Update", `Bring the changes of ${parent} into ${name}?`, "UPDATE BRANCH $name"),
+      : action("Merge", `Merge ${name} into ${parent}?`, MERGE),
+    behind > 0 && conflicts.length === 0 && action("Update", update, UPDATE),
     action("Reset", `Discard all changes of ${name}?`, "RESET BRANCH $name"),
     action("Drop", `Delete ${name} for good?`, "DROP BRANCH $name", {
       after: () => choose(parent),

@@ -155,11 +155,15 @@ export class ChangesView {
       changeName(change),
       `${rule.type} ${entity}`,
       rule.name,
-      h("code", {}, target(rule)),
+      h("code", {}, [target(rule), ...detailsOf(rule)].join(" ")),
     ];
     return tableCard("Indexes and constraints", ["Change", "Type", "Name", "On"], rows.map(cells));
   }
 }
+
+/** What an index or a constraint has besides its labels and properties. */
+const detailsOf = ({ propertyType, enforcedLabel, options }) =>
+  [propertyType, enforcedLabel, options && JSON.stringify(options)].filter(Boolean);
 
 /** Divides `limit` among the kinds, so that a few deletions show beside a million new nodes. */
 function shares(kinds, limit) {

@@ -182,7 +182,10 @@ def test_an_agent_that_is_given_the_past_stays_there(db: rayft.Database) -> None
     past = db.as_of(db.bookmark)
     db.query("CREATE ()")
     for branch in (None, "agent"):
-        assert ask(AgentTools(past, branch, LIMITS, 60), COUNT) == '{"n": 2}\n1 row.'
+        assert ask(AgentTools(past, branch, LIMITS, 60), COUNT).startswith('{"n": 2}\n')
+    past.branch("old")
+    answer = ask(AgentTools(db, "old", LIMITS, 60), COUNT)
+    assert answer.startswith('{"n": 2}\n1 row.\nThis branch is 1 change behind')
 
 
 @pytest.mark.parametrize("flag", ["", "files", "functions"])

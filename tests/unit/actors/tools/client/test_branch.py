@@ -239,3 +239,40 @@ def test_a_merge_takes_what_a_review_showed_or_nothing(db: rayft.Database) -> No
         trial.query("MATCH (n:Unseen) DELETE n")
         trial.merge(state=review.state)
     assert db.query("MATCH (n:Seen|Unseen) RETURN labels(n)").single()[0] == ["Seen"]
+
+
+def test_a_diff_has_its_state_only_on_request(db: rayft.Database) -> None:
+    with db.branch() as trial:
+        trial.query("CREATE ()")
+        for ending in ("", " YIELD *"):
+            assert trial.query(f"CALL rayft.branch.diff(){ending}").all() == trial.diff().all()
+
+
+def test_no_winner_changes_more_than_a_review_showed(db: rayft.Database) -> None:
+    db.query("CREATE (:Hub)")
+    with db.branch() as trial:
+        trial.query("MATCH (hub:Hub) DELETE hub")
+        state = trial.review().state
+        db.query("MATCH (hub:Hub) CREATE (hub)-[:UNSEEN]->(hub)")
+        for keep in (None, "branch", "parent"):
+            with pytest.raises(rayft.QueryError, match="UPDATE BRANCH"):
+                trial.merge(state=state, keep=keep)
+        trial.update(keep="branch")
+        review = trial.review()
+        assert [row["entity"] for row in review.changes] == ["node", "relationship"]
+        assert db.query("MATCH (:Hub)-[r]->() RETURN r").all()
+        trial.merge(state=review.state)
+    assert not db.query("MATCH (hub:Hub) RETURN hub").all()
+
+
+def test_a_diff_shows_the_type_of_a_constraint_and_the_options_of_an_index(
+    db: rayft.Database,
+) -> None:
+    with db.branch() as trial:
+        trial.query("CREATE CONSTRAINT a FOR (n:N) REQUIRE n.x IS :: STRING")
+        trial.query(
+            "CREATE FULLTEXT INDEX b FOR (n:N) ON EACH [n.x] "
+            "OPTIONS {indexConfig: {`fulltext.analyzer`: 'english'}}"
+        )
+        constraint, index = (row["after"] for row in trial.diff())
+        assert constraint["propertyType"] == "STRING" and "english" in index["options"].values()

@@ -205,6 +205,16 @@ def test_a_state_and_a_status_reveal_nothing_hidden(site: Site) -> None:
     assert seen(7) == seen(8)
 
 
+def test_a_merge_at_a_state_takes_no_schema_that_its_user_cannot_see(site: Site) -> None:
+    on_databases = (f"{p} ON DATABASE *" for p in ("ACCESS", "BRANCH", "DROP CONSTRAINT"))
+    site.user("dropper", *on_databases, "MATCH {*} ON GRAPH *", "WRITE ON GRAPH *")
+    site.ask("ada", "DENY SHOW CONSTRAINT ON DATABASE * TO dropper")
+    name = diverged(site, UNIQUE, "", "DROP CONSTRAINT one", "dropper")
+    assert site.ask("dropper", "CALL rayft.branch.diff()", f"{name}@b") == []
+    assert site.code("dropper", "MERGE BRANCH b AT STATE 'unchanged'", name) == FORBIDDEN
+    assert site.ask("ada", "SHOW CONSTRAINTS YIELD name", name) == [["one"]]
+
+
 @pytest.mark.undrawn
 def test_conflicts_show_only_what_their_user_sees(site: Site) -> None:
     name = diverged(

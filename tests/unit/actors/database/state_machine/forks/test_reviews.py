@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from rayft.actors.base import formats
+from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.database.databases import changes as c
 from rayft.actors.database.state_machine.forks import branching
 from rayft.actors.database.state_machine.replica import Replica
@@ -42,14 +43,26 @@ class Reviews(Branches):
         (state,) = {row.pop() for row in shown} or {"unchanged"}
         return state, shown
 
-    def merge_at(self, state: str, keep: str = "") -> str:
-        return code(self.change(c.MergeReviewed(TRIAL, state=state, keep=keep)))
+    def merge_at(self, state: str) -> str:
+        return code(self.change(c.MergeReviewed(TRIAL, state=state)))
+
+    def merge_in_a_failover(self, state: str, *, is_committed: bool) -> str:
+        """Depose the leader after its proposal, which the next one has or lacks."""
+        self.submit(merge := self.changing(c.MergeReviewed(TRIAL, state=state)))
+        for _ in range(2):
+            self.leader.machine.turn()
+        if not (proposals := self.leader.proposals()):
+            return code(self.leader.take()[merge.id])
+        for proposal in proposals if is_committed else ():
+            self.append(*proposal.payloads)
+        self.lead(3 - self.leader.id)
+        return "" if is_committed else "lost"
 
     def update(self, keep: str = "") -> str:
         return code(self.change(c.UpdateBranch(TRIAL, keep=keep)))
 
     def status(self) -> Any:
-        return unpack(self.change(c.BranchStatus(TRIAL)).body, 0, RESULTS)[0]
+        return unpack(self.change(c.BranchStatus(TRIAL)).body, 0, RESULTS)[0][:3]
 
     def graph(self, database: str) -> Graph:
         self.names(database)  # compares the servers
@@ -103,7 +116,7 @@ def test_a_merge_fails_on_any_other_state_than_the_one_named(bench: Reviews, uns
     state, _ = bench.review()
     before = bench.graph("one")
     bench.do(TRIAL, unseen)
-    assert bench.merge_at(state) == bench.merge_at(state, keep="branch") == "BranchChanged"
+    assert bench.merge_at(state) == "BranchChanged"
     assert bench.graph("one") == before
     assert bench.merge_at(bench.review()[0]) == ""
 
@@ -177,6 +190,18 @@ def test_the_stopped_time_to_live_of_a_new_branch_is_no_difference(bench: Review
     assert bench.update() == "" and bench.status() == [0, 0, []]
 
 
+def test_a_branch_of_the_past_is_marked_until_it_is_renewed(bench: Reviews) -> None:
+    def is_marked() -> bool:
+        return bench.leader.machine.replica.databases.named(TRIAL).record.is_of_past
+
+    bench.change(c.AlterDatabase("one", past_seconds=3_600))
+    past = bookmark_of(bench.add("one", "c").index)
+    bench.add("one", "d")
+    bench.branch(as_of=past, if_taken=c.IfTaken.REPLACE)
+    bench.restart()
+    assert is_marked() and bench.update() == "" and not is_marked()
+
+
 def test_an_update_waits_until_all_servers_can_apply_it(bench: Reviews) -> None:
     bench.leader.machine.replica.format = formats.BRANCH_REVIEWS - 1
     assert bench.update() == "DatabaseUnavailable"
@@ -225,8 +250,11 @@ def run_reviews(seed: int, steps: int) -> Counter[str]:
             assert bench.status()[1] == 0 and bench.graph("one") == parent, (seed, step)
         else:
             is_reviewed = bench.review()[1] == shown
-            outcome = bench.merge_at(state)
-            assert outcome in (("", "MergeConflict") if is_reviewed else ("BranchChanged",))
+            if random.random() < 0.5:
+                outcome = bench.merge_at(state)
+            else:
+                outcome = bench.merge_in_a_failover(state, is_committed=random.random() < 0.6)
+            assert outcome in (("", "lost", "MergeConflict") if is_reviewed else ("BranchChanged",))
             expected = parent if outcome else with_changes(parent, shown)
             assert bench.graph("one") == expected, (seed, step)
             outcomes[outcome or ("merged" if shown else "empty")] += 1
@@ -239,7 +267,7 @@ def test_the_parent_gains_exactly_what_the_last_review_showed(
 ) -> None:
     monkeypatch.setattr(branching, "_is_large", lambda *_: seed % 2)
     outcomes = run_reviews(seed, 100)
-    assert outcomes["merged"] and outcomes["BranchChanged"]
+    assert outcomes["merged"] and outcomes["BranchChanged"] and outcomes["lost"]
 
 
 @pytest.mark.slow
