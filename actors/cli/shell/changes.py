@@ -99,7 +99,7 @@ def read_changes(session: neo4j.Session, parent: str, name: str) -> BranchChange
         changes.state = row["state"]
         changes.counts[kind := (row["change"], row["entity"])] += 1
         if row["entity"] == "node":
-            node = row["after"] or row["before"]
+            node = row["before"] or row["after"]  # the reviewer knows it by its old name
             changes.captions[row["id"]] = _caption(row["id"], node["labels"], node["properties"])
         if changes.counts[kind] <= LISTED_MAX:
             changes.listed.append(row)

@@ -305,7 +305,8 @@ class ShellSession:
             print("\n".join(map(visible, found.remarks())), file=sys.stderr)
             return
         width = self.width() or _CHANGES_WIDTH
-        table = table_lines(COLUMNS, found.rows(repeats=False), width, visible)
+        rows = found.rows(repeats=False)
+        table = table_lines(COLUMNS, rows, width, visible, word_width_max=width // 5)
         for line in chain(table if found.counts else (), map(visible, found.remarks())):
             self.echo(line)
 

@@ -30,23 +30,28 @@ _WORD_WIDTH_MAX: Final = 60
 
 
 def table_lines(
-    columns: Sequence[str], rows: Iterable[Row], width: int = 0, text: Callable[[Any], str] = shown
+    columns: Sequence[str],
+    rows: Iterable[Row],
+    width: int = 0,
+    text: Callable[[Any], str] = shown,
+    *,
+    word_width_max: int = _WORD_WIDTH_MAX,
 ) -> Iterator[str]:
     """Yield the lines of a table that is at most ``width`` characters wide (0: unlimited).
 
     Cell text is word-wrapped. If later rows need different column widths, the heading is repeated.
-    If the columns cannot fit without breaking words, each row is shown vertically, with one line
-    per column.
+    If the columns cannot fit without breaking words of up to ``word_width_max`` characters, each
+    row is shown vertically, with one line per column.
     """
     texts = ([text(value) for value in row] for row in rows)
     wanted = [_width(name) for name in columns]
-    needed = [_longest_word(name) for name in columns]
+    needed = [min(_longest_word(name), word_width_max) for name in columns]
     widths: list[int] = []
     printed = 0
     while (sample := list(islice(texts, SAMPLE_ROWS))) or not widths:
         for place, cells in enumerate(zip(*sample, strict=True)):
             wanted[place] = max(wanted[place], *map(_width, cells))
-            needed[place] = max(needed[place], *map(_longest_word, cells))
+            needed[place] = min(max(needed[place], *map(_longest_word, cells)), word_width_max)
         room = width - 3 * len(columns) - 1 if width else sum(wanted)
         if sum(needed) > room:
             if not sample:
@@ -85,7 +90,7 @@ def _width(text: str) -> int:
 
 
 def _longest_word(text: str) -> int:
-    return min(max(map(_width, text.split(" "))), _WORD_WIDTH_MAX)
+    return max(map(_width, text.split(" ")))
 
 
 def _fitted(wanted: Sequence[int], needed: Sequence[int], room: int) -> list[int]:

@@ -78,6 +78,14 @@ def test_a_deletion_shows_beside_many_new_nodes(db, monkeypatch, capsys):
     assert "Listed: 3 of 10." in capsys.readouterr().err
 
 
+def test_long_words_leave_the_table_a_table_and_a_node_its_old_name(db):
+    db.open_branch("agent").query("MATCH (a {name: 'Ada'}) SET a.name = $url", url="x" * 300)
+    db.open_branch("agent").query("CREATE (:Document {url: $url})", url="y" * 300)
+    lines = run(db, ":changes agent")
+    assert " ".join(lines[3].split()).startswith("| changed | :Person | Ada | name:")
+    assert "".join(lines[:-2]).count("x") == 300 and max(map(len, lines)) <= 120
+
+
 def test_mistakes(db):
     for command, words in {":changes": "Name a branch", ":changes agnet": "agnet"}.items():
         with pytest.raises(Failed, match=words):
