@@ -64,7 +64,9 @@ def once_before(monkeypatch, method, action):
 @pytest.mark.parametrize("second", ["b", "c"])
 def test_a_copy_holds_no_lock_while_it_waits_for_a_migration(db, source, monkeypatch, second):
     def finish(seconds):
-        source.run("LOCK a NOWAIT; COMMIT")
+        # The server frees the locks of a closed connection a little later. Those of an open one
+        # would stay, because the copy waits for this function.
+        source.run("SET LOCAL lock_timeout = '30s'; LOCK a; COMMIT")
 
     source.run(TABLES)
     source.run("BEGIN; LOCK b")
