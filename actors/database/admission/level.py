@@ -86,6 +86,7 @@ class MemoryShortage(NamedTuple):
 
     holder: LongJob[Any]
     largest: LongJob[Any]  # the job that holds the most; its end helps the most
+    part: float  # of the memory for queries, which all jobs hold together
 
     def holds_back(self, job: LongJob[Any]) -> bool:
         """Whether a job resembles the holders of the memory, and so must wait for a slot."""
@@ -99,7 +100,8 @@ def find_memory_shortage(jobs: Iterable[LongJob[Any]]) -> MemoryShortage | None:
     for holder in holders:
         part += holder.memory_part
         if part >= SHORTAGE_MEMORY_PART:
-            return MemoryShortage(holder, max(holders, key=_MEMORY_PART))
+            largest = max(holders, key=_MEMORY_PART)
+            return MemoryShortage(holder, largest, sum(map(_MEMORY_PART, holders)))
     return None
 
 
@@ -167,7 +169,9 @@ class Level(Generic[Work]):
         job = min([*self.running, *candidates], key=_USED)
         # The more the waiting jobs hold, the further all must have come before another one begins.
         may_begin = may_begin and len(self._begun) < len(self.queue)
-        begin_seconds = self.weight * SLICE_SECONDS if may_begin else inf
+        # In a shortage all holders count, since a job may take its memory in its first slices.
+        weight = max(self.weight, MEMORY_WEIGHT * shortage.part if shortage else 0.0)
+        begin_seconds = weight * SLICE_SECONDS if may_begin else inf
         are_alike = self._used < self._alike_until
         if are_alike and min(job.used, begin_seconds) > self._shorter_seconds:
             return None

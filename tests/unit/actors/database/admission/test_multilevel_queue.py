@@ -283,6 +283,19 @@ def test_a_burst_that_takes_its_memory_late_stays_within_the_memory(before, afte
     assert processor.most_memory < 1
 
 
+@pytest.mark.parametrize("before", [0.01, 0.02, 0.06])
+@pytest.mark.parametrize("pause", [0, 0.1])
+@pytest.mark.parametrize("texts", [1, 24])
+def test_a_burst_that_takes_its_memory_early_stays_within_the_memory(before, pause, texts):
+    processor = Processor()
+    jobs = []
+    for number in range(24):
+        jobs.append(add_allocating(processor, before, 0.09, 0.8, str(number % texts)))
+        processor.run(pause)
+    assert processor.finishes(jobs, 24)
+    assert processor.most_memory < 1
+
+
 @pytest.mark.parametrize("reports", [1, 4, 8])
 @pytest.mark.parametrize("cost", [0.05, 0.2, 1.0])
 @pytest.mark.parametrize("statement", ["slow", "new"])
