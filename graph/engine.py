@@ -270,6 +270,7 @@ class Engine:
         check = partial(analyse, functions=self._functions, procedures=self._signatures)
         reader = StatementReader(lambda query: check(query).columns, self.memgraph, context)
         unfolded = unfold(call, reader)
+        is_optimized = is_optimized and unfolded.query.is_optimized
         analysed = check(replace(unfolded.query, is_optimized=is_optimized))
         # Check the rights up front, so that no batch is committed before a refusal.
         for name in analysed.calls:

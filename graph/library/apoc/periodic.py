@@ -49,6 +49,7 @@ from rayft.graph.cypher.syntax import (
 )
 from rayft.graph.cypher.syntax.dataclass_fields import field_names
 from rayft.graph.cypher.syntax.literals import quoted_name
+from rayft.graph.cypher.syntax.trees import aggregates
 from rayft.graph.errors import CypherError
 from rayft.graph.library.apoc.support.definition import Namespace, failure
 from rayft.graph.library.apoc.support.statements import check_same_database
@@ -185,7 +186,15 @@ def unfold(call: Sequence[Any], reader: StatementReader) -> Unfolded:
     except CypherError as error:
         raise failure(f"Failed to invoke procedure `{name}`: {error}") from error
     part = SingleQuery((*clauses, Return(_projection(Variable("@found"), "found"))))
-    return Unfolded(Query((part,), (), Mode.RUN), dict(parameters), until_zero)
+    # The given statements have become subqueries, whose options count only at the top.
+    given = [clause.query for clause in clauses if isinstance(clause, CallSubquery)]
+    query = Query(
+        (part,),
+        (),
+        version=max(one.version for one in given),
+        is_optimized=all(one.is_optimized for one in given),
+    )
+    return Unfolded(query, dict(parameters), until_zero)
 
 
 def _clauses(text: str) -> tuple[Clause, ...]:
@@ -288,9 +297,21 @@ def _without_rows(query: Query) -> Query:
     parts = []
     for part in query.parts:
         *others, last = part.clauses
-        ending = Finish(position=last.position) if isinstance(last, Return) else last
-        parts.append(SingleQuery((*others, ending)))
+        ending = _evaluated(last) if isinstance(last, Return) else (last,)
+        parts.append(SingleQuery((*others, *ending)))
     return replace(query, parts=tuple(parts))
+
+
+def _evaluated(clause: Return) -> tuple[Clause, ...]:
+    """Clauses that compute what a RETURN computes for each row, since that may fail the batch."""
+    finish = Finish(position=clause.position)
+    items = tuple(
+        ProjectionItem(item.expression, f"@returned{number}", True)
+        for number, item in enumerate(clause.projection.items)
+        if not isinstance(item.expression, Variable | Literal) and not aggregates(item.expression)
+    )
+    projection = Projection(items, False, False, (), None, None)
+    return (With(projection, None, position=clause.position), finish) if items else (finish,)
 
 
 def _with_variables(tree: Any, names: frozenset[str]) -> Any:

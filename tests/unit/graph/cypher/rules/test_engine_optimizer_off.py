@@ -59,6 +59,14 @@ def test_the_option_avoids_a_fault_in_any_optional_method(text, monkeypatch):
     assert graph.column(OFF + text) == ANSWERS[text]
 
 
+def test_the_action_of_a_periodic_call_may_have_the_option(monkeypatch):
+    graph = Graph(*RING)
+    monkeypatch.setattr(clause, "try_batch", faulty)
+    monkeypatch.setattr("rayft.graph.cypher.codegen.pieces.run_piece", faulty)
+    call = "CALL apoc.periodic.iterate('MATCH (n:N) RETURN n', $action, {}) YIELD total RETURN *"
+    assert graph.column(call, action=OFF + "SET n.k = 1") == [40]
+
+
 def test_a_nested_statement_has_its_own_text_and_options():
     graph, call = Graph(), "CALL apoc.cypher.run($inner, {}) YIELD value RETURN value.one"
     assert graph.column(OFF + call, inner="CYPHER optimizer=on RETURN 1 AS one") == [1]

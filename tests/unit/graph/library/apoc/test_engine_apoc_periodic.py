@@ -68,6 +68,29 @@ def test_a_call_after_other_clauses(statement: str, rows: list[Any], made: int) 
 
 
 @pytest.mark.parametrize(
+    ("returned", "made"),
+    [
+        ("apoc.util.validatePredicate(i = 0, 'no zero', [])", 1),
+        ("count(*), 1 / i AS i", 1),
+        ("*, z.i + count(*) AS n, z.i ORDER BY n", 2),
+    ],
+)
+def test_an_error_in_what_an_action_returns_fails_its_batch(returned: str, made: int) -> None:
+    graph = Graph()
+    committed = graph.value(
+        "CALL apoc.periodic.iterate('UNWIND [0, 1] AS i RETURN i', $action, {batchSize: 1})"
+        " YIELD committedOperations RETURN committedOperations",
+        action=f"CREATE (z:Z {{i: i}}) RETURN {returned}",
+    )
+    assert committed == made == graph.value("MATCH (z:Z) RETURN count(z)")
+
+
+def test_an_action_has_its_own_version_of_cypher() -> None:
+    call = "CALL apoc.periodic.iterate('RETURN 1 AS i', $action, {}) YIELD total RETURN total"
+    assert Graph().value(call, action="CYPHER 5 MATCH ()-[r]->()-[r]->() DELETE r") == 1
+
+
+@pytest.mark.parametrize(
     ("statement", "message"),
     [
         (f"CALL () {{ {MARK} YIELD total RETURN total }} RETURN total", "outermost query"),
