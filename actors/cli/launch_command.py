@@ -24,6 +24,7 @@ from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, LaunchPlan, ch
 from rayft.actors.launch.preflight import check_host, check_room
 from rayft.actors.launch.ray_token import HELD_TOKEN, held_token
 from rayft.actors.launch.start_check import FULL_REHEARSAL, REHEARSAL, STARTED_ANEW, StartCheck
+from rayft.actors.launch.successor import is_member
 from rayft.actors.platform.prctl import adopt_orphans
 
 if TYPE_CHECKING:
@@ -42,6 +43,10 @@ START_END_SECONDS_MAX = 5.0
 # How long the head that a starting host has chosen may be silent.
 HEAD_SECONDS_MAX = 10.0
 RAY_FAILURE = "RAYFT_RAY_FAILURE"  # this variable says why the start before the re-exec has failed
+_EMPTY_IT = (
+    "Move that directory away, or delete the volume, and start again. The empty host then joins "
+    "under a new id."
+)
 
 
 def run_servers(arguments: list[str]) -> None:
@@ -79,7 +84,7 @@ def run_servers(arguments: list[str]) -> None:
                 _rehearse_host(plan, is_full=environment[STARTED_ANEW] == FULL_REHEARSAL)
             print(f"all is well: {_how_many(plan)} can start. Nothing was started or written.")
             return
-        end = launch(plan, shutdown, next_start)
+        end = launch(plan, shutdown, next_start, partial(check, options))
     except RayftError as error:
         if shutdown.ended_early:
             # The stop signal has also reached our child processes, which explains the error.
@@ -166,8 +171,16 @@ class Shutdown:
     cut_off: bool = False  # Ray's head is of no use, so calls that need it would not return
 
 
-def launch(plan: LaunchPlan, shutdown: Shutdown, next_start: NextStart) -> End:
-    """Start everything in the plan, stay until ``shutdown.stopped`` is set, and stop it again."""
+def launch(
+    plan: LaunchPlan,
+    shutdown: Shutdown,
+    next_start: NextStart,
+    plan_with_id: Callable[[int], LaunchPlan],
+) -> End:
+    """Start everything in the plan, stay until ``shutdown.stopped`` is set, and stop it again.
+
+    ``plan_with_id`` plans anew, if the host is empty and has been given an id.
+    """
     from rayft.actors.launch import ray_node
     from rayft.actors.platform import ray_patches
     from rayft.actors.platform.process_memory import is_scarce
@@ -182,6 +195,13 @@ def launch(plan: LaunchPlan, shutdown: Shutdown, next_start: NextStart) -> End:
     ray_patches.on_sigterm_during_start(_give_up_start)
     for server_id in plan.removed:
         report(f"server {server_id} was removed from the cluster, so it is not started")
+    first = plan.servers[0]
+    if plan.listing and not is_member(first.directory, first.member.server_id):
+        from rayft.actors.launch.empty_host import wait_for_id
+
+        if not (server_id := wait_for_id(plan, shutdown.stopped, report)):
+            _give_up_start()
+        plan = plan_with_id(server_id)
     report("starting " + _how_many(plan) + " ...")
     # Discard Ray's output. It prints a paragraph for each process that dies, which the supervisor
     # reports in one line.
@@ -243,6 +263,7 @@ def _run_host(plan: LaunchPlan, shutdown: Shutdown, next_start: NextStart) -> En
             nodes = {member.server_id: node.node_id}
             end = _supervise(plan, nodes, shutdown, node, host, start_check)
         is_first = member == plan.coordination.members[0]
+        is_first = is_first and plan.listing is None  # such a host is to come back as a successor
         if is_first and node.is_head and end is End.STOPPED and not stopped.is_set():
             end = _stay_as_head(member.server_id, node, shutdown)
     except RayftError as error:
@@ -424,7 +445,21 @@ def _inspect_directories(plan: LaunchPlan) -> None:
     from rayft.actors.database.storage.data_directory import check_not_rolled_back, removed_text
 
     server = plan.servers[0]
-    check_not_rolled_back(server.directory, server.member.server_id)
+    if plan.listing and _is_removed(plan):
+        if not is_member(server.directory, server.member.server_id):
+            return  # its id was passed over, and it asks for another
+        raise DirectoryRefused(
+            f"Server {server.member.server_id} was removed from the cluster, or replaced, and "
+            f"{server.directory} has its outdated data. {_EMPTY_IT}"
+        )
+    try:
+        check_not_rolled_back(server.directory, server.member.server_id)
+    except DirectoryRefused as error:
+        if plan.listing is None:
+            raise
+        raise DirectoryRefused(
+            f"{error} With --replace_if_empty, do this instead: {_EMPTY_IT}"
+        ) from error
     if _is_removed(plan) and server.member != plan.coordination.members[0]:
         raise DirectoryRefused(removed_text(server.member.server_id, server.directory))
 

@@ -47,7 +47,7 @@ COMMANDS = {
 _SUBJECTS = {
     "General flags": "port|durability|servers|check_only|version|help",
     "Flags for the cluster": (
-        "server_id|coordination|raft|join|channel|zone|preferred|keep_leader|transport"
+        "server_id|coordination|raft|join|replace_if|channel|zone|preferred|keep_leader|transport"
     ),
     "Flags for connections": "bolt",
     "Flags for logins": "auth|insecure",

@@ -46,10 +46,11 @@ from rayft.actors.launch.head_probe import (
 from rayft.actors.launch.head_tables import HeadTables
 from rayft.actors.launch.head_watch import POLL_SECONDS, HeadWatch
 from rayft.actors.launch.hint_files import known_members, remember_members
-from rayft.actors.launch.options import LaunchPlan, is_member
+from rayft.actors.launch.options import LaunchPlan
 from rayft.actors.launch.port_relay import PortRelay
 from rayft.actors.launch.ray_token import keep_token
 from rayft.actors.launch.relocation import Relocation
+from rayft.actors.launch.successor import is_member
 
 __all__ = ["HostRay"]
 
@@ -218,6 +219,8 @@ class HostRay:
                 return choice
 
     def _is_any_serving(self) -> bool:
+        if self._plan.listing is not None:  # an empty host listens before it has a server
+            return any(self._statuses(self._others))
         with ThreadPoolExecutor(PROBES_AT_ONCE) as pool:
             places = self._channel_places(self._others)
             return any(pool.map(lambda place: is_listening(*place), places))
@@ -293,6 +296,8 @@ class HostRay:
 
     def note_members(self, places: dict[int, str]) -> None:
         """Record the members for the next start, and the token with which they were reached."""
+        if self._plan.listing is not None:  # a successor is not in the older part of its log
+            places = {self._member.server_id: self._server.address} | places
         remember_members(self._server.directory, places)
         if not self._has_kept_token and is_member(self._server.directory, self._member.server_id):
             with suppress(OSError):  # a full disk may have room next time

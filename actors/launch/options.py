@@ -60,7 +60,6 @@ from rayft.actors.base.config import (
 )
 from rayft.actors.base.errors import DirectoryRefused, IdentityDamaged
 from rayft.actors.base.formats import installed_version
-from rayft.actors.base.group_places import group_directories
 from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES, QuerySettings
 from rayft.actors.database.gateway.bolt_settings import DEFAULT_BOLT, BoltSettings
 from rayft.actors.database.storage.data_directory import DataDirectory
@@ -82,6 +81,13 @@ from rayft.actors.launch.query_options import (
     read_query_options,
 )
 from rayft.actors.launch.server_plan import ServerPlan
+from rayft.actors.launch.successor import (
+    Listing,
+    current_id,
+    ids_of_directories,
+    is_member,
+    with_current_ids,
+)
 from rayft.actors.launch.zone_options import NO_ZONES, Zones, read_preferred_leaders, read_zones
 
 __all__ = [
@@ -89,7 +95,6 @@ __all__ = [
     "LaunchOptions",
     "LaunchPlan",
     "check",
-    "is_member",
     "parse",
     "plan_launch",
     "read_options",
@@ -121,6 +126,7 @@ class LaunchOptions:
     bolt_address: str  # where Bolt listens
     insecure_bolt_without_authentication: bool  # whether bolt_address may be a public one
     join: bool = False  # the server waits until a running cluster adds it
+    replace_if_empty: bool = False  # see ``empty_host.py``
     queries: QuerySettings = DEFAULT_QUERIES
     bolt: BoltSettings = DEFAULT_BOLT
     channel_port: int | None = None  # see ``channel_ports.py``
@@ -165,6 +171,9 @@ class LaunchOptions:
         if self.join and self.server_id is None:
             remedy = "add --server_id with an id that was never used in that cluster"
             refuse_flag("--join", "--join needs the id of the server that is to join", remedy)
+        if self.replace_if_empty and self.server_id is None:
+            remedy = "give it to the command of each host, with --server_id, or leave it out"
+            refuse_flag("--replace_if_empty", "this flag is for one host of a cluster", remedy)
         file = "--coordination_config_file"
         if self.coordination_config_file is None and self.server_id is not None:
             remedy = f"add {file}, or leave --server_id out to start three servers on this machine"
@@ -197,6 +206,19 @@ class LaunchPlan:
     transport: str = "sockets"  # as in LaunchOptions
     keep_leader: bool = False  # as in LaunchOptions
     zones: Zones = NO_ZONES  # as in LaunchOptions
+    listing: Listing | None = None  # only with ``--replace_if_empty``
+
+    @property
+    def listed_id(self) -> int:
+        """The value of ``--server_id``, which a successor keeps although it has another id."""
+        return (self.listing.entry if self.listing else self.servers[0].member).server_id
+
+    @property
+    def successor_size(self) -> int:
+        """For a successor, the number of servers up to which it may be added; else 0."""
+        if self.listing is None or self.listed_id == self.servers[0].member.server_id:
+            return 0
+        return 1 if self.listing.joins else len(self.listing.coordination.founders)
 
     def added(self, server_id: int, host: str, rpc_port: int) -> ServerPlan:
         """Plan a server that is added to the cluster while this command runs."""
@@ -356,6 +378,13 @@ _LAUNCH_FLAGS = (
         "server and the first one; it learns the other members from the cluster.",
     ),
     Flag(
+        "--replace_if_empty",
+        is_flag=True,
+        help="If this host has no data, have the leader replace the member at its address, under "
+        "a new id. Keep --server_id as it is. A new cluster then begins only when all listed hosts "
+        "run and are empty.",
+    ),
+    Flag(
         "--bolt_address",
         metavar="ADDRESS",
         default="127.0.0.1",
@@ -448,7 +477,8 @@ def _command(**given: Any) -> LaunchOptions:
 def _has_cluster(options: LaunchOptions) -> bool:
     """Whether a server that these options start has been part of a cluster."""
     root = options.durability_directory
-    ids = [options.server_id] if options.server_id else _ids_of_directories(root)
+    is_fixed = options.server_id and not options.replace_if_empty
+    ids = [options.server_id] if options.server_id and is_fixed else ids_of_directories(root)
     return any(is_member(_directory_of(root, one), one) for one in ids)
 
 
@@ -479,14 +509,14 @@ def read_options(arguments: Sequence[str]) -> LaunchOptions:
     return options
 
 
-def check(options: LaunchOptions) -> LaunchPlan:
+def check(options: LaunchOptions, offered_id: int = 0) -> LaunchPlan:
     """The plan for ``options``; see :func:`plan_launch`.
 
     Ends the process, by ``SystemExit`` with status 2 and a message on stderr, if the configuration
     is invalid.
     """
     try:
-        return plan_launch(options)
+        return plan_launch(options, offered_id)
     except (ConfigurationError, DirectoryRefused) as error:
         _end(error)
 
@@ -499,15 +529,20 @@ def _end(error: Exception) -> NoReturn:
 # --- The plan -------------------------------------------------------------------------------------
 
 
-def plan_launch(options: LaunchOptions) -> LaunchPlan:
+def plan_launch(options: LaunchOptions, offered_id: int = 0) -> LaunchPlan:
     """Read the files that ``options`` names and decide what is started, where and with which data.
+
+    ``offered_id`` is the result of ``empty_host.wait_for_id``.
 
     Writes nothing. Raises :class:`ConfigurationError`, or
     :class:`~rayft.actors.base.errors.DirectoryRefused` for a foreign data directory.
     """
     options.validate()
-    mode, coordination, raft = _cluster(options)
+    listing = _listing(options)
+    mode, coordination, raft = _cluster(options, listing)
     warnings = [] if mode == "local-default" else list(coordination.warnings)
+    if listing is not None:
+        options, coordination = _as_successor(options, listing, offered_id)
     if mode != "one" and coordination.all_loopback and _begins_alone(options):
         if mode == "all" and len(coordination.founders) > 1:
             warnings.append(_BEGAN_ALONE)
@@ -550,13 +585,47 @@ def plan_launch(options: LaunchOptions) -> LaunchPlan:
         transport=options.transport,
         keep_leader=options.keep_leader,
         zones=options.zones,
+        listing=listing,
     )
     plan.validate()
     return plan
 
 
-def _cluster(options: LaunchOptions) -> tuple[Mode, Coordination, RaftConfig]:
+def _listing(options: LaunchOptions) -> Listing | None:
+    """Read the coordination file for ``--replace_if_empty``; None without that flag."""
+    file = options.coordination_config_file
+    if not options.replace_if_empty or file is None:
+        return None
+    listed = load_coordination(file, gaps=True)
+    if not (options.join or listed.is_changed):
+        listed = load_coordination(file)
+    if listed.all_loopback:
+        message = "servers on loopback addresses have no port at which to ask one another"
+        refuse_flag("--replace_if_empty", message, "list the hosts' own addresses, or leave it out")
+    (entry,) = _members_to_start(options, listed)
+    return Listing(listed, entry, joins=options.join or entry.server_id in listed.joining)
+
+
+def _as_successor(
+    options: LaunchOptions, listing: Listing, offered_id: int
+) -> tuple[LaunchOptions, Coordination]:
+    """Put the ids that the servers have now into the options and the coordination file."""
+    root = options.durability_directory
+    server_id = offered_id or current_id(root, listing.coordination, listing.entry)
+    known = known_members(_directory_of(root, server_id))
+    own = replace(listing.entry, server_id=server_id)
+    options = replace(options, server_id=server_id)
+    if zone := options.zones.of(listing.entry.server_id):
+        options = replace(options, zones=Zones(zone))
+    return options, with_current_ids(listing.coordination, own, known)
+
+
+def _cluster(
+    options: LaunchOptions, listing: Listing | None
+) -> tuple[Mode, Coordination, RaftConfig]:
     raft = SEED_RAFT if options.raft_config_file is None else load_raft(options.raft_config_file)
+    if listing is not None:
+        return "one", listing.coordination, raft
     if options.coordination_config_file is None:
         return "local-default", _local_cluster(options.port), raft
     file = options.coordination_config_file
@@ -572,15 +641,6 @@ def _cluster(options: LaunchOptions) -> tuple[Mode, Coordination, RaftConfig]:
         if listed.is_changed:
             return "one", listed, raft
     return "one", load_coordination(file, gaps=options.join), raft
-
-
-def is_member(directory: Path, server_id: int) -> bool:
-    """Whether a data directory shows that its server has been part of a cluster."""
-    try:
-        identity = DataDirectory.inspect(directory, server_id)
-        return bool((identity and identity.cluster_id) or group_directories(directory))
-    except (DirectoryRefused, OSError):  # a later check explains what is wrong with it
-        return False
 
 
 def _begins_alone(options: LaunchOptions) -> bool:
@@ -682,7 +742,7 @@ def _as_the_directories_say(
     Raises ``DirectoryRefused`` if a directory is foreign or damaged.
     """
     plans = {server.member.server_id: server for server in servers}
-    for server_id in _ids_of_directories(options.durability_directory):
+    for server_id in ids_of_directories(options.durability_directory):
         if server_id not in plans:
             plans[server_id] = _joining(server_id, options)
     removed = []
@@ -705,16 +765,6 @@ def _as_the_directories_say(
             "--durability_directory", message, "name a new directory to begin a new cluster"
         )
     return tuple(plans[server_id] for server_id in sorted(plans)), tuple(removed)
-
-
-def _ids_of_directories(root: Path) -> list[int]:
-    """The ids of the servers that have a data directory below ``root``."""
-    ids = []
-    for directory in root.glob("server_*"):
-        number = directory.name.removeprefix("server_")
-        if number.isascii() and number.isdigit() and DataDirectory.holds_identity(directory):
-            ids.append(int(number))
-    return ids
 
 
 def _unused_settings(directory: Path, queries: QuerySettings) -> Iterator[str]:

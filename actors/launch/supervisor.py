@@ -443,6 +443,7 @@ class Supervisor:
             group=plan.group,
             transport=self._plan.transport,
             bolt_files=(self._plan.bolt.certificate_file, self._plan.bolt.key_file),
+            cluster_size=0 if plan.group else self._plan.successor_size,
         )
         actor: Any = ray.remote(concurrency_groups=_SERVER_GROUPS)(ServerActor)  # type: ignore[call-overload]
         handle = actor.options(**self._placement("server", server_id, plan.group)).remote(settings)
@@ -824,6 +825,8 @@ class Supervisor:
             if status is None:
                 continue
             self._note_members(status)
+            if self._plan.successor_size:
+                continue
             members = {server_id for server_id, _, _ in status["members"]}
             listed = {
                 *self._plan.coordination.founders,

@@ -44,6 +44,7 @@ from rayft.actors.launch.help_page import program_name
 from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, check, parse
 from rayft.actors.launch.preflight import check_room
 from rayft.actors.launch.ray_token import put_token_back
+from rayft.actors.launch.successor import EMPTY
 from rayft.actors.platform.prctl import end_with_parent, set_name
 
 __all__ = ["DaemonFiles", "keep", "start", "stop"]
@@ -169,7 +170,7 @@ def start(arguments: Sequence[str]) -> int:
             file=sys.stderr,
         )
         return BAD_CONFIGURATION_STATUS
-    server_id = plan.servers[0].member.server_id
+    server_id = plan.listed_id
     files = DaemonFiles.of(plan.durability_directory, server_id)
     flags = [*[at_boot.FLAG] * always, *arguments]
     if dropped := last_start.remember(flags, plan.durability_directory):
@@ -201,7 +202,11 @@ def start(arguments: Sequence[str]) -> int:
     # ``ray up`` starts the other servers only after the first one. So wait only until the first
     # server listens, not until the cluster is ready.
     first = plan.servers[0].member == plan.coordination.members[0]
-    there = f"server {server_id}: Bolt on " if first else "ready: "
+    there: tuple[str, ...] = (
+        (f"server {plan.servers[0].member.server_id}: Bolt on ",) if first else ("ready: ",)
+    )
+    if plan.listing is not None:  # an empty host waits for the others
+        there = (*there, EMPTY)
     return _wait_until_there(files, there, show=new)
 
 
@@ -290,8 +295,8 @@ def _compare(files: DaemonFiles, server_id: int, arguments: Sequence[str]) -> No
         )
 
 
-def _wait_until_there(files: DaemonFiles, there: str, *, show: bool) -> int:
-    """Wait until the command prints ``there`` or fails. With ``show``, echo its output."""
+def _wait_until_there(files: DaemonFiles, there: tuple[str, ...], *, show: bool) -> int:
+    """Wait until the command prints one of ``there`` or fails. ``show`` echoes its output."""
     deadline = time.monotonic() + START_SECONDS_MAX
     shown = 0
     while True:
@@ -359,7 +364,7 @@ def stop(arguments: Sequence[str]) -> int:
 def keep(arguments: Sequence[str]) -> int:
     """Run the daemon of ``rayft start``, which keeps the foreground command running."""
     plan = check(parse(arguments))
-    files = DaemonFiles.of(plan.durability_directory, plan.servers[0].member.server_id)
+    files = DaemonFiles.of(plan.durability_directory, plan.listed_id)
     lock = files.lock()
     if lock is None:
         return 0  # another process has started the server first

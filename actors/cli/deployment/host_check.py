@@ -60,7 +60,7 @@ def schema_problem(file: Path) -> str:
 
 
 def start_flags(launch: Launch, file: str) -> dict[str, str]:
-    """Return the flags of the workers' ``rayft start`` command that have a value, by name.
+    """Return the flags of the workers' ``rayft start`` command by name; a switch has no value.
 
     Raises ``RayftError`` if the workers do not run that command.
     """
@@ -69,7 +69,7 @@ def start_flags(launch: Launch, file: str) -> dict[str, str]:
         if "start" in words and os.path.basename(words[words.index("start") - 1]) in COMMAND_NAMES:
             flags = " ".join(words).split(" --")[1:]
             pairs = (re.split("[= ]", flag, maxsplit=1) for flag in flags)
-            return {pair[0].replace("-", "_"): pair[1] for pair in pairs if len(pair) == 2}
+            return {pair[0].replace("-", "_"): "".join(pair[1:]) for pair in pairs}
     raise RayftError(
         f"{file}: worker_start_ray_commands does not run rayft start. Use the line that "
         "rayft config writes."
@@ -144,11 +144,12 @@ def _look(
 
 
 def compare_hosts(
-    found: Sequence[tuple[Member, HostFacts]], *, installs: bool
+    found: Sequence[tuple[Member, HostFacts]], *, installs: bool, replaces: bool = False
 ) -> dict[int, list[Problem]]:
     """Return the problems by server id. The other hosts are compared with the first one.
 
     ``installs`` says that ``ray up`` will install rayft, so a host that lacks it is not reported.
+    With ``replaces``, a host's server may have another id than the file says.
     """
     problems: dict[int, list[Problem]] = {}
     if not found:
@@ -162,6 +163,9 @@ def compare_hosts(
         ]
     first_member, first = found[0]
     clusters = {m.server_id: f.directories.get(f"server_{m.server_id}", "") for m, f in found}
+    for member, facts in found if replaces else ():
+        ids = (cluster for cluster in facts.directories.values() if cluster)
+        clusters[member.server_id] = clusters[member.server_id] or next(ids, "")
     known = next((c for c in clusters.values() if c), "")
     seen = {member.host for member, _ in found}
     for member, facts in found:
@@ -185,7 +189,7 @@ def compare_hosts(
                 )
             )
         others = sorted(set(facts.directories) - {f"server_{member.server_id}"})
-        if others and not cluster:
+        if others and not (cluster or replaces):
             text = f"there is data of {', '.join(others)} and none of server {member.server_id}"
             mine.append(
                 Problem(f"{text}: check that each address is listed with the right server id")
@@ -223,15 +227,15 @@ def _command(file: str) -> None:
 
     with ThreadPoolExecutor(len(coordination.members)) as pool:
         seen = list(pool.map(look, coordination.members))
-    if _tell(seen, installs=bool(launch.setup)) or problems:
+    if _tell(seen, installs=bool(launch.setup), replaces="replace_if_empty" in flags) or problems:
         raise click.exceptions.Exit(1)
     click.echo("all is well")
 
 
-def _tell(seen: Sequence[_ProbeResult], *, installs: bool) -> bool:
+def _tell(seen: Sequence[_ProbeResult], *, installs: bool, replaces: bool) -> bool:
     """Print each host with its problems, and return whether any of them is fatal."""
     there = [(s.member, s.facts) for s in seen if s.facts is not None]
-    problems = compare_hosts(there, installs=installs)
+    problems = compare_hosts(there, installs=installs, replaces=replaces)
     fatal = False
     for one in seen:
         name = f"server {one.member.server_id}, {one.member.host}"

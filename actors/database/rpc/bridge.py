@@ -20,7 +20,7 @@ import itertools
 import pickle
 import threading
 import time
-from collections.abc import Callable, Generator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from concurrent.futures import Future, InvalidStateError
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -40,7 +40,7 @@ from rayft.actors.database.rpc.host_secrets import accepted_tokens
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.platform.pickled_names import BETWEEN_SERVERS
 
-__all__ = ["RemoteActor", "Switchboard", "as_seen_from_afar", "bridge_secrets"]
+__all__ = ["RemoteActor", "Switchboard", "answer_calls", "as_seen_from_afar", "bridge_secrets"]
 
 
 #: The methods of servers and gateways that may be called.
@@ -65,6 +65,8 @@ METHODS = frozenset(
         "request_times",
         "stop_retries",
         "deliver",
+        "offer_id",  # a server's method
+        "vacant_address",  # answered by a host without a server (``vacancy.py``)
     }
 )
 # The limit on pending calls of one connection. Some stay open as long as their actor lives.
@@ -225,6 +227,21 @@ def as_seen_from_afar(ours: Sequence[Introduction], endpoint: str) -> list[Intro
 # --- The receiving side ---------------------------------------------------------------------------
 
 
+def answer_calls(connection: Connection, answer: Callable[[str], tuple[str, Any]]) -> None:
+    """Until a connection ends, answer each call with the end and the value for its method."""
+    for number, message in _calls(connection):
+        result = pickle.dumps(answer(_load(message)[1]))
+        connection.send(encode_frame(FrameKind.RESULT, number, 0, result))
+
+
+def _calls(connection: Connection) -> Iterator[tuple[int, bytes]]:
+    reader = FrameReader()
+    while data := connection.receive():
+        for frame in reader.feed(data):
+            if frame.kind == FrameKind.CALL:
+                yield frame.number, frame.message
+
+
 class Switchboard:
     """Forwards calls from other Ray clusters to the local server and its gateways.
 
@@ -251,11 +268,8 @@ class Switchboard:
 
     def serve(self, connection: Connection) -> None:
         """Serve the calls that arrive on a connection, until it ends."""
-        reader = FrameReader()
-        while data := connection.receive():
-            for frame in reader.feed(data):
-                if frame.kind == FrameKind.CALL:
-                    self._pass_on(connection, frame.number, frame.message)
+        for number, message in _calls(connection):
+            self._pass_on(connection, number, message)
 
     def _pass_on(self, connection: Connection, number: int, message: bytes) -> None:
         def answer(end: str, value: Any = None) -> None:
@@ -274,6 +288,8 @@ class Switchboard:
             answer("unavailable", f"there is no method {method}")
         elif method == "introductions":
             answer("returned", self._introductions())
+        elif method == "vacant_address":
+            answer("returned")
         elif (actor := self._actor(key)) is None:
             young = time.monotonic() - self._since < INTRODUCED_SECONDS_MAX
             answer("unavailable" if young else "died", "not introduced yet")

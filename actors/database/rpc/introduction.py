@@ -48,6 +48,7 @@ class Introduction:
     zone: str = ""  # server: see ``base/zones.py``
     installation: dict[str, str] = field(default_factory=dict, compare=False)  # server: versions
     starts: tuple[tuple[int, str, int | None], ...] = ()  # server: see ``server/rollbacks.py``
+    cluster_size: int = 0  # server: unless 0, it is a successor (``server/succession.py``)
 
     @property
     def name(self) -> str:

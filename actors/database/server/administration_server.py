@@ -31,7 +31,7 @@ from msgspec import Struct, field
 
 from rayft.actors.base import formats
 from rayft.actors.base.addresses import ServerLocation
-from rayft.actors.base.confinement import LOOP, confined_to
+from rayft.actors.base.confinement import LOOP, any_thread, confined_to
 from rayft.actors.base.formats import installed_version
 from rayft.actors.base.installation import installation
 from rayft.actors.base.logs import log
@@ -41,6 +41,7 @@ from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Administer
 from rayft.actors.database.server.administration_table import PeerRecord, refusal_text, server_rows
 from rayft.actors.database.server.health_monitor import HealthMonitor, MonitorPorts, MonitorSettings
+from rayft.actors.database.server.succession import Offers, Successor, next_change
 from rayft.actors.database.state_machine.events import FIRST_TOKEN
 from rayft.actors.database.statements.administration import parse_server_action
 from rayft.actors.raft.core import RaftCore
@@ -120,6 +121,7 @@ class PeerMet(Struct, frozen=True):
     witness: bool = False
     zone: str = ""
     installation: Mapping[str, str] = field(default_factory=dict)
+    cluster_size: int = 0
 
 
 class PeerRefused(Struct, frozen=True):
@@ -210,9 +212,10 @@ class Administrator:
         # The addresses, by id, of servers to be added that have not started.
         self.wanted: dict[int, str] = {}
         self._pending: dict[int, _Pending] = {}  # keyed by the token given to the Raft core
-        # The tokens of the address updates that the leader itself has proposed.
+        # The tokens of the changes that the leader itself has proposed.
         self._notes: set[int] = set()
         self._note_at = 0.0
+        self._offers = Offers()
         self._next_token = FIRST_TOKEN
         self._now = 0.0
         self._caught_up: set[int] = set()  # the learners that have caught up under this leadership
@@ -243,6 +246,7 @@ class Administrator:
                 known.incarnation, known.version = event.incarnation, event.version
                 known.witness, known.format, known.zone = event.witness, event.format, event.zone
                 known.installation = event.installation
+                known.cluster_size = event.cluster_size
                 known.connected = None if known.connected is None else {}
                 self._note_at = 0.0
             elif isinstance(event, GatewayMet):
@@ -481,7 +485,7 @@ class Administrator:
     # ----------------------------------------------------------------- recording members
 
     def _note_places(self) -> None:
-        """Propose to record a member's address and data directory, if they are missing or stale."""
+        """Propose to record a missing or stale place of a member, or else to admit a successor."""
         if self._now < self._note_at or self._notes or not self._is_settled():
             return
         self._note_at = self._now + NOTE_RETRY_SECONDS
@@ -501,6 +505,36 @@ class Administrator:
             log.info("noting a member's place", member=member.server_id, place=text)
             self._core.step(ChangeMembership(token, SetAddress(member.server_id, text)))
             return
+        self._admit_successor()
+
+    def _admit_successor(self) -> None:
+        """Propose the next change for the first successor that is not a member yet."""
+        membership = self._core.membership
+        for server_id, known in sorted(self.met.items()):
+            is_waiting = known.alive and server_id > membership.last_used_id
+            if not (is_waiting and known.cluster_size) or self.refusal:
+                continue
+            successor = Successor(server_id, known.place.address, known.cluster_size)
+            change = next_change(membership, self.unheard, successor)
+            if isinstance(change, str):
+                known.note = f"waits to be admitted, because {change}"
+                continue
+            known.note = ""
+            if ready := self._addition(change) if isinstance(change, AddMember) else change:
+                token = self._new_token()
+                self._notes = {token}
+                log.warning("admitting an empty server", server=server_id, change=str(ready))
+                self._core.step(ChangeMembership(token, ready))
+            return
+
+    @any_thread
+    def offer_id(self, asker: Successor, taken: Sequence[int]) -> int | str:
+        """Answer an empty host; see ``Offers.offer``. The answer of a follower is empty."""
+        if self._core.role is not Role.LEADER:
+            return ""
+        taken = [*taken, *self.met.copy()]
+        membership = self._core.membership
+        return self.refusal or self._offers.offer(membership, self.unheard, asker, taken, self._now)
 
     def membership_changed(self, membership: Membership) -> None:
         """Log a new membership, and check its members' addresses again."""

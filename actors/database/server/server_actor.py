@@ -97,6 +97,11 @@ class ServerActor:
         """The fields of this server's ``Introduction``; ``None`` before it has started."""
         return self._process.describe()
 
+    @ray.method(concurrency_group="control")
+    def offer_id(self, listed_id: int, address: str, cluster_size: int, highest: int) -> int | str:
+        """Give an empty host an id above ``highest``, or a reason to wait (``succession.py``)."""
+        return self._process.offer_id(listed_id, address, cluster_size, highest)
+
     @ray.method(concurrency_group="watch")
     def watch(self) -> dict[str, str] | None:
         """Block until the server stops; return why it must not restart, or None."""

@@ -86,6 +86,7 @@ from rayft.actors.database.server.reader_launcher import ActorLauncher
 from rayft.actors.database.server.secrets_watch import SecretsReport, SecretsWatch
 from rayft.actors.database.server.server_loop import ServerLoop
 from rayft.actors.database.server.server_settings import ServerSettings
+from rayft.actors.database.server.succession import Successor
 from rayft.actors.database.server.warm_up import warm_up
 from rayft.actors.database.state_machine.events import NOBODYS_TOKEN
 from rayft.actors.database.storage.catalog_file import CatalogFile
@@ -399,6 +400,7 @@ class ServerProcess:
                     newcomer.witness,
                     newcomer.zone,
                     newcomer.installation,
+                    newcomer.cluster_size,
                 )
                 self._mailbox.post(met)
         elif sender.is_stranger(server_id, directory):
@@ -467,7 +469,15 @@ class ServerProcess:
             "zone": self._settings.zone,
             "starts": self._assembly.rollbacks.starts,
             "installation": installation(),
+            "cluster_size": self._settings.cluster_size,
         }
+
+    def offer_id(self, listed_id: int, address: str, cluster_size: int, highest: int) -> int | str:
+        if not self._incarnation or self._stopping.is_set() or self._settings.group:
+            return ""
+        hosts = (host for group in self._catalog_file.catalog.groups for host in group.servers)
+        asker = Successor(listed_id, address, cluster_size)
+        return self._assembly.administrator.offer_id(asker, [highest, *hosts])
 
     def watch(self) -> dict[str, str] | None:
         """Block until the server stops; return why it must not restart, or None."""

@@ -43,3 +43,4 @@ class ServerSettings:
     read_lease_max_ms: int = 0
     zone: str = ""  # see ``base/zones.py``
     bolt_files: tuple[str, str] = ("", "")  # the gateway's certificate and key, for their expiry
+    cluster_size: int = 0  # unless 0, the server is a successor (``succession.py``)

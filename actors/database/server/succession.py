@@ -1,0 +1,126 @@
+"""The leader's decisions about empty servers that start with ``--replace_if_empty``.
+
+Such a host first asks for an unused id (``Offers``), and starts a server with it. That server says
+in its introduction that it is a *successor*. The leader then proposes what ``REPLACE SERVER`` would
+for the member at the same address. Both steps are decided by ``next_change``, from the membership
+and from who answers. So the next leader can go on, and needs no record of the offer.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Collection, Iterable
+
+from msgspec import Struct
+
+from rayft.actors.base.addresses import ServerLocation, parse_address
+from rayft.actors.base.config import SERVER_ID_MAX, host_key
+from rayft.actors.raft.membership import MemberEntry, MemberRole, Membership
+from rayft.actors.raft.messages import AddMember, RemoveMember
+from rayft.actors.raft.quorum import majority
+
+__all__ = ["Offers", "Successor", "next_change"]
+
+# For this time after an offer, no other host gets one. The host starts Ray and its server in it.
+OFFER_SECONDS = 120.0
+
+
+class Successor(Struct, frozen=True):
+    """An empty server. ``cluster_size`` is the number of founders in its coordination file."""
+
+    server_id: int
+    address: str
+    cluster_size: int
+
+
+def next_change(
+    membership: Membership, silent: Collection[int], successor: Successor
+) -> AddMember | RemoveMember | str:
+    """The next change of the membership for a successor, or the reason why it must wait.
+
+    ``silent`` are the members that do not answer the leader.
+    """
+    voters = membership.voters
+    if len(set(voters).difference(silent)) < majority(len(voters)):
+        return "too few of the voting servers answer"
+    former = [one for one in membership.members if _is_at(one, successor.address)]
+    for member in former:
+        if member.server_id not in silent:
+            return f"server {member.server_id} has this address, and still answers"
+        if member.role is MemberRole.LEARNER:
+            return (
+                f"server {member.server_id} at this address is a learner. Remove it, and add this "
+                "host by hand, with --join"
+            )
+    for member in membership.members:
+        is_arriving = member.role is MemberRole.JOINING or member.replaces
+        if is_arriving and member.server_id not in silent:
+            return f"server {member.server_id} is still joining, and only one joins at a time"
+    if len(former) > 1 or (former and former[0].role is MemberRole.JOINING):
+        newest = former[-1]  # an earlier successor, which has lost its directory, too
+        if newest.role is MemberRole.JOINING:
+            return RemoveMember(newest.server_id)
+        return f"server {newest.server_id} is still replacing another at this address"
+    if former:
+        old = former[0]
+        role = MemberRole.JOINING
+        return AddMember(successor.server_id, role, successor.address, old.server_id, old.witness)
+    if absent := [one for one in voters if one in silent]:
+        return (
+            f"no member has the address {successor.address}, and server {absent[0]} does not "
+            "answer. If that is this host, write its address as SHOW SERVERS does"
+        )
+    if len(voters) >= successor.cluster_size:
+        return (
+            f"no member has the address {successor.address}, and the cluster already has "
+            f"{len(voters)} voting servers. Add this host by hand, with --join"
+        )
+    return AddMember(successor.server_id, MemberRole.JOINING, successor.address)
+
+
+def _is_at(member: MemberEntry, address: str) -> bool:
+    recorded = ServerLocation.of(member.address).address
+    return bool(recorded) and _place(recorded) == _place(address)
+
+
+def _place(address: str) -> tuple[str, int]:
+    host, port = parse_address(address)
+    return host_key(host), port
+
+
+class Offers:
+    """Gives out unused ids, to one host at a time. Thread-safe."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._last = Successor(0, "", 0)
+        self._expires = 0.0
+
+    def offer(
+        self,
+        membership: Membership,
+        silent: Collection[int],
+        asker: Successor,
+        taken: Iterable[int],
+        now: float,
+    ) -> int | str:
+        """The id with which a host is to start, or the reason why it must wait.
+
+        ``asker`` has the id of the host's coordination file. ``taken`` are ids that others have.
+        """
+        listed = membership.get(asker.server_id)
+        if listed is not None and not listed.address:
+            return asker.server_id  # a founder that starts late: no leader has met it yet
+        if isinstance(reason := next_change(membership, silent, asker), str):
+            return reason
+        with self._lock:
+            last = self._last
+            is_open = last.server_id > membership.last_used_id and now < self._expires
+            if is_open and last.address != asker.address:
+                return f"the host at {last.address} is about to join, and only one joins at a time"
+            server_id = max(membership.last_used_id, last.server_id, *taken) + 1
+            if server_id > SERVER_ID_MAX:
+                return f"all ids up to {SERVER_ID_MAX} are used"
+            self._last = Successor(server_id, asker.address, asker.cluster_size)
+            self._expires = now + OFFER_SECONDS
+            return server_id

@@ -1,0 +1,214 @@
+"""What a host without data does with ``--replace_if_empty``, before it starts Ray.
+
+It cannot know by itself whether its cluster is new, or its disk. So it asks all hosts of its file,
+and answers their same question at its channel port (``rpc/vacancy.py``). A leader gives it the id
+under which it replaces its former self (``server/succession.py``). It founds a cluster only if
+every other host says that it is empty, too: a silent one may have data. Otherwise it waits.
+"""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from concurrent.futures import Future, wait
+from dataclasses import dataclass, field
+from typing import Any
+
+from rayft.actors.base.addresses import parse_address, write_host_port
+from rayft.actors.base.config import Member
+from rayft.actors.base.errors import RayftError
+from rayft.actors.database.rpc.bridge import RemoteActor
+from rayft.actors.database.rpc.host_secrets import check_certificate
+from rayft.actors.database.rpc.vacancy import Vacancy
+from rayft.actors.database.storage.data_directory import DataDirectory
+from rayft.actors.launch import ray_node
+from rayft.actors.launch.hint_files import remember_members
+from rayft.actors.launch.options import LaunchPlan
+from rayft.actors.launch.successor import EMPTY, own_ids
+
+__all__ = ["Survey", "founding_obstacle", "wait_for_id"]
+
+ROUND_SECONDS = 0.5
+ANSWER_SECONDS_MAX = 3.0
+# A member's host looks for its peers at least this often (``supervisor.py``). So an empty host
+# hears within this time from a member that its file does not list.
+CALLED_SECONDS = 7.0
+# How long a host still answers after its decision to found, so that the others decide the same.
+LINGER_SECONDS = 2.0
+
+Status = Mapping[str, Any]
+
+
+@dataclass(slots=True)
+class Survey:
+    """The answers of the other hosts, in one round."""
+
+    silent: list[Member] = field(default_factory=list)
+    empty: list[Member] = field(default_factory=list)  # they wait as this one does
+    statuses: dict[Member, Status] = field(default_factory=dict)  # of the servers that run
+    is_called: bool = False  # whether some server's host has looked for this one lately
+
+
+def founding_obstacle(survey: Survey) -> str:
+    """Why no new cluster may begin, and what to do; "" if it may."""
+    holders = [one for one, status in survey.statuses.items() if _has_data(status)]
+    if holders:
+        return (
+            f"there is data at {_hosts(holders)}, but no leader. Start the other servers that have "
+            "data. If most have lost theirs, stop the one with the newest data, run rayft recover "
+            "on its directory, and start it again: the empty servers then join it"
+        )
+    if survey.silent:
+        return (
+            f"there is no answer from {_hosts(survey.silent)}, which may have data. A new cluster "
+            "begins only when all listed hosts run and are empty. Start them, all with the same "
+            "token and --channel_port"
+        )
+    if survey.is_called and not survey.statuses:
+        return (
+            "a server that the coordination file does not list is looking for this one, and may "
+            "have data. Add it to the file, or stop it"
+        )
+    return ""
+
+
+def _has_data(status: Status) -> bool:
+    return bool(status["cluster_id"] or status["last_index"])
+
+
+def _hosts(members: Iterable[Member]) -> str:
+    return ", ".join(map(_address, members))
+
+
+def _address(member: Member) -> str:
+    return write_host_port(member.host, member.rpc_port)
+
+
+def wait_for_id(plan: LaunchPlan, stopped: threading.Event, report: Callable[[str], None]) -> int:
+    """Wait until this host may start a server, and return its id; 0 if the command is stopped.
+
+    Raises:
+        RayftError: the host's address, port or certificates cannot be used.
+    """
+    server = plan.servers[0]
+    if not ray_node.wait_for_own_address(server.member, stopped, report):
+        return 0
+    address = ray_node.address_of(server.member.host)
+    check_certificate(address)
+    report(f"{EMPTY}, and asks the others whether the cluster is new")
+    try:
+        vacancy = Vacancy(address, server.channel_port, _address(server.member))
+    except OSError as error:
+        raise RayftError(
+            f"port {server.channel_port} at {address} cannot be used: {error.strerror}. Correct "
+            "the coordination file, or choose another --channel_port on all hosts."
+        ) from error
+    with vacancy:
+        return _EmptyHost(plan, vacancy, stopped, report).wait()
+
+
+class _EmptyHost:
+    def __init__(
+        self,
+        plan: LaunchPlan,
+        vacancy: Vacancy,
+        stopped: threading.Event,
+        report: Callable[[str], None],
+    ) -> None:
+        assert plan.listing is not None
+        self._plan = plan
+        self._listed = plan.listing.coordination
+        self._entry = plan.listing.entry
+        self._joins = plan.listing.joins
+        self._vacancy = vacancy
+        self._stopped = stopped
+        self._report = report
+        self._others = [one for one in self._listed.members if one != self._entry]
+
+    def wait(self) -> int:
+        earliest = time.monotonic() + CALLED_SECONDS * bool(self._others)
+        said = ""
+        while True:
+            survey = self._survey(self._others)
+            outcome = self._known_id(survey) or self._ask_leader(survey)
+            if isinstance(outcome, int):
+                return outcome
+            reason = outcome or founding_obstacle(survey)
+            is_due = time.monotonic() >= earliest
+            if is_due and not reason and self._listed.is_changed and not self._joins:
+                reason = "no listed host has data, and a new cluster needs the ids from 1 on"
+            if is_due and not reason:
+                self._report("no listed host has data: a new cluster begins")
+                return 0 if self._stopped.wait(LINGER_SECONDS) else self._entry.server_id
+            if is_due and reason != said:
+                self._report(f"warning: this empty host waits, because {reason}")
+                said = reason
+            if self._stopped.wait(ROUND_SECONDS):
+                return 0
+
+    def _survey(self, members: Sequence[Member]) -> Survey:
+        calls = [
+            (member, actor.vacant_address.remote().future(), actor.status.remote().future())
+            for member in members
+            for actor in self._actors(member)
+        ]
+        wait([call for _, *pair in calls for call in pair], ANSWER_SECONDS_MAX)
+        survey = Survey(is_called=time.monotonic() - self._vacancy.called_at < CALLED_SECONDS)
+        for member, vacant, running in calls:
+            status = _result(running)
+            if _result(vacant) == _address(member):
+                survey.empty.append(member)
+            elif status and (_has_data(status) or status["server_id"] == member.server_id):
+                survey.statuses[member] = status
+        survey.silent = [one for one in members if one not in {*survey.empty, *survey.statuses}]
+        return survey
+
+    def _actors(self, member: Member) -> list[RemoteActor]:
+        ports = self._plan.peer_ports().candidates(member.rpc_port)
+        return [RemoteActor("tcp:" + write_host_port(member.host, port)) for port in ports]
+
+    def _known_id(self, survey: Survey) -> int:
+        """The id of a directory here that has just become a member, and has no data yet; or 0."""
+        root = self._plan.durability_directory
+        for server_id in own_ids(root, self._listed, self._entry):
+            identity = DataDirectory.inspect(root / f"server_{server_id}", server_id)
+            for status in survey.statuses.values():
+                if identity and status.get("directories", {}).get(server_id) == identity.directory:
+                    return server_id
+        return 0
+
+    def _ask_leader(self, survey: Survey) -> int | str:
+        """The id that the leader offers, or its reason to wait; "" if there is no leader."""
+        led = [status for status in survey.statuses.values() if status["leader"]]
+        if not led:
+            return ""
+        status = max(led, key=lambda one: one["term"])
+        places = {server_id: address for server_id, _, address in status["members"] if address}
+        own = _address(self._plan.servers[0].member)
+        if self._joins and own not in places.values():
+            return self._entry.server_id  # it waits for ADD SERVER, as without the flag
+        if status["leader"] not in places:
+            return "the leader has just been elected"
+        leader = Member(status["leader"], *parse_address(places[status["leader"]]))
+        highest = max(one.server_id for one in self._listed.members)
+        question = self._entry.server_id, own, len(self._listed.founders), highest
+        calls = [actor.offer_id.remote(*question).future() for actor in self._actors(leader)]
+        wait(calls, ANSWER_SECONDS_MAX)
+        offer: int | str = next(filter(None, map(_result, calls)), "")
+        if not offer:
+            return (
+                f"server {leader.server_id} leads, and has not answered. If it runs release "
+                "0.10.0, transfer the leadership to a newer server, or use rayft replace-server"
+            )
+        if isinstance(offer, int) and offer != self._entry.server_id:
+            root = self._plan.durability_directory
+            root.mkdir(mode=0o700, parents=True, exist_ok=True)
+            remember_members(root / f"server_{offer}", places | {offer: own})
+            self._report(f"the leader admits this host under the new id {offer}")
+        return offer
+
+
+def _result(call: Future[Any]) -> Any:
+    """A call's result; None if it has failed, or has not ended."""
+    return call.result() if call.done() and call.exception() is None else None

@@ -1,0 +1,121 @@
+"""Hosts with ``--replace_if_empty`` lose their data, and sometimes get it back."""
+
+from __future__ import annotations
+
+import json
+import shutil
+
+import pytest
+
+from tests.system.cluster.running import eventually
+from tests.system.hosts import Rig, why_not
+from tests.system.hosts.database import RPC_PORT, START_SECONDS, HostedDatabase
+from tests.system.hosts.test_forks_on_hosts import count, data, wait_for_output, wait_for_write
+
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.cluster,
+    pytest.mark.timeout(900),
+    pytest.mark.skipif(bool(why_not()), reason=f"no hosts here: {why_not()}"),
+]
+
+
+@pytest.fixture
+def database():
+    with Rig(hosts=4) as rig:
+        database = HostedDatabase(rig, ["--replace_if_empty", "--channel_port=9100"], members=3)
+        try:
+            database.start()
+            assert database.rows().keys() == {1, 2, 3}
+            wait_for_write(database, 1)
+            yield database
+        finally:
+            for number, command in database.commands.items():
+                print(f"--- host {number}\n{command.output[-2500:]}")
+
+
+def swap_disk(host, away, back=""):
+    """Cut the power, and put the data aside as ``away``. Without ``back``, the host is empty."""
+    host.cut_power()
+    data(host).rename(data(host).with_name(away))
+    if back:
+        data(host).with_name(back).rename(data(host))
+
+
+def wait_for_members(database, *ids):
+    def are_members():
+        rows = database.rows()
+        roles = {row["role"] for row in rows.values()}
+        return rows.keys() == set(ids) and roles == {"leader", "follower"} and database.is_well()
+
+    eventually(are_members, f"the members are {ids}", START_SECONDS)
+
+
+def test_an_empty_host_replaces_its_former_self(database):
+    first = database.rig[1]  # Ray's head
+    before = count(database, 2)
+    swap_disk(first, "old")
+    database.switch_on(first)
+    wait_for_members(database, 2, 3, 4)
+    assert count(database, 1) == before
+
+    swap_disk(first, "new", back="old")
+    database.switch_on(first)
+    wait_for_output(database, 1, "has its outdated data")
+    wait_for_write(database, 2)
+
+    swap_disk(first, "old", back="new")
+    database.switch_on(first)
+    wait_for_members(database, 2, 3, 4)
+
+    swap_disk(first, "second")  # this server was in another Ray cluster than its peers
+    database.switch_on(first)
+    wait_for_members(database, 2, 3, 5)
+    assert count(database, 1) == count(database, 3) > before
+    assert [database.lives()[one] for one in (2, 3)] == [1, 1]
+
+
+def test_a_working_server_is_not_replaced(database):
+    """An empty twin claims the address of server 3, and then only its id."""
+    rig = database.rig
+    before = database.lives()
+    twin = rig[4]
+    twin.run("ip", "address", "add", f"{rig[3].address}/32", "dev", "lo")
+    database.serve(twin, server=3)
+    wait_for_output(database, 4, "server 3 has this address, and still answers")
+    twin.cut_power()
+    twin.switch_on()
+
+    listed = [[1, rig[1].address, RPC_PORT], [2, rig[2].address, RPC_PORT]]
+    listed.append([3, twin.address, RPC_PORT])
+    (twin.disk / "rayft" / "coordination.json").write_text(json.dumps(listed))
+    database.serve(twin, server=3)
+    wait_for_output(database, 4, "already has 3 voting servers")
+    assert database.lives() == before
+    assert database.is_well()
+
+
+def test_two_empty_hosts_wait_for_a_recovery(database):
+    rig = database.rig
+    before = count(database, 3)
+    for host in rig.hosts[:3]:
+        host.cut_power()
+    for host in rig.hosts[:2]:
+        shutil.rmtree(data(host))
+        database.switch_on(host)
+    for host in (1, 2):
+        wait_for_output(database, host, f"no answer from {rig[3].address}")
+    database.switch_on(rig[3])
+    for host in (1, 2):
+        wait_for_output(database, host, "run rayft recover")
+        assert not list(data(rig[host]).glob("server_*"))
+
+    rig[3].cut_power()
+    rig[3].switch_on()
+    directory = data(rig[3]) / "server_3"
+    cluster_id = json.loads((directory / "identity.json").read_text())["cluster_id"]
+    recover = "python3", "-m", "rayft.actors.cli", "recover", "rayft_data/server_3"
+    rig[3].run(*recover, f"--yes-lose-data={cluster_id}")
+    database.serve(rig[3])
+    wait_for_members(database, 3, 4, 5)
+    assert [count(database, host) for host in (1, 2, 3)] == [before] * 3
