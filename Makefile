@@ -10,7 +10,7 @@ RELEASE_CHECKS = fuzz-bolt fuzz tck drawn writes restricted simulate life instal
 	conformance macos regression mutations slow lowest-ray-up
 
 .PHONY: help verify lint fix reference site test release-check release libraries referee nemesis \
-	soak churn bad-neighbours hosts upkeep screenshots bench $(RELEASE_CHECKS)
+	soak churn bad-neighbours hosts upkeep power-loss screenshots bench $(RELEASE_CHECKS)
 
 help:
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile | expand -t 16
@@ -169,6 +169,12 @@ hosts:
 # Needs python3.13 on the PATH, or in the variable NEWER_PYTHON.
 upkeep:
 	$(PYTHON) -m pytest -q -s -p tests.support.no_skips -m slow tests/system/hosts/test_upkeep.py
+
+# Cuts that lose unsynced data, on ext4 on a loop device. Needs root.
+power-loss: CUTS = 20
+power-loss:
+	RAYFT_TEST_POWER_CUTS=$(CUTS) $(PYTHON) -m pytest -q -s -p tests.support.no_skips -m slow \
+		tests/system/nemesis/test_power_loss.py
 
 # Each view of the web page with 3,500 nodes, in both themes and at three widths: build/screenshots/.
 screenshots:
