@@ -46,7 +46,7 @@ __all__ = [
 _M_ARENA_MAX = -8  # malloc.h of glibc
 _PURGE_ALL = b"arena.4096.purge"  # jemalloc(3): the number is MALLCTL_ARENAS_ALL
 _YOUNG_OBJECTS_MAX = 20_000
-# With at least this much memory per server, the memory that Python's allocator retains is harmless.
+# With more memory per server than this, the memory that Python's allocator retains is harmless.
 _AMPLE_BYTES = 2 * 2**30
 # The files that hold memory limits, by cgroup version. Above memory.high, Linux slows a process
 # almost to a halt.
@@ -162,7 +162,7 @@ def is_scarce(limit_bytes: int, servers: int, root: Path = Path("/")) -> bool:
 
     ``limit_bytes`` is each server's memory limit, or 0 for none. ``servers`` is their number.
     """
-    return bool(limit_bytes) or machine_bytes(root) < servers * _AMPLE_BYTES
+    return bool(limit_bytes) or machine_bytes(root) <= servers * _AMPLE_BYTES
 
 
 def machine_bytes(root: Path = Path("/")) -> int:

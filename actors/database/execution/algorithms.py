@@ -9,6 +9,8 @@ them in place, and its result comes back in the same way.
     query thread    put the job, start the task, wait; look at deadline and cancellation meanwhile
     task             run the job in a thread of lower priority than the servers have
 
+The server cannot measure the task's memory, so it reserves an estimate under its own limit.
+
 The task writes its progress into a temporary file of eight bytes, which the query thread reads.
 
 Stopping a statement kills the task's process, because nothing else interrupts a C loop. Small jobs
@@ -48,6 +50,8 @@ __all__ = ["TaskRunner", "engine_with_tasks"]
 POLL_SECONDS = 0.05
 # The nice(2) value of an algorithm's task, which gives it a lower priority than a server.
 NICENESS = 10
+# The memory of a task's process before it works.
+PROCESS_BYTES = 64 * 2**20
 _PROGRESS = struct.Struct("d")
 
 
@@ -66,7 +70,7 @@ class TaskRunner:
 
         Raises:
             GraphError: what the algorithm raises; LimitError also if too many run already, or
-                the task's process ended.
+                the task's process ended; the memory pool's error if there is no room for it.
         """
         if job.work <= self._work_here:
             return run_here(job, budget)
@@ -76,7 +80,7 @@ class TaskRunner:
                 "is the limit. Try again when one has ended."
             )
         try:
-            with _progress_file() as path:
+            with budget.reserving(_task_bytes(job, budget)), _progress_file() as path:
                 return self._run_away(job, budget, path)
         finally:
             self._free.release()
@@ -109,6 +113,12 @@ class TaskRunner:
         columns, used_bytes = outcome
         budget.charge(used_bytes)
         return dict(columns)
+
+
+def _task_bytes(job: Job, budget: Budget) -> int:
+    """The memory that the server must leave to a task: its process, its input and its work."""
+    input_bytes = 16 * len(job.graph.sources)
+    return PROCESS_BYTES + input_bytes + min(int(job.memory_bytes), max(budget.left_bytes, 0))
 
 
 def engine_with_tasks() -> NewEngine:

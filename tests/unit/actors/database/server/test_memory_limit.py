@@ -532,6 +532,7 @@ def test_a_checkpoint_is_installed_beside_a_large_graph() -> None:
     [
         ("0::/a/b", {"a/b/memory.max": "max", "a/memory.max": 300 * MIB}, 300),
         ("0::/a/b", {"a/b/memory.max": 200 * MIB, "a/memory.max": 300 * MIB}, 200),
+        ("0::/a", {"a/memory.max": 2048 * MIB}, 2048),
         ("0::/a", {"a/memory.max": "max", "a/memory.high": 250 * MIB}, 250),
         ("0::/a", {"a/memory.max": 200 * MIB, "a/memory.high": "max"}, 200),
         ("0::/not/in/the/container", {"memory.max": 400 * MIB}, 400),
@@ -545,8 +546,8 @@ def test_cgroups(tmp_path: Path, cgroup: str, files: dict[str, Any], mib: int | 
     for name, value in paths.items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(f"{value}\n")
-    assert machine_bytes(tmp_path) == (mib * MIB if mib else host_bytes)
-    assert is_scarce(0, 1, tmp_path) == bool(mib or host_bytes < 2048 * MIB)
+    assert machine_bytes(tmp_path) == (min(mib * MIB, host_bytes) if mib else host_bytes)
+    assert is_scarce(0, 1, tmp_path) == bool(mib or host_bytes <= 2048 * MIB)
     assert is_scarce(2**40, 1, tmp_path)
 
 
