@@ -108,7 +108,7 @@ groups:
           summary: A trigger waits, fails or refuses writes, or expired data cannot be deleted.
           description: rayft status names the database and the cause.
       - alert: RayftCertificateExpires
-        # A certificate is expiring in the last quarter of its life, and for 30 days at most.
+        # A certificate is expiring in the last eighth of its life, and for 30 days at most.
         expr: max by (job, namespace, cluster, server, certificate) (rayft_certificate_expiring) == 1
         for: 1m
         labels: { severity: critical }

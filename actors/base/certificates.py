@@ -29,9 +29,9 @@ __all__ = [
     "host_certificate",
 ]
 
-# The operator is warned during this last part of a certificate's life. Tools usually renew one
-# when a third or a half is left, so a short-lived certificate that is being renewed never warns.
-NOTICE_FRACTION = 1 / 4
+# The operator is warned during this last part of a certificate's life. Tools renew one when
+# between a half and a sixth is left, so a certificate that is being renewed never warns.
+NOTICE_FRACTION = 1 / 8
 NOTICE_SECONDS_MAX = 30 * 86_400
 # The size limit for certificate and key files.
 FILE_BYTES_MAX = 1 * 2**20
@@ -78,6 +78,7 @@ class HostCertificate(NamedTuple):
     authority: Validity  # of the issuer that expires first
     trusted: str  # a digest of the trusted certificates
     root_count: int  # the self-signed ones among them
+    subject: str = ""  # the first of the host's address and name for which it is valid
 
 
 class _File(NamedTuple):
@@ -151,13 +152,13 @@ def bolt_certificate(certificate: str, key: str) -> CertificateFiles[BoltCertifi
     return CertificateFiles((certificate, key), partial(_load_for_bolt, certificate_file, key_file))
 
 
-def host_certificate(paths: Sequence[str], address: str) -> CertificateFiles[HostCertificate]:
+def host_certificate(paths: Sequence[str], *subjects: str) -> CertificateFiles[HostCertificate]:
     """Load a host's certificate, key and authorities. Raises ``ConfigurationError``.
 
-    The certificate must contain ``address``, unless that is empty.
+    The certificate must be valid for one of ``subjects``, which are addresses or names.
     """
     certificate, key, authority = (_File("TLS between hosts", "", path) for path in paths)
-    return CertificateFiles(paths, partial(_load_for_host, certificate, key, authority, address))
+    return CertificateFiles(paths, partial(_load_for_host, certificate, key, authority, subjects))
 
 
 def _load_for_bolt(certificate: _File, key: _File) -> BoltCertificate:
@@ -170,7 +171,7 @@ def _load_for_bolt(certificate: _File, key: _File) -> BoltCertificate:
 
 
 def _load_for_host(
-    certificate: _File, key: _File, authority: _File, address: str
+    certificate: _File, key: _File, authority: _File, subjects: Sequence[str]
 ) -> HostCertificate:
     chain = _current_chain(certificate)
     trusted = _certificates(authority)
@@ -181,18 +182,32 @@ def _load_for_host(
             context.verify_mode = ssl.CERT_REQUIRED
             context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
             context.load_verify_locations(authority.path)
-        _connect_to_itself(listening, dialing, address)
+        subject = _valid_subject(listening, dialing, subjects)
     except OSError as error:
         reason = getattr(error, "verify_message", error)
         certificate.refuse(
             f"other hosts would refuse the certificate in {certificate.path} ({reason})",
-            f"issue one for this host's address, by a valid authority in {authority.path}",
+            f"issue one for {' or '.join(subjects) or 'this host'}, by a valid authority in "
+            f"{authority.path}",
         )
     validity = _validity(chain[0])
     issuer = min(_issuers(chain[0], [*chain, *trusted]), default=validity)
     digest = hashlib.sha256(b"".join(sorted({one.signature for one in trusted}))).hexdigest()
     root_count = len({one for one in trusted if one.issuer == one.subject})
-    return HostCertificate(listening, dialing, validity, issuer, digest, root_count)
+    return HostCertificate(listening, dialing, validity, issuer, digest, root_count, subject)
+
+
+def _valid_subject(
+    listening: ssl.SSLContext, dialing: ssl.SSLContext, subjects: Sequence[str]
+) -> str:
+    """The first subject with which a handshake succeeds. Raises the last one's ``OSError``."""
+    *others, last = subjects or [""]
+    for subject in others:
+        with suppress(ssl.SSLCertVerificationError):
+            _connect_to_itself(listening, dialing, subject)
+            return subject
+    _connect_to_itself(listening, dialing, last)
+    return last
 
 
 def _connect_to_itself(listening: ssl.SSLContext, dialing: ssl.SSLContext, address: str) -> None:

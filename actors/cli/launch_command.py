@@ -9,17 +9,20 @@ import socket
 import sys
 import threading
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from rayft.actors.base.config import is_loopback
 from rayft.actors.base.errors import DirectoryRefused, RayftError
 from rayft.actors.cli.subcommand import PROGRAM
+from rayft.actors.database.readers.sizing import CORES_VARIABLE, usable_cores
 from rayft.actors.launch.help_page import program_name
 from rayft.actors.launch.leftovers import end_descendants, reap_children
+from rayft.actors.launch.log_relay import LogRelay, as_json
 from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, LaunchPlan, check, parse
 from rayft.actors.launch.preflight import check_host, check_room
 from rayft.actors.launch.ray_token import HELD_TOKEN, held_token
@@ -61,14 +64,18 @@ def run_servers(arguments: list[str]) -> None:
     if STARTED_ANEW in environment:
         _check_working_directory()
     options = parse(arguments)
+    _OUTPUT.is_json = options.log_format == "json"
     plan = check(options)
     for warning in plan.warnings:
         report(f"warning: {warning}")
     try:
         _inspect_directories(plan)
     except DirectoryRefused as error:
-        print(f"{program_name()}: {error}", file=sys.stderr)
+        _report_failure(error)
         sys.exit(BAD_CONFIGURATION_STATUS)
+    if options.cores:  # all processes that Ray starts inherit these variables
+        os.environ[CORES_VARIABLE] = str(options.cores)
+        os.environ.setdefault("OPENBLAS_NUM_THREADS", str(usable_cores()))
     shutdown = Shutdown()
     adopt_orphans()
     _on_signals(shutdown)
@@ -89,7 +96,7 @@ def run_servers(arguments: list[str]) -> None:
         if shutdown.ended_early:
             # The stop signal has also reached our child processes, which explains the error.
             _give_up_start()
-        print(f"{program_name()}: {error}", file=sys.stderr)
+        _report_failure(error)
         sys.exit(FAILURE_STATUS)
     if end in _ANEW:
         next_start.run(end)
@@ -137,10 +144,33 @@ class NextStart:
 _STDOUT = sys.stdout
 
 
+@dataclass(slots=True)
+class _Output:
+    """The format of the standard output, and the lock that keeps threads' lines apart."""
+
+    is_json: bool = False
+    lock: threading.RLock = field(default_factory=threading.RLock)
+
+
+_OUTPUT = _Output()
+
+
 def report(line: str) -> None:
-    """Print a line for the operator. A closed pipe does not stop the servers."""
+    """Print a line for the operator."""
+    _print(as_json(line) if _OUTPUT.is_json else line)
+
+
+def _report_failure(error: Exception) -> None:
+    if _OUTPUT.is_json:
+        _print(as_json(str(error), "error"))
+    print(f"{program_name()}: {error}", file=sys.stderr)
+
+
+def _print(line: str) -> None:
+    """Write a line to the standard output. A closed pipe does not stop the servers."""
     try:
-        print(line, file=_STDOUT, flush=True)
+        with _OUTPUT.lock:
+            print(line, file=_STDOUT, flush=True)
     except OSError as error:
         if error.errno not in (errno.ENOSPC, errno.EDQUOT):
             # Discard all further output. A full disk is exempt, since it may have room again later.
@@ -207,16 +237,24 @@ def launch(
     # reports in one line.
     sys.stdout = open(os.devnull, "w", encoding="utf-8")  # noqa: SIM115
     try:
-        if plan.mode == "one":
-            end = _run_host(plan, shutdown, next_start)
-        else:
-            end = _run_all(plan, shutdown, embedded=embedded)
+        with LogRelay(partial(_directories, plan), _print) if _OUTPUT.is_json else nullcontext():
+            if plan.mode == "one":
+                end = _run_host(plan, shutdown, next_start)
+            else:
+                end = _run_all(plan, shutdown, embedded=embedded)
     finally:
         shutdown.settled.set()
     if end is End.RAY_NODE_DIED:
         report("Ray has ended on this host")
     report("starting anew ..." if end in _ANEW else "stopped")
     return end
+
+
+def _directories(plan: LaunchPlan) -> list[Path]:
+    """The data directories of this command's servers, including those that were added since."""
+    if plan.mode == "one":
+        return [plan.servers[0].directory]
+    return list(plan.durability_directory.glob("server_*/"))
 
 
 def _run_all(plan: LaunchPlan, shutdown: Shutdown, *, embedded: bool) -> End:
@@ -317,7 +355,7 @@ def _rehearse_host(plan: LaunchPlan, *, is_full: bool) -> None:
     check_room(plan.durability_directory)
     ray_node.prepare_node(plan.durability_directory)
     ray_node.check_own_address(server.member)
-    check_certificate(ray_node.address_of(server.member.host))
+    check_certificate(ray_node.address_of(server.member.host), server.member.host)
     if is_full:
         from rayft.actors.launch import host_ray, supervisor  # noqa: F401
         from rayft.actors.platform import preloaded  # noqa: F401

@@ -95,7 +95,7 @@ def wait_for_id(plan: LaunchPlan, stopped: threading.Event, report: Callable[[st
     if not ray_node.wait_for_own_address(server.member, stopped, report):
         return 0
     address = ray_node.address_of(server.member.host)
-    check_certificate(address)
+    check_certificate(address, server.member.host)
     report(f"{EMPTY}, and asks the others whether the cluster is new")
     try:
         vacancy = Vacancy(address, server.channel_port, _address(server.member))

@@ -45,7 +45,7 @@ COMMANDS = {
 # Maps each help section to a pattern of flag name prefixes. A flag is listed in the first section
 # that matches.
 _SUBJECTS = {
-    "General flags": "port|durability|servers|check_only|version|help",
+    "General flags": "port|durability|servers|cores|check_only|log_format|version|help",
     "Flags for the cluster": (
         "server_id|coordination|raft|join|replace_if|channel|zone|preferred|keep_leader|transport"
     ),

@@ -28,7 +28,7 @@ from rayft.actors.base.addresses import write_host_port
 from rayft.actors.base.config import Member
 from rayft.actors.base.errors import RayftError
 from rayft.actors.database.rpc.bridge import RemoteActor
-from rayft.actors.database.rpc.host_secrets import check_certificate
+from rayft.actors.database.rpc.host_secrets import check_certificate, goes_by_name
 from rayft.actors.database.rpc.ray_registry import ray_token, uses_tls
 from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.launch import ray_node
@@ -112,7 +112,7 @@ class HostRay:
         """
         if not ray_node.wait_for_own_address(self._member, self._stopped, self._report):
             return False
-        check_certificate(ray_node.address_of(self._member.host))
+        check_certificate(ray_node.address_of(self._member.host), self._member.host)
         identity = DataDirectory.inspect(self._server.directory, self._member.server_id)
         if identity is not None and identity.cluster_id and self._has_bridge:
             self.relocation.check_not_beside_original(
@@ -123,7 +123,7 @@ class HostRay:
         if self._stopped.is_set():
             return False
         head = self._choice.head
-        self._head_address = ray_node.address_of((head or self._member).host)
+        self._head_address = ray_node.node_address((head or self._member).host)
         self._head_port = self._choice.port or (head or self._member).rpc_port
         if not self._has_bridge:
             return True
@@ -169,6 +169,7 @@ class HostRay:
     def _open_rpc_port(self) -> None:
         """Let programs and other hosts reach this host's head, at every address of the host."""
         publish_port(self._head_port)
+        own = ray_node.address_of(self._member.host)
         port = self._member.rpc_port
         has_both = socket.has_dualstack_ipv6()
         family = socket.AF_INET6 if has_both else socket.AF_INET
@@ -177,7 +178,7 @@ class HostRay:
         except OSError as error:
             self._report(f"warning: nobody can join this host's Ray at port {port}: {error}")
         else:
-            PortRelay(listener, (self._head_address, self._head_port)).start(self._stopped)
+            PortRelay(listener, (own, self._head_port)).start(self._stopped)
 
     def _patience(self, *, is_restart: bool) -> float:
         if not self._has_bridge:
@@ -260,7 +261,10 @@ class HostRay:
                         yield status
 
     def _tables(self) -> HeadTables:
-        shared = f"{own_versions()} {self._head_address} {uses_tls()} {ray_token()}"
+        address = self._head_address
+        if goes_by_name():  # the nodes know the name, but keep their first IP address for it
+            address += " " + ray_node.address_of(self._member.host)
+        shared = f"{own_versions()} {address} {uses_tls()} {ray_token()}"
         settings = hashlib.sha256(shared.encode()).hexdigest()
         root = self._plan.durability_directory
         return HeadTables.of(root, self._member.server_id, settings, is_first=self._is_first)
@@ -327,7 +331,7 @@ class HostRay:
 
 def _probe(member: Member) -> HeadAnswer | NoHead:
     try:
-        return probe_head(ray_node.address_of(member.host), member.rpc_port)
+        return probe_head(ray_node.node_address(member.host), member.rpc_port)
     except RayftError:  # the host's name is unknown
         return NoHead.SILENT
 

@@ -71,7 +71,7 @@ from rayft.actors.launch.authentication_options import (
 )
 from rayft.actors.launch.bolt_options import BOLT_FLAGS, bolt_warnings, read_bolt_options
 from rayft.actors.launch.channel_ports import PeerPorts, channel_port, with_channel_ports
-from rayft.actors.launch.flags import Flag, flags, read_directory, read_file, read_flags
+from rayft.actors.launch.flags import Flag, flags, number, read_directory, read_file, read_flags
 from rayft.actors.launch.help_page import GroupedHelp, program_name
 from rayft.actors.launch.hint_files import known_members
 from rayft.actors.launch.in_process.stored_settings import stored_settings
@@ -105,9 +105,11 @@ Mode = Literal["local-default", "all", "one"]
 BAD_CONFIGURATION_STATUS = 2  # the usual exit status for a usage error
 LOCAL_SERVERS = 3  # the smallest cluster that survives a failure
 LOCAL_SERVERS_MAX = 7
+CORES_MAX = 4096
 LOCAL_RPC_PORT = 7001
 LOCAL_HOST = "127.0.0.1"
 TRANSPORTS = ("sockets", "ray")
+LOG_FORMATS = ("text", "json")
 _BEGAN_ALONE = (
     "the cluster in the data directory began with server 1 alone, so the other servers in the "
     "coordination file start only once they have been added (rayft add-server)"
@@ -136,6 +138,8 @@ class LaunchOptions:
     transport: str = "sockets"  # one of TRANSPORTS
     keep_leader: bool = False  # the leadership moves by itself only if the leader fails
     zones: Zones = NO_ZONES
+    cores: int = 0  # a limit for ``usable_cores``; 0 for none
+    log_format: str = "text"  # one of LOG_FORMATS
     warnings: tuple[str, ...] = ()  # about flags that are ignored
 
     def validate(self) -> None:
@@ -153,6 +157,9 @@ class LaunchOptions:
         if self.transport not in TRANSPORTS:
             message = f"{shown(self.transport)} is not a valid transport"
             refuse_flag("--transport", message, f"choose {' or '.join(TRANSPORTS)}")
+        if self.log_format not in LOG_FORMATS:
+            message = f"{shown(self.log_format)} is not a valid format"
+            refuse_flag("--log_format", message, f"choose {' or '.join(LOG_FORMATS)}")
         if not 1 <= self.port <= PORT_MAX:
             message = f"{self.port} is not a port"
             refuse_flag("--port", message, f"choose a free port from 1 to {PORT_MAX}, such as 7687")
@@ -436,6 +443,21 @@ _LAUNCH_FLAGS = (
         is_flag=True,
         help="Do not move the leadership to a server that is faster, nearer or preferred. A leader "
         "that fails, or whose disk hangs, is still replaced. Give this flag to every server.",
+    ),
+    Flag(
+        "--cores",
+        parse=number(CORES_MAX),
+        metavar="N",
+        help="Size reader processes, gateway processes and threads for at most N cores, such as a "
+        "pod's CPU request. The default is all cores that the affinity and the CPU limit allow.",
+    ),
+    Flag(
+        "--log_format",
+        metavar="text|json",
+        default="text",
+        show_default=True,
+        help="Format of the standard output. With json, each line is an object, and the servers' "
+        "warnings, tracebacks and audit log appear there, too.",
     ),
     Flag(
         "--check_only",

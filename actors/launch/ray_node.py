@@ -49,6 +49,7 @@ __all__ = [
     "connect_ray",
     "free_port",
     "is_running",
+    "node_address",
     "node_of_host",
     "prepare_embedded",
     "prepare_node",
@@ -333,7 +334,7 @@ class RayNode:
         environment[JOB_FILE] = str(temporary / "job")
         command = _command(member, head, temporary, mark)
         if member.server_id != head.server_id:
-            sign_off_former_nodes(_gcs_address(head), address_of(member.host), member.rpc_port)
+            sign_off_former_nodes(_gcs_address(head), node_address(member.host), member.rpc_port)
         elif sys.platform == "linux":  # elsewhere, Ray cannot persist the head's tables
             environment["RAY_gcs_storage"] = "rocksdb"
             environment["RAY_gcs_storage_path"] = str(gcs_directory)
@@ -493,8 +494,8 @@ def _command(member: Member, head: Member, temporary: Path, mark: str) -> list[s
         "--block",
         "--disable-usage-stats",
         "--include-log-monitor=false",
-        f"--node-ip-address={address_of(member.host)}",
-        f"--node-name={node_name(address_of(member.host), member.rpc_port)}",
+        f"--node-ip-address={node_address(member.host)}",
+        f"--node-name={node_name(node_address(member.host), member.rpc_port)}",
         f"--temp-dir={temporary}",
         "--num-cpus=1",
         f"--object-store-memory={OBJECT_STORE_BYTES}",
@@ -522,11 +523,18 @@ def free_port() -> int:
 
 
 def _gcs_address(head: Member) -> str:
-    return write_host_port(address_of(head.host), head.rpc_port)
+    return write_host_port(node_address(head.host), head.rpc_port)
+
+
+def node_address(host: str) -> str:
+    """What Ray's processes and the channels dial to reach a host: its IP address, or its name."""
+    from rayft.actors.database.rpc.host_secrets import goes_by_name  # it loads OpenSSL
+
+    return host if goes_by_name() else address_of(host)
 
 
 def address_of(host: str) -> str:
-    """The address that Ray's processes of a host use."""
+    """The IP address that Ray's processes of a host use."""
     if is_loopback(host):
         return LOOPBACK
     return _own_addresses.get(host) or _addresses(host)[0]

@@ -982,7 +982,7 @@ def _endpoint_of(plan: LaunchPlan) -> str:
     server = plan.servers[0]
     if plan.mode != "one" or not server.channel_port:
         return ""
-    return "tcp:" + write_host_port(ray_node.address_of(server.member.host), server.channel_port)
+    return "tcp:" + write_host_port(ray_node.node_address(server.member.host), server.channel_port)
 
 
 def _end(

@@ -41,6 +41,7 @@ from rayft.actors.cli.deployment.host_probe import is_of_this_host
 from rayft.actors.cli.deployment.hosts import stop_workers_in_background
 from rayft.actors.cli.subcommand import NOT_DONE_STATUS, PROGRAM
 from rayft.actors.launch.help_page import program_name
+from rayft.actors.launch.log_relay import as_text
 from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, check, parse
 from rayft.actors.launch.preflight import check_room
 from rayft.actors.launch.ray_token import put_token_back
@@ -308,7 +309,7 @@ def _wait_until_there(files: DaemonFiles, there: tuple[str, ...], *, show: bool)
         for line in lines[shown:] if show else ():
             print(line, flush=True)
         shown = len(lines)
-        if any(line.startswith(there) for line in lines):
+        if any(as_text(line).startswith(there) for line in lines):
             return 0
         if any(line.startswith(ENDED) for line in lines) or gone:
             return NOT_DONE_STATUS

@@ -11,8 +11,17 @@ from pathlib import Path
 
 from rayft.actors.platform.process_memory import cgroup_folders
 
-__all__ = ["Demand", "gateways_afforded", "gateways_wanted", "readers_max", "usable_cores"]
+__all__ = [
+    "CORES_VARIABLE",
+    "Demand",
+    "gateways_afforded",
+    "gateways_wanted",
+    "readers_max",
+    "usable_cores",
+]
 
+# By this variable, the command passes ``--cores`` to all its processes.
+CORES_VARIABLE = "RAYFT_HOST_CORES"
 # If a server may have at least this many readers, one is kept ready for the first long read.
 PLENTY = 4
 # The weight of one sample in the moving average of the readers that reads would keep busy.
@@ -36,10 +45,11 @@ KEPT_SECONDS = 300.0
 
 
 def usable_cores(root: Path = Path("/")) -> int:
-    """The number of cores that this process may use, given its CPU affinity and cgroup quotas."""
+    """The number of cores that this process may use, by affinity, quotas and ``--cores``."""
     affinity = getattr(os, "sched_getaffinity", None)
     cores = len(affinity(0)) if affinity else os.cpu_count() or 1
-    return max(min([cores, *_quotas(root)]), 1)
+    given = os.environ.get(CORES_VARIABLE, "")
+    return max(min([cores, int(given) if given.isdecimal() else cores, *_quotas(root)]), 1)
 
 
 def _quotas(root: Path) -> Iterator[int]:

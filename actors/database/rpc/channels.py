@@ -46,6 +46,7 @@ from rayft.actors.database.rpc.frames import (
     HandshakeError,
     encode_frame,
 )
+from rayft.actors.database.rpc.host_secrets import goes_by_name, own_address
 from rayft.actors.database.rpc.message_order import Unacknowledged
 from rayft.actors.database.rpc.poller import Poller
 from rayft.actors.database.rpc.replies import Reply, lost_replies
@@ -264,7 +265,8 @@ class Channels:
             self._open(listener, f"tcp:{LOOPBACK}:{listener.getsockname()[1]}")
         if port:
             self.endpoints += ("tcp:" + write_host_port(host, port),)
-            _in_thread("channels-tcp", lambda: self._listen_to_hosts(host, port))
+            address = own_address() if goes_by_name() else host  # a name server may be outdated
+            _in_thread("channels-tcp", lambda: self._listen_to_hosts(address, port))
 
     def _open(self, listener: socket.socket, endpoint: str) -> None:
         listener.listen(STRANGERS_MAX)

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import ssl
 from collections.abc import Sequence
 
+from rayft.actors.base.addresses import parse_address
 from rayft.actors.base.logs import log
 from rayft.actors.database.rpc.connection import (
     CONNECT_SECONDS_MAX,
@@ -14,6 +16,7 @@ from rayft.actors.database.rpc.connection import (
     open_socket,
 )
 from rayft.actors.database.rpc.frames import ANSWER_BYTES, Greeting, HandshakeError
+from rayft.actors.database.rpc.host_secrets import goes_by_name
 
 __all__ = ["dial"]
 
@@ -27,15 +30,19 @@ def dial(endpoints: Sequence[str], secret: bytes, greeting: Greeting) -> Connect
 
 
 def _dial(
-    endpoint: str, secret: bytes, greeting: Greeting, *, tries_tls: bool
+    endpoint: str, secret: bytes, greeting: Greeting, *, tries_tls: bool, is_retry: bool = False
 ) -> Connection | None:
     opened = open_socket(endpoint)
     if opened is None:
         return None
     encryption = None
+    subjects: list[str] = []  # what the certificate may be for, beginning with this host's way
     try:
         if tries_tls and is_encrypted(opened.family):
-            encryption = Encryption(opened.getpeername()[0])
+            subjects = [opened.getpeername()[0], parse_address(endpoint.removeprefix("tcp:"))[0]]
+            if goes_by_name():
+                subjects.reverse()
+            encryption = Encryption(subjects[is_retry])
             encryption.shake_hands(opened)
         connection = Connection(opened, encryption)
         connection.send(greeting.encode())
@@ -44,6 +51,9 @@ def _dial(
         return connection
     except (HandshakeError, OSError) as error:
         opened.close()
+        has_other_subject = len(set(subjects)) > 1 and not is_retry
+        if has_other_subject and isinstance(error, ssl.SSLCertVerificationError):
+            return _dial(endpoint, secret, greeting, tries_tls=True, is_retry=True)
         if encryption is not None and may_do_without_tls(error):
             return _dial(endpoint, secret, greeting, tries_tls=False)
         log.warning("no channel", endpoint=endpoint, error=str(error))

@@ -23,6 +23,7 @@ from rayft.actors.base.certificates import (
     Validity,
     host_certificate,
 )
+from rayft.actors.base.config import is_loopback
 from rayft.actors.base.errors import RayftError
 from rayft.actors.database.rpc.ray_registry import ray_token, uses_tls
 
@@ -35,10 +36,12 @@ __all__ = [
     "allows_plaintext",
     "certificate_files",
     "check_certificate",
+    "goes_by_name",
     "is_plaintext_next",
     "is_tls_next",
     "next_token",
     "old_token",
+    "own_address",
     "ray_certificate",
     "tls_folder_files",
     "tls_lockout",
@@ -57,6 +60,7 @@ _TLS_FILES = {
 # The variables by which the command tells its processes what it has found.
 _DIRECTORY = "RAYFT_HOST_DIRECTORY"
 _ADDRESS = "RAYFT_HOST_ADDRESS"
+_SUBJECTS = "RAYFT_HOST_SUBJECTS"  # one of which the certificate must have, separated by spaces
 _RAY_CERTIFICATE = "RAYFT_HOST_RAY_CERTIFICATE"
 TOKEN_FILES = "RAYFT_HOST_TOKEN_FILES"  # noqa: S105  # where a start looks for the token, as JSON
 _LOCKED_OUT = "which would lock it out"
@@ -92,15 +96,35 @@ def use_host_secrets(directory: Path) -> None:
         os.environ.update(zip(_TLS_FILES, _tls_paths(), strict=True), RAY_USE_TLS="1")
 
 
-def check_certificate(address: str) -> None:
+def check_certificate(address: str, name: str = "") -> None:
     """Check and note the certificate with which Ray is about to start at this host's address.
+
+    A certificate that lacks the IP address must have the host's ``name``; see ``goes_by_name``.
 
     Raises:
         RayftError: TLS is on, and its files cannot be used. Ray would end without a word.
     """
     os.environ[_ADDRESS] = address
+    is_named = name not in ("", address) and not is_loopback(name)
+    os.environ[_SUBJECTS] = f"{address} {name}" if is_named else address
     if uses_tls():
-        os.environ[_RAY_CERTIFICATE] = json.dumps(RayCertificate.of(certificate_files().loaded))
+        loaded = certificate_files().loaded
+        os.environ[_SUBJECTS] = loaded.subject
+        os.environ[_RAY_CERTIFICATE] = json.dumps(RayCertificate.of(loaded))
+
+
+def goes_by_name() -> bool:
+    """Whether this host's certificate has its name, and not its IP address.
+
+    Ray and the channels check a certificate for whatever they have dialed. So such a host announces
+    its name to both, and expects that the other hosts go by theirs.
+    """
+    return uses_tls() and os.environ.get(_SUBJECTS, "") != own_address()
+
+
+def own_address() -> str:
+    """This host's IP address; "" if the ``rayft`` command has not started its Ray."""
+    return os.environ.get(_ADDRESS, "")
 
 
 # --- TLS ------------------------------------------------------------------------------------------
@@ -108,7 +132,7 @@ def check_certificate(address: str) -> None:
 
 def certificate_files() -> CertificateFiles[HostCertificate]:
     """This host's certificate as it is now. Raises ``RayftError`` if it never was usable."""
-    files = _opened(_tls_paths(), os.environ.get(_ADDRESS, ""))
+    files = _opened(_tls_paths(), *os.environ.get(_SUBJECTS, "").split())
     files.refresh(at_once=True)
     return files
 

@@ -19,6 +19,12 @@ pytestmark = [
     pytest.mark.skipif(bool(why_not()), reason=f"no hosts here: {why_not()}"),
 ]
 
+FOR_NAMES = """
+echo "subjectAltName=$1" > new.ext
+openssl req -newkey rsa:2048 -nodes -subj /CN=pods -keyout new.key -out new.csr
+openssl x509 -req -in new.csr -CA ca.crt -CAkey ca.key -days 90 -extfile new.ext -out new.crt
+"""
+
 
 @pytest.fixture
 def database():
@@ -119,3 +125,36 @@ def test_two_empty_hosts_wait_for_a_recovery(database):
     database.serve(rig[3])
     wait_for_members(database, 3, 4, 5)
     assert [count(database, host) for host in (1, 2, 3)] == [before] * 3
+
+
+def test_certificates_with_names_only():
+    """The hosts have what pods have: names, one certificate for all, and output as JSON."""
+    with Rig(hosts=3) as rig:
+        names = {host.number: f"db-{host.number}.db" for host in rig.hosts}
+        with (rig.common / "hosts").open("a") as file:
+            file.writelines(f"{rig[number].address} {name}\n" for number, name in names.items())
+        flags = ["--replace_if_empty", "--channel_port=9100", "--log_format=json", "--cores=1"]
+        database = HostedDatabase(rig, flags, tls=True)
+        rig[1].run("sh", "-ec", FOR_NAMES, "sh", ",".join(f"DNS:{one}" for one in names.values()))
+        members = json.dumps([[number, name, RPC_PORT] for number, name in names.items()])
+        for host in rig.hosts:
+            (host.disk / "rayft" / "coordination.json").write_text(members)
+            shutil.copy(rig[1].disk / "rayft" / "new.crt", host.disk / "rayft" / "host.crt")
+            shutil.copy(rig[1].disk / "rayft" / "new.key", host.disk / "rayft" / "host.key")
+        try:
+            database.start()
+            wait_for_write(database, 3)
+            assert not any("Ray of its own" in one.output for one in database.commands.values())
+            swap_disk(rig[1], "old")
+            database.switch_on(rig[1])
+            wait_for_members(database, 2, 3, 4)
+            wait_for_write(database, 1)
+            leader = {4: 1}.get(database.leader(), database.leader())
+            wait_for_output(database, leader, '"log": "server"')
+            for host in rig.hosts:
+                logs = [path.read_text() for path in data(host).glob("server_*/log/*.log")]
+                assert logs and not any("CERTIFICATE_VERIFY_FAILED" in text for text in logs)
+                assert all(map(json.loads, database.commands[host.number].output.splitlines()))
+        finally:
+            for number, command in database.commands.items():
+                print(f"--- host {number}\n{command.output[-2500:]}")

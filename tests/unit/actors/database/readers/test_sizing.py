@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from rayft.actors.database.readers.sizing import (
+    CORES_VARIABLE,
     KEPT_SECONDS,
     Demand,
     gateways_afforded,
@@ -44,6 +45,8 @@ def test_a_cgroup_limits_the_cores(
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(text)
     assert usable_cores(tmp_path) == cores
+    monkeypatch.setenv(CORES_VARIABLE, "3")
+    assert usable_cores(tmp_path) == min(cores, 3)
 
 
 def test_demand_ignores_one_short_read_and_outlasts_a_pause() -> None:

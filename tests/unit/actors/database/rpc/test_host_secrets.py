@@ -29,6 +29,7 @@ from rayft.actors.database.rpc.frames import CallerKind, Greeting
 from rayft.actors.database.rpc.host_secrets import (
     certificate_files,
     check_certificate,
+    goes_by_name,
     use_host_secrets,
 )
 from rayft.actors.database.rpc.introduction import Introduction
@@ -224,9 +225,10 @@ def test_a_change_without_its_transition_is_announced(data, change):
         ((-3650, 31), False),
         ((-3650, 29), True),
         ((-61, 29), False),
-        ((-70, 20), True),
+        ((-75.5, 14.5), False),  # a renewal 15 days before the end of 90 is under way
+        ((-80, 10), True),
         ((-0.7, 0.3), False),
-        ((-0.8, 0.2), True),
+        ((-0.9, 0.1), True),
     ],
 )
 def test_an_expiry_reaches_the_status_and_the_metrics(data, days, warns):
@@ -251,6 +253,30 @@ def test_an_expiry_reaches_the_status_and_the_metrics(data, days, warns):
         assert expires == pytest.approx(time.time() + days[1] * DAY, abs=600)
 
 
+@pytest.mark.parametrize("is_named", [True, False])
+def test_a_name_in_the_certificate_is_enough(data, monkeypatch, is_named):
+    """The dialer may go by names itself, or by its address."""
+    resolve = socket.socket.connect
+
+    def connect(opened, place):
+        resolve(opened, (ADDRESS, place[1]))
+
+    issue(data, address="db-1.db")
+    use_host_secrets(data)
+    with pytest.raises(RayftError, match=r"issue one for 127\.0\.0\.1 or db-2\.db"):
+        check_certificate(ADDRESS, "db-2.db")
+    check_certificate(ADDRESS, "db-1.db")
+    assert goes_by_name()
+    assert report().problems == []
+    server = listen()
+    port = server.endpoints[0].rpartition(":")[2]
+    monkeypatch.setattr(socket.socket, "connect", connect)
+    monkeypatch.setattr("rayft.actors.database.rpc.dial.goes_by_name", lambda: is_named)
+    for name, is_accepted in (("db-1.db", True), ("db-2.db", False)):
+        server.endpoints = (f"tcp:{name}:{port}",)
+        assert connects(server) == is_accepted
+
+
 def test_the_authority_expires_too(data):
     start_with_tls(data)
     days = (certificate_files().loaded.authority.expires - time.time()) / DAY
@@ -260,9 +286,9 @@ def test_the_authority_expires_too(data):
 
 def test_ray_needs_a_restart_for_a_renewed_certificate(data):
     start_with_tls(data, days=(-1, 7))
-    assert not report(5.5).needs_restart, "a restart would load the same certificate"
+    assert not report(6.2).needs_restart, "a restart would load the same certificate"
     issue(data)
-    states = [(report(days).needs_restart, len(report(days).problems)) for days in (4, 5.5, 6.5)]
+    states = [(report(days).needs_restart, len(report(days).problems)) for days in (5, 6.2, 6.7)]
     assert states == [(False, 0), (True, 0), (True, 1)]
 
 
