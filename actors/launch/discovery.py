@@ -123,6 +123,7 @@ class Discovery:
     ) -> None:
         if not found or found[0].server_id != server_id:
             return  # the server has not started yet, or another server of that machine has the port
+        self._forget_predecessors(found[0])
         is_new = ("server", 0, found[0].incarnation) not in self._apart.get(server_id, {})
         if ask_ray and is_new and not self._is_named(found[0]):
             # The server may have started in our Ray cluster since the search by name. Others keep
@@ -141,6 +142,14 @@ class Discovery:
             self._apart[server_id] = now
         for incarnation in now.keys() - before.keys():
             self._introduce(now[incarnation])
+
+    def _forget_predecessors(self, server: Introduction) -> None:
+        """Forget other ids at a server's address, since calls for them would reach that server."""
+        with self._lock:
+            for server_id, host in list(self._apart.items()):
+                addresses = {one.address for one in host.values() if one.kind == "server"}
+                if server_id != server.server_id and server.address in addresses:
+                    del self._apart[server_id]
 
     def _find_by_name(self) -> None:
         if (names := actor_names()) is None:

@@ -267,6 +267,18 @@ class Transport:
         if known is not None:
             self.refuse(known, REMOVED, reason)
 
+    def forget_replaced(self, is_replaced: Callable[[Introduction], bool]) -> None:
+        """Forget the servers whose place another has taken, and their gateways.
+
+        If their host has lost power, nothing else would report their end.
+        """
+        with self._lock:
+            ids = {one.server_id for one in self._peers.values() if is_replaced(one)}
+            known = [*self._peers.values(), *self._gateways.values()]
+        for one in known:
+            if one.server_id in ids:
+                self._gone(one)
+
     def _future(self, call: Any) -> Future[Any]:
         """The future of an actor call, whose completion wakes the watching thread."""
         future: Future[Any] = call.future()

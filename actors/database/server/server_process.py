@@ -532,6 +532,7 @@ class ServerProcess:
             self._assembly.sweep()
             self._channels.sweep()
             self._review_suspects()
+            self._transport.forget_replaced(self._is_replaced)
             self._secrets = self._secrets_watch.report(time.time())
             if self._index_builds.is_starting:
                 self._progress_items()
@@ -572,6 +573,13 @@ class ServerProcess:
         """
         listed = self._catalog_file.catalog.groups[0].servers
         return not self._settings.group and server_id not in listed
+
+    def _is_replaced(self, peer: Introduction) -> bool:
+        """Whether a server was removed, and a member has its address now."""
+        if not (peer.address and self._assembly.server.was_removed(peer.server_id)):
+            return False
+        members = self._assembly.core.membership.members
+        return any(ServerLocation.of(one.address).address == peer.address for one in members)
 
     def _dismiss(self, peer: int) -> None:
         if self._is_retired(peer):
