@@ -148,7 +148,7 @@ class Discovery:
         with self._lock:
             for server_id, host in list(self._apart.items()):
                 addresses = {one.address for one in host.values() if one.kind == "server"}
-                if server_id != server.server_id and server.address in addresses:
+                if server_id != server.server_id and server.address in addresses - {""}:
                     del self._apart[server_id]
 
     def _find_by_name(self) -> None:

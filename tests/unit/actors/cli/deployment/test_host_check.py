@@ -44,7 +44,7 @@ def test_files(changes: dict[str, Any], said: list[str]) -> None:
 def test_flags_of_the_start_command() -> None:
     commands = ("date", "~/bin/memgraph_ha start --at-boot --port=1 --durability-directory 'a b'")
     found = start_flags(replace(LAUNCH, start=commands), "cluster.yaml")
-    assert found == {"port": "1", "durability_directory": "a b"}
+    assert found == {"at_boot": "", "port": "1", "durability_directory": "a b"}
     with pytest.raises(RayftError, match="does not run rayft start"):
         start_flags(LAUNCH, "cluster.yaml")
 
