@@ -1,18 +1,20 @@
 """Refuses a native projection that cannot fit, before its relationships are read and sorted.
 
 How well relationships compress depends on the graph. So some stretches of each type are packed as
-the projection would pack them, and their size is scaled to the whole. A projection that surely fits
-is not sampled, and one that is close to a limit is tried.
+the projection would pack them, and their size is scaled to the whole. A small projection is not
+sampled, and one that is close to a limit is tried. Where the estimate is in doubt, it is too low.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from itertools import compress
 from typing import NamedTuple
 
 import numpy as np
 
 from rayft.graph.algorithms.projection import PAGE_ROWS
+from rayft.graph.authorization.restricted.estimates import counts_of
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.gds.parts import Array, pack
 from rayft.graph.gds.split_changes import needs_own_statement
@@ -23,6 +25,8 @@ __all__ = ["ProjectedType", "check_fits"]
 
 # A projection that is smaller than this before compression is quickly made, so it is just tried.
 _SAMPLED_BYTES_MIN = 128 * 2**20
+# A type is sampled if it has this share of the projection, since that reads all adjacency lists.
+_SAMPLED_SHARE_MIN = 1 / 8
 _STRETCHES = 8
 _STRETCH_ROWS = 1 << 18
 # A projection is refused only if this share of its estimate exceeds a limit.
@@ -50,11 +54,12 @@ def check_fits(
     projected: Sequence[ProjectedType],
 ) -> None:
     """Raise ``GraphError`` if the relationships among the nodes ``ids`` exceed a limit."""
-    most = sum([root.relationship_count * each.row_bytes for each in projected])
+    sizes = [_count(root, each.types) * each.row_bytes for each in projected]
+    most = sum(sizes)
     if most < _SAMPLED_BYTES_MIN or not len(ids):
         return
     stored = held = 0.0
-    for each in projected:
+    for each in compress(projected, [size >= _SAMPLED_SHARE_MIN * most for size in sizes]):
         count, size = _sampled(root, budget, ids, positions, each)
         if each.is_merged:
             held = max(held, count * (4 + each.row_bytes))
@@ -69,6 +74,11 @@ def check_fits(
     budget.check_room(int(_SURE_SHARE * stored))
 
 
+def _count(root: GraphReads, types: tuple[str, ...] | None) -> int:
+    counts = counts_of(root)
+    return counts.relationship_count if types is None else sum(map(counts.type_count, types))
+
+
 def _sampled(
     root: GraphReads, budget: Budget, ids: Array, positions: Numbering, projected: ProjectedType
 ) -> tuple[float, float]:
@@ -80,7 +90,7 @@ def _sampled(
         ends[start : start + PAGE_ROWS] = root.degree(ids[start : start + PAGE_ROWS], *selection)
     total = int(ends.cumsum(out=ends)[-1])
     rows = min(_STRETCH_ROWS, total // _STRETCHES)
-    count = size = 0.0
+    counts, sizes = np.zeros((2, _STRETCHES))
     for number in range(_STRETCHES):
         # A stretch has whole nodes. One that lies within a hub's list counts as empty.
         begin = total * number // _STRETCHES
@@ -96,6 +106,11 @@ def _sampled(
         packed = len(pack({}, {"targets": targets[targets >= 0], **arrays}, budget))
         budget.release(budget.used_bytes - used)
         share = total / _STRETCHES / len(relationships)
-        count += len(kept) * share
-        size += packed * share
-    return count, size
+        counts[number] = len(kept) * share
+        sizes[number] = packed * share
+    return _winsorized_sum(counts), _winsorized_sum(sizes)
+
+
+def _winsorized_sum(samples: Array) -> float:
+    """Count the largest sample as the second largest, since it may stand for little but itself."""
+    return float(samples.clip(max=np.sort(samples)[-2]).sum())
