@@ -44,7 +44,8 @@ class AbandonedDrafts:
             self._next_at = 0.0 if isinstance(outcome, Result) else now + _RETRY_SECONDS
 
         for database in list(self._databases.open):
-            if not database.is_available or database.is_frozen:
+            is_base = database.record.number < 0  # the base of a branch never changes
+            if is_base or not database.is_available or database.is_frozen:
                 continue
             names = [draft.name for draft in database.head.projections.drafts]
             if names and not any(
