@@ -78,6 +78,8 @@ class SplitWrite:
         self.parameters = parameters
         self._prepared = replace(prepared, fields=(), mode=Mode.RUN, held=True)
         self._result = result
+        # The number of transactions at the start that only fill a projection's draft.
+        self.draft_count = len(result.parts) - 1 if result.parts[0].is_projection else 0
 
     def next(self, root: Callable[[], Root]) -> BatchStep | None:
         """The next part's transaction, or None at the end."""

@@ -224,6 +224,7 @@ class RequestContext(Struct, eq=False):
     has_queued: bool = False
     has_started: bool = False  # the statement has had a turn in a query thread, or has it now
     run_seconds: float = 0.0  # time spent in the engine; the rest is waiting
+    is_draft: bool = False  # the write only fills a projection's draft, which nobody sees
 
     def request_as(self, kind: type[Kind]) -> Kind:
         """Return the request, asserting that it is an instance of ``kind``."""

@@ -32,13 +32,8 @@ def outcome_reply(executor: Executor, replica: Replica, context: RequestContext)
         # No right is checked: the write is done, and its database may be gone by now.
         engine = executor.binder.engine(context.database.record)
         prepared = context.prepared = engine.prepare(request.statement.query)
-        if prepared.only_catalog and may_split(prepared):
-            raise GraphError(
-                "The server that ran the statement was lost. The statement has taken effect as a "
-                "whole or not at all, and gds.graph.list() shows which.",
-                code=codes.COMMIT_OUTCOME_UNKNOWN,
-            )
-        if prepared.in_transactions or may_split(prepared):
+        # Of a split projection, only the last transaction has the request's id.
+        if prepared.in_transactions or (may_split(prepared) and not prepared.only_catalog):
             batches = replica.outcomes.batches(context.gateway, request.write)
             raise GraphError(
                 "The server that ran the statement was lost before the statement ended. Before "

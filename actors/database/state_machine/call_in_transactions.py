@@ -99,6 +99,7 @@ class BatchedRun:
         self._root, self._index = view.root, view.index
         self._version = view.version  # the ids in the statement's rows are those of this version
         self._has_gap = False  # a proposed batch was undone; set by the state machine's thread
+        self._draft_count = 0 if split is None else split.draft_count
         self._own = context_of(context.transaction)
         self._statement = split or BatchedStatement(
             context.prepared,
@@ -246,6 +247,7 @@ class BatchedRun:
             on_proposed=partial(self._proposed, batch) if self._statement.is_concurrent else None,
             precondition=self._check_place,
             run_seconds=0,
+            is_draft=self._statement.batches < self._draft_count,
         )
         context.parameters = dict(self._statement.parameters)
         self._batches.append(batch)
@@ -255,7 +257,8 @@ class BatchedRun:
         statement = self._statement
         self._end = None  # an error's traceback refers to this object, and would keep it alive
         if isinstance(end, Reply):
-            if not statement.batches:  # nothing is committed, so the gateway may send it again
+            # Nothing that clients see is committed, so the gateway may send it again.
+            if statement.batches <= self._draft_count:
                 self._responder.reply(self._context, end)
                 return
             end = GraphError(

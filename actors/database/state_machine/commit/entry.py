@@ -31,6 +31,8 @@ def done(context: RequestContext, status: Status = Status.DONE) -> Answer:
 
 def transaction_id(context: RequestContext) -> TransactionId:
     """The id under which the log records a request, so that its gateway can ask for the outcome."""
+    if context.is_draft:  # after the loss of this leader, the statement can simply run again
+        return log_commands.NOBODY
     return TransactionId(context.gateway, context.request.id, context.request.acknowledged)
 
 

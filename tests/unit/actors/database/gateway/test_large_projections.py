@@ -17,7 +17,8 @@ from rayft.actors.database.auth.authentication_settings import AuthenticationSet
 from rayft.actors.database.execution import statement_context
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.rpc.replies import Status
-from rayft.actors.database.rpc.requests import FreeMemory
+from rayft.actors.database.rpc.requests import FreeMemory, Outcome, Statement
+from rayft.actors.database.state_machine.abandoned_drafts import AbandonedDrafts
 from rayft.graph.errors import GraphError
 from rayft.graph.gds import native_projection, projection_size, split_changes
 from rayft.graph.storage.digest import digest
@@ -153,6 +154,32 @@ def test_nothing_is_left_of_a_failed_one(monkeypatch: pytest.MonkeyPatch, fault:
     assert entries(cluster.leader()) == ["g"]
 
 
+@pytest.mark.parametrize(
+    ("text", "parts", "status", "message"),
+    [
+        (NATIVE, 1, Status.ABSENT, b""),
+        (NATIVE, 3, Status.ABSENT, b""),
+        (NATIVE, 1_000, Status.FAILED, b"The write was committed"),
+        ("CALL gds.graph.project('g', 'P', 'R')", 0, Status.FAILED, b"The write was committed"),
+        ("CALL gds.graph.project('g', 'P', 'R') YIELD graphName FINISH", 0, Status.DONE, b""),
+    ],
+    ids=["one part", "three parts", "all parts", "small", "without rows"],
+)
+def test_the_next_leader_knows_whether_it_was_made(
+    monkeypatch: pytest.MonkeyPatch, text: str, parts: int, status: Status, message: bytes
+) -> None:
+    cluster = loaded()
+    leader = cluster.leader()
+    before_each_part(monkeypatch, lambda number: leader.die() if number > parts else None)
+    write = cluster.submit(Autocommit, text)
+    cluster.pass_time(1.0)
+    leader.die()
+    cluster.pass_time(5.0)
+    reply = cluster.ask(Outcome, write=write, statement=Statement(text))
+    assert reply.status is status and reply.body.startswith(message)
+    assert entries(cluster.leader()) == ([] if status is Status.ABSENT else ["g"])
+
+
 def test_nobody_sees_a_draft_and_it_stays_while_its_statement_runs(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -168,6 +195,28 @@ def test_nobody_sees_a_draft_and_it_stays_while_its_statement_runs(
     cluster.write(NATIVE)
     assert entries(leader) == ["g"] and len(asked) > 8
     assert {cluster.answer(identity).body for identity in asked[:-2]} == {no_names}
+
+
+def test_a_branch_that_is_made_meanwhile_loses_the_draft(monkeypatch: pytest.MonkeyPatch) -> None:
+    def fail(number: int) -> None:
+        if number == 4:
+            raise GraphError("It has failed.")
+
+    before_each_part(monkeypatch, fail)
+    with BoltCluster(1) as cluster, cluster.driver() as driver, driver.session() as session:
+        servers = cluster.cluster
+        (server,) = servers.servers.values()
+        with monkeypatch.context() as patch:
+            patch.setattr(AbandonedDrafts, "sweep", lambda *_: None)
+            for text in (NODES, *[LINKS] * 15):
+                session.run(text).consume()
+            with pytest.raises(Neo4jError, match="It has failed"):
+                session.run(NATIVE).consume()
+            session.run("CREATE BRANCH idea").consume()
+            branch = cluster.do(lambda: server.machine.replica.databases.named("neo4j@idea"))
+            assert cluster.do(lambda: branch.base.head.projections.drafts)
+        cluster.do(lambda: servers.pass_time(5.0))
+        assert server.ended is None and not branch.recent_root().projections.drafts
 
 
 def test_it_waits_for_the_upgrade_of_all_servers(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -189,6 +238,28 @@ def test_one_that_cannot_fit_is_refused_before_it_is_read(
     monkeypatch.setattr(native_projection, "_read_type", None)
     with pytest.raises(Neo4jError, match=r"grow by about 1 MiB.*statement of its own"):
         session.execute_write(lambda transaction: transaction.run(NATIVE).consume())
+
+
+def test_a_few_values_among_the_first_nodes_cause_no_refusal(
+    session: neo4j.Session, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(projection_size, "_SAMPLED_BYTES_MIN", 0)
+    monkeypatch.setattr(projection_size, "_STRETCH_ROWS", 300)
+    keys = [f"k{number}" for number in range(10)]
+    values = ", ".join(f"r.{key} = rand()" for key in keys)
+    session.run(f"MATCH (a:P)-[r]->() WHERE a.i < 20 SET {values}").consume()
+    text = f"CALL gds.graph.project('g', 'P', {{R: {{properties: {keys}}}}})"
+    session.execute_write(lambda transaction: transaction.run(text).consume())
+
+
+def test_many_small_types_are_not_sampled(
+    session: neo4j.Session, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(projection_size, "_SAMPLED_BYTES_MIN", 0)
+    monkeypatch.setattr(projection_size, "_sampled", None)
+    types = [f"T{number}" for number in range(20)]
+    session.run("UNWIND $types AS type CREATE (:P)-[:$(type)]->(:P)", types=types).consume()
+    session.run("CALL gds.graph.project('g', 'P', $types)", types=types).consume()
 
 
 @pytest.mark.parametrize(
