@@ -59,6 +59,8 @@ MEMORY_WEIGHT = 1_000
 # Memory is short once jobs hold this part of the memory for queries. The rest is left for the jobs
 # that have slots, whose needs are not known yet.
 SHORTAGE_MEMORY_PART = 1 / 8
+# In a shortage, a job that holds this part gets a slot before its turn.
+HOLDER_MEMORY_PART = 1 / 64
 # Neither policy gets further ahead of the other than this, even by an uninterruptible call.
 LEAD_SECONDS_MAX = 4 * SLICE_SECONDS
 
@@ -139,15 +141,24 @@ class Level(Generic[Work]):
         if job.has_begun:
             self._begun[job] = None
 
-    def take_for_slot(self, now: float) -> LongJob[Work] | None:
-        """If a slot is free, remove and return the queue's next job."""
+    def take_for_slot(
+        self, now: float, find_shortage: Callable[[], MemoryShortage | None]
+    ) -> LongJob[Work] | None:
+        """If a slot is free, remove and return the queue's next job.
+
+        In a shortage that is the job which holds the most memory, because its end frees that.
+        """
         if not self.queue:
             return None
         is_surging = self._used < self._surges_until or self.queue.is_surging(now)
         is_full = len(self.running) >= (1 if is_surging else SLOTS)
         if is_full and not self.running[0].is_urgent:
             return None
-        job = cast("LongJob[Work]", self.queue.take(now, len(self.running)))
+        job = max(self._begun, key=_MEMORY_PART, default=None)
+        if job is not None and job.memory_part >= HOLDER_MEMORY_PART and find_shortage():
+            self.queue.discard(job)
+        else:
+            job = cast("LongJob[Work]", self.queue.take(now, len(self.running)))
         if job.is_abandoned(now):
             self._note_surge()
         self._forget(job)

@@ -94,7 +94,7 @@ class MultilevelQueue(Generic[Work]):
         while not self._abandoned:
             if (flow := self._flows.next()) is None:
                 return None
-            if (job := flow.leaf.take_for_slot(now)) is not None:
+            if (job := flow.leaf.take_for_slot(now, self._memory_shortage)) is not None:
                 self._admit(job, flow, now)
                 continue
             tenant = flow.leaf.running[0].tenant
@@ -126,6 +126,9 @@ class MultilevelQueue(Generic[Work]):
         flow.leaf.charge(job, seconds, ends_slice=ends_slice)
         if level > job.level:
             self._demote(job, now)
+        elif ends_slice and (level := self._level_for_memory(job)) > job.level:
+            self._leave(job)
+            self._enqueue(job, level)
 
     def sleep(self, job: LongJob[Work]) -> None:
         """Take the slot from a job that does not compute. It goes on without slices."""

@@ -283,6 +283,14 @@ def test_a_burst_that_takes_its_memory_late_stays_within_the_memory(before, afte
     assert processor.most_memory < 1
 
 
+@pytest.mark.parametrize("before", [0.15, 0.2, 0.25])
+def test_jobs_that_hold_memory_end_before_lower_levels_take_more(before):
+    processor = Processor()
+    jobs = [add_allocating(processor, before, 0.09, 0.6) for _ in range(24)]
+    assert processor.finishes(jobs, 24)
+    assert processor.most_memory < (SLOTS + 0.5) * 0.09
+
+
 @pytest.mark.parametrize("before", [0.01, 0.02, 0.06])
 @pytest.mark.parametrize("pause", [0, 0.1])
 @pytest.mark.parametrize("texts", [1, 24])
