@@ -10,7 +10,8 @@ RELEASE_CHECKS = fuzz-bolt fuzz tck drawn writes restricted simulate life instal
 	conformance macos regression mutations slow lowest-ray-up
 
 .PHONY: help verify lint fix reference site test release-check release libraries referee nemesis \
-	soak churn bad-neighbours hosts upkeep power-loss screenshots bench $(RELEASE_CHECKS)
+	soak churn bad-neighbours hosts upkeep power-loss kubernetes manifests screenshots bench \
+	$(RELEASE_CHECKS)
 
 help:
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile | expand -t 16
@@ -175,6 +176,15 @@ power-loss: CUTS = 20
 power-loss:
 	RAYFT_TEST_POWER_CUTS=$(CUTS) $(PYTHON) -m pytest -q -s -p tests.support.no_skips -m slow \
 		tests/system/nemesis/test_power_loss.py
+
+# The commands of docs/guides/containers.md on running pods, with the longest pause of writes in each step. Root.
+# Needs podman, runc and mmdebstrap, and from conda-forge etcd and kubernetes-server, -client and -helm.
+kubernetes:
+	$(PYTHON) -m pip install -q 'moto[s3]' flask flask-cors
+	$(PYTHON) -m pytest -q -s -p tests.support.no_skips -m slow tests/system/kubernetes
+
+manifests:  ## generate examples/kubernetes*.yaml from the Helm chart; needs helm
+	$(PYTHON) -m tests.system.kubernetes.manifests
 
 # Each view of the web page with 3,500 nodes, in both themes and at three widths: build/screenshots/.
 screenshots:

@@ -1,36 +1,65 @@
-# A backup of the cluster of kubernetes.yaml every night, into a bucket that exists. First a secret with a user of
-# the database who may make backups, and with keys for the bucket:
-#
-#     kubectl create secret generic rayft-backup \
-#         --from-literal=NEO4J_USERNAME=ada --from-literal=NEO4J_PASSWORD='a password' \
-#         --from-literal=AWS_ACCESS_KEY_ID=... --from-literal=AWS_SECRET_ACCESS_KEY=...
-#     kubectl apply -f examples/kubernetes-backup.yaml
-
-apiVersion: batch/v1
-kind: CronJob
+# Generated from examples/chart by `make manifests`. Backups into a bucket that exists.
+# docs/guides/containers.md says which Secrets it needs, and how to replace the pods after a change.
+---
+# One pod makes the backups, and archives the log of transactions between them.
+apiVersion: apps/v1
+kind: Deployment
 metadata:
   name: rayft-backup
 spec:
-  schedule: "0 3 * * *"
-  concurrencyPolicy: Forbid
-  jobTemplate:
+  replicas: 1
+  strategy: {type: Recreate}
+  selector:
+    matchLabels: {app: rayft-backup}
+  template:
+    metadata:
+      labels: {app: rayft-backup}
+      annotations: {kubectl.kubernetes.io/default-container: backup}
     spec:
-      template:
-        spec:
-          restartPolicy: OnFailure
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        runAsUser: 10001
+        runAsGroup: 10001
+        runAsNonRoot: true
+        fsGroup: 10001
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
+      initContainers:
+        # It holds the pod back while the ConfigMap for maintenance has its key, so that you can run commands here.
+        - name: maintenance
+          command: [sh, -c, 'trap "exit 1" TERM; while [ -e /maintenance/backup ]; do sleep 1; done']
+          image: "rayft:0.11.0"
+          imagePullPolicy: Never
           securityContext:
-            runAsUser: 10001
-            runAsNonRoot: true
-            seccompProfile: {type: RuntimeDefault}
-          containers:
-            - name: backup
-              image: rayft:0.11.0  # as in kubernetes.yaml
-              imagePullPolicy: Never
-              args: [backup, "s3://bucket/rayft", --keep=14, "--address=rayft-bolt:7687"]
-              envFrom: [{secretRef: {name: rayft-backup}}]
-              securityContext:
-                allowPrivilegeEscalation: false
-                readOnlyRootFilesystem: true
-                capabilities: {drop: [ALL]}
-              volumeMounts: [{name: tmp, mountPath: /tmp}]
-          volumes: [{name: tmp, emptyDir: {}}]
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          env:
+            - {name: RAYFT_ADDRESS, value: "neo4j://rayft-bolt:7687"}
+          envFrom: [{secretRef: {name: "rayft-backup"}}]
+          resources: {"requests":{"cpu":"100m","memory":"256Mi"}}
+          volumeMounts:
+            - {name: tmp, mountPath: /tmp}
+            - {name: maintenance, mountPath: /maintenance}
+      containers:
+        - name: backup
+          args: [backup, "s3://bucket/rayft", --every=6h, --keep=14, --users, --branches]
+          image: "rayft:0.11.0"
+          imagePullPolicy: Never
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          env:
+            - {name: RAYFT_ADDRESS, value: "neo4j://rayft-bolt:7687"}
+          envFrom: [{secretRef: {name: "rayft-backup"}}]
+          resources: {"requests":{"cpu":"100m","memory":"256Mi"}}
+          volumeMounts:
+            - {name: tmp, mountPath: /tmp}
+            - {name: maintenance, mountPath: /maintenance}
+      volumes:
+        - name: tmp
+          emptyDir: {}
+        - name: maintenance
+          configMap: {name: rayft-maintenance, optional: true}

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Replaces the pods of examples/kubernetes.yaml that are older than their StatefulSet, one at a time.
-# Run it after `kubectl apply`. Its arguments go to kubectl, such as --namespace=graphs.
+# Replaces the servers' pods that are older than their StatefulSet, one at a time. Run it after `helm upgrade`
+# or `kubectl apply`. Its arguments go to kubectl, such as --namespace=graphs. STATEFULSET is the release's name.
 #
 # It evicts the pods, so Kubernetes itself refuses while the disruption budget allows no more, also
 # during a drain. You can stop it at any time, and run it again.
@@ -21,7 +21,7 @@ END
     reported=$progress
     if [ "$updated" = "$replicas" ] && [ "$ready" = "$replicas" ]; then exit 0; fi
 
-    outdated=$(kubectl "$@" get pods --selector "app=rayft,controller-revision-hash!=$revision" \
+    outdated=$(kubectl "$@" get pods --selector "controller-revision-hash!=$revision" \
       --output jsonpath="{range .items[?(@.metadata.generateName=='$statefulset-')]}{.metadata.name}:{.metadata.uid}{'\n'}{end}")
     for pod in $(echo "$outdated" | sort -r); do
       name=${pod%:*}
@@ -37,5 +37,5 @@ END
   fi
   sleep 2
 done
-echo "The update is not finished. See why a pod is not ready: kubectl describe pods --selector app=rayft" >&2
+echo "The update is not finished. See why a pod is not ready: kubectl describe pods --selector app=$statefulset" >&2
 exit 1

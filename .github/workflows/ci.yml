@@ -21,7 +21,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [readme, extended, lint, lowest newest] # one test needs both installations
+        step: [readme, extended, lint, kubernetes, lowest newest] # one test needs both installations
     steps:
       - uses: actions/checkout@v4
         with:
@@ -37,6 +37,8 @@ jobs:
         uses: actions/setup-python@v5
         with:
           python-version: "3.14"
+      - if: matrix.step == 'kubernetes'
+        uses: mamba-org/setup-micromamba@v2
       - name: Run the step as root
         env:
           STEP: ${{ matrix.step }}

@@ -109,7 +109,11 @@ def test_each_pod_starts_its_server(tmp_path: Path, server_id: int) -> None:
     stateful = by_kind["StatefulSet"]
     pod = stateful["spec"]["template"]["spec"]
     (container,) = pod["containers"]
-    mounted = {volume["name"] for volume in container["volumeMounts"]}
+    mounted = {
+        volume["name"]
+        for one in (container, *pod["initContainers"])
+        for volume in one["volumeMounts"]
+    }
     claimed = {claim["metadata"]["name"] for claim in stateful["spec"]["volumeClaimTemplates"]}
     assert mounted == {volume["name"] for volume in pod["volumes"]} | claimed
     assert str(pod["securityContext"]["runAsUser"]) == _dockerfile()["USER"]
@@ -120,6 +124,7 @@ def test_each_pod_starts_its_server(tmp_path: Path, server_id: int) -> None:
     name = f"{stateful['metadata']['name']}-{server_id}"
     zone = ["", "eu-central-1b", "0"][server_id - 1]  # older clusters give none
     values = {"SERVER_ID": str(server_id), "POD": name, "NAMESPACE": "default", "ZONE": zone}
+    values["CORES"] = container["resources"]["requests"]["cpu"]
     assert {*values, "RAY_AUTH_TOKEN"} == {variable["name"] for variable in container["env"]}
     arguments = []
     for argument in _through_the_entrypoint(tmp_path, container["args"]):
@@ -138,20 +143,24 @@ def test_each_pod_starts_its_server(tmp_path: Path, server_id: int) -> None:
 
 def _containers() -> tuple[dict[str, Any], dict[str, Any]]:
     """Those of the servers and of the backup."""
-    stateful, (cron,) = _documents()[-1], _documents("kubernetes-backup.yaml")
-    pods = stateful["spec"]["template"], cron["spec"]["jobTemplate"]["spec"]["template"]
-    return pods[0]["spec"]["containers"][0], pods[1]["spec"]["containers"][0]
+    owners = (_documents()[-1], *_documents("kubernetes-backup.yaml"))
+    server, backup = (owner["spec"]["template"]["spec"]["containers"][0] for owner in owners)
+    return server, backup
 
 
 def test_pods_take_the_image_that_was_built_and_no_other() -> None:
     version = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]["version"]
     assert f"-t rayft:{version} " in (EXAMPLES / "Dockerfile").read_text("utf-8")
+    chart = yaml.safe_load((EXAMPLES / "chart/Chart.yaml").read_text("utf-8"))
+    assert chart["version"] == chart["appVersion"] == version
     for container in _containers():
         assert (container["image"], container["imagePullPolicy"]) == (f"rayft:{version}", "Never")
 
 
-def test_the_cron_job_reaches_the_backup_command(tmp_path, capsys) -> None:
+def test_the_backups_are_those_that_their_guide_prescribes(tmp_path, capsys) -> None:
     arguments = _through_the_entrypoint(tmp_path, _containers()[1]["args"])
+    flags = " ".join(arguments[2:]).replace("=", " ")
+    assert f"rayft backup backups/ {flags}\n" in (ROOT / "docs/guides/backup.md").read_text("utf-8")
     with pytest.raises(SystemExit) as end:
         main([*arguments, "--help"])  # an unknown flag is refused before help is shown
     assert end.value.code == 0
