@@ -244,6 +244,8 @@ def launch(
                 end = _run_all(plan, shutdown, embedded=embedded)
     finally:
         shutdown.settled.set()
+    if plan.listing and _is_removed(plan):
+        report(f"warning: {_replaced_text(plan)}")
     if end is End.RAY_NODE_DIED:
         report("Ray has ended on this host")
     report("starting anew ..." if end in _ANEW else "stopped")
@@ -486,10 +488,7 @@ def _inspect_directories(plan: LaunchPlan) -> None:
     if plan.listing and _is_removed(plan):
         if not is_member(server.directory, server.member.server_id):
             return  # its id was passed over, and it asks for another
-        raise DirectoryRefused(
-            f"Server {server.member.server_id} was removed from the cluster, or replaced, and "
-            f"{server.directory} has its outdated data. {_EMPTY_IT}"
-        )
+        raise DirectoryRefused(_replaced_text(plan))
     try:
         check_not_rolled_back(server.directory, server.member.server_id)
     except DirectoryRefused as error:
@@ -500,6 +499,14 @@ def _inspect_directories(plan: LaunchPlan) -> None:
         ) from error
     if _is_removed(plan) and server.member != plan.coordination.members[0]:
         raise DirectoryRefused(removed_text(server.member.server_id, server.directory))
+
+
+def _replaced_text(plan: LaunchPlan) -> str:
+    server = plan.servers[0]
+    return (
+        f"Server {server.member.server_id} was removed from the cluster, or replaced, and "
+        f"{server.directory} has its outdated data. {_EMPTY_IT}"
+    )
 
 
 def _is_removed(plan: LaunchPlan) -> bool:
