@@ -195,7 +195,8 @@ def _apply(execution: Execution, change: CatalogChange) -> None:
         raise refusal(
             "A graph cannot be projected in SHOW, or in a query with CALL IN TRANSACTIONS."
         )
-    budget, size = execution.budget, change.size_bytes
+    budget = execution.budget
+    size = change.size_bytes
     if (bytes_max := budget.write_bytes_max) is not None and size > _FULL_SHARE * bytes_max:
         if budget.write_parts is not None and execution.writer.write_set.empty:
             budget.check_room(size)

@@ -84,7 +84,8 @@ class CatalogChange(Struct, frozen=True):
         try:
             action, identity, time_ms, added, removed = _HEAD.unpack_from(data)
             total = 2 + removed + 2 * added
-            position, fields = _HEAD.size + _LENGTH.size * total, []
+            position = _HEAD.size + _LENGTH.size * total
+            fields = []
             for length in struct.unpack_from(f"<{total}I", data, _HEAD.size):
                 fields.append(data[position : position + length])
                 position += length

@@ -253,7 +253,8 @@ def _write_batch(runs: Runs, sink: Sink) -> Block:
         if block is None or not block.keep(sink):
             block = last.block = _write_run(last.arrays(), sink)
         return block
-    earlier, known = tuple(map(weakref.ref, runs[:-1])), last.merged_into
+    earlier = tuple(map(weakref.ref, runs[:-1]))
+    known = last.merged_into
     if known is not None and known[0] == earlier and sink.keep(known[1]):
         return Block(known[1])
     block = _write_run(RunArrays.of(merged([run.arrays().entries for run in runs])), sink)
@@ -303,13 +304,17 @@ def adopt_groups(adjacency: Adjacency, source: BlockSource) -> None:
 
 
 def _stored_runs(runs: Runs, source: BlockSource) -> Runs:
-    adopted, stop = [], len(runs)
+    adopted = []
+    stop = len(runs)
     while stop:
-        run, start = runs[stop - 1], stop - 1
+        run = runs[stop - 1]
+        start = stop - 1
         if (known := run.merged_into) is not None:
-            first, block = max(start - len(known[0]), 0), Block(known[1])
+            first = max(start - len(known[0]), 0)
+            block = Block(known[1])
             if known[0] == tuple(map(weakref.ref, runs[first:start])) and block.locate(source):
-                run, start = _run_in(block, _size_of(runs[first:stop])), first
+                run = _run_in(block, _size_of(runs[first:stop]))
+                start = first
         adopted.append(_stored_run(run, source))
         stop = start
     return tuple(adopted[::-1])

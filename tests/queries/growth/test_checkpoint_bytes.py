@@ -20,7 +20,8 @@ from tests.support.block_store import BlockStore
 
 pytestmark = pytest.mark.extended(needs="large data")
 
-NODES, BATCH = 4 * 4_096, 4_000
+NODES = 4 * 4_096
+BATCH = 4_000
 
 
 class Load:
@@ -114,7 +115,8 @@ def test_no_merge_takes_all_lists_of_hubs(tmp_path: Path, monkeypatch: pytest.Mo
 
 @pytest.mark.parametrize("size_bytes", [10**5, 10**6])
 def test_a_new_part_of_a_projection_does_not_rewrite_the_others(size_bytes: int) -> None:
-    root, store = Root.empty(), BlockStore()
+    root = Root.empty()
+    store = BlockStore()
     for action, time_ms, parts in (
         (CatalogAction.CREATE, 1, {"large": bytes(size_bytes)}),
         (CatalogAction.ALTER, 2, {"small": b"x"}),

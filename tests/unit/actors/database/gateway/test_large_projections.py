@@ -73,7 +73,8 @@ def entries(server: Server) -> list[str]:
 
 
 def before_each_part(monkeypatch: pytest.MonkeyPatch, hook: Callable[[int], None]) -> None:
-    apply, calls = split_changes._apply, []
+    apply = split_changes._apply
+    calls = []
 
     def hooked(*arguments: Any) -> None:
         calls.append(None)
@@ -136,7 +137,8 @@ def test_all_servers_have_it_also_after_a_start() -> None:
 @pytest.mark.parametrize("fault", ["error", "death"])
 def test_nothing_is_left_of_a_failed_one(monkeypatch: pytest.MonkeyPatch, fault: str) -> None:
     cluster = loaded()
-    leader, seen = cluster.leader(), []
+    leader = cluster.leader()
+    seen = []
 
     def fail(number: int) -> None:
         seen.append(entries(leader))
@@ -184,7 +186,8 @@ def test_nobody_sees_a_draft_and_it_stays_while_its_statement_runs(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     cluster = loaded(1)
-    leader, asked = cluster.leader(), []
+    leader = cluster.leader()
+    asked = []
 
     def look(_: int) -> None:
         asked.append(cluster.submit(Autocommit, NAMES, rows=-1))

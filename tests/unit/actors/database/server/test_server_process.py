@@ -54,7 +54,8 @@ def test_the_first_groups_upgrade_does_not_end_the_hosts_of_other_groups(group, 
 @pytest.mark.parametrize("kind", [LOST, OUTDATED, REMOVED])
 @pytest.mark.parametrize(("leader", "ends"), [(0, True), (2, True), (1, False), (3, False)])
 def test_only_its_leader_can_refuse_a_server_that_has_one(kind, leader, ends):
-    server, ended = ServerProcess(SimpleNamespace(server_id=1, group=0)), []
+    server = ServerProcess(SimpleNamespace(server_id=1, group=0))
+    ended = []
     server._incarnation = 1
     server._catalog_file = SimpleNamespace(catalog=Catalog())
     core = SimpleNamespace(leader=leader)
@@ -65,7 +66,8 @@ def test_only_its_leader_can_refuse_a_server_that_has_one(kind, leader, ends):
 
 
 def test_a_recovered_copy_does_not_tell_the_originals_that_they_were_removed():
-    server, kinds = ServerProcess(SimpleNamespace(server_id=1, group=0)), []
+    server = ServerProcess(SimpleNamespace(server_id=1, group=0))
+    kinds = []
     server._catalog_file = SimpleNamespace(catalog=Catalog())
     server._assembly = SimpleNamespace(
         sender=EnvelopeSealer(1, 1, "ab" * 16), server=SimpleNamespace(was_removed=lambda _: True)
@@ -76,7 +78,8 @@ def test_a_recovered_copy_does_not_tell_the_originals_that_they_were_removed():
 
 
 def test_a_server_that_retires_on_any_word_gets_the_evidence_only_from_a_majority():
-    server, sent = ServerProcess(SimpleNamespace(server_id=1, group=0)), []
+    server = ServerProcess(SimpleNamespace(server_id=1, group=0))
+    sent = []
     server._assembly = SimpleNamespace(
         sender=EnvelopeSealer(1, 1, ""),
         server=SimpleNamespace(was_removed=lambda _: False),

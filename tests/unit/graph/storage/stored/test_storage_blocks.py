@@ -442,11 +442,14 @@ def test_deferred_merges_change_no_answer_and_keep_no_old_block(
 ) -> None:
     monkeypatch.setattr(groups, "_TAIL_MAX", 8)
     monkeypatch.setattr("rayft.graph.storage.stored.groups._MERGED_MAX", 12_000)
-    store, rng, twin = BlockStore(), Random(seed), people()
+    store = BlockStore()
+    rng = Random(seed)
+    twin = people()
     root = store.reopened(people())
 
     def write() -> None:
-        write_set, nodes = WriteSet(), np.array(rng.sample(range(NODES), rng.choice((3, 300))))
+        write_set = WriteSet()
+        nodes = np.array(rng.sample(range(NODES), rng.choice((3, 300))))
         ids = np.arange(len(nodes)) + twin.next_relationship_id
         write_set.create_relationships(ids, rng.choice("RS"), nodes, nodes[::-1], {})
         gone = np.array(rng.sample(range(twin.next_relationship_id), 20))
@@ -456,7 +459,8 @@ def test_deferred_merges_change_no_answer_and_keep_no_old_block(
 
     for _ in range(25):
         write()
-        captured, store.defers_merges = root.fork(), rng.random() < 0.9
+        captured = root.fork()
+        store.defers_merges = rng.random() < 0.9
         write()
         if rng.random() < 0.2:
             BlockStore().write(root)  # a backup merges all runs, but nobody adopts its blocks
