@@ -71,8 +71,7 @@ def run_servers(arguments: list[str]) -> None:
     try:
         _inspect_directories(plan)
     except DirectoryRefused as error:
-        _report_failure(error)
-        sys.exit(BAD_CONFIGURATION_STATUS)
+        _refuse_directory(error)
     if options.cores:  # all processes that Ray starts inherit these variables
         os.environ[CORES_VARIABLE] = str(options.cores)
         os.environ.setdefault("OPENBLAS_NUM_THREADS", str(usable_cores()))
@@ -102,6 +101,12 @@ def run_servers(arguments: list[str]) -> None:
         next_start.run(end)
     # Ray's threads may still be winding down; everything of ours is stopped.
     exit_at_once(FAILURE_STATUS if end is End.LOST else 0)
+
+
+def _refuse_directory(error: DirectoryRefused) -> NoReturn:
+    """Exit with the status after which ``rayft start`` does not try again."""
+    _report_failure(error)
+    sys.exit(BAD_CONFIGURATION_STATUS)
 
 
 def exit_at_once(status: int) -> NoReturn:
@@ -289,8 +294,12 @@ def _run_host(plan: LaunchPlan, shutdown: Shutdown, next_start: NextStart) -> En
     start_check = _start_check(plan, next_start, stopped)
     host = HostRay(plan, stopped, report)
     failure = os.environ.get(RAY_FAILURE, "")
-    if not host.choose(is_restart=STARTED_ANEW in os.environ, failure=failure):
-        return End.STOPPED
+    try:
+        if not host.choose(is_restart=STARTED_ANEW in os.environ, failure=failure):
+            return End.STOPPED
+    except DirectoryRefused as error:
+        # A copy that kept trying would take its original's place at that one's next restart.
+        _refuse_directory(error)
     if host.head is not None:
         arguments = host.head, shutdown, next_start.run_apart
         threading.Thread(target=_watch_start, args=arguments, daemon=True).start()

@@ -14,7 +14,7 @@ from typing import Any
 from rayft.actors.base.addresses import parse_address
 from rayft.actors.base.config import Member
 
-__all__ = ["known_members", "read_hints", "remember_members", "write_hints"]
+__all__ = ["known_members", "members_in", "read_hints", "remember_members", "write_hints"]
 
 
 def read_hints(file: Path) -> dict[str, Any]:
@@ -48,7 +48,13 @@ def remember_members(directory: Path, places: dict[int, str]) -> None:
 
 def known_members(directory: Path) -> list[Member]:
     """The members that were last recorded for a server's data directory."""
-    places = read_hints(directory.with_suffix(".members"))
+    return members_in(read_hints(directory.with_suffix(".members")))
+
+
+def members_in(places: object) -> list[Member]:
+    """The members in a hint that maps ids to host:rpc_port; none if the hint is damaged."""
+    if not isinstance(places, dict):
+        return []
     try:
         return [Member(int(key), *parse_address(str(place))) for key, place in places.items()]
     except ValueError:

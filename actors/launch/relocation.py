@@ -2,8 +2,8 @@
 
 A copy of a directory cannot be told from the directory itself. If it called the addresses in its
 log, the servers there would take it for a newer start of the original, and drop the original. So a
-directory that has *moved* calls only the hosts of its coordination file, from then on. A server
-that has really moved loses nothing by that: the others learn its address from the log, and call it.
+directory that has *moved* calls only the hosts of its coordination file, and those that it has met
+at its new address. Servers that have stayed learn that address from the log, and call it.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from rayft.actors.base.config import Member
 from rayft.actors.base.errors import DirectoryRefused, RayftError
 from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.launch import ray_node
-from rayft.actors.launch.hint_files import known_members, read_hints, write_hints
+from rayft.actors.launch.hint_files import known_members, members_in, read_hints, write_hints
 
 __all__ = ["Relocation"]
 
@@ -33,7 +33,10 @@ class Relocation:
         self._own = own
         self._file = directory.with_suffix(".moved")
         is_used = DataDirectory.holds_identity(directory)  # else the hints are another directory's
-        self.has_moved = is_used and bool(read_hints(self._file))
+        moved = read_hints(self._file) if is_used else {}
+        self.has_moved = bool(moved)
+        # The host:rpc_port of the servers that were met at this address. A further copy has none.
+        self.met = _places_in(moved.get("met")) if moved.get("at") == _address(own) else {}
         hinted = {one.server_id: _address(one) for one in known_members(directory) if is_used}
         self._hinted = hinted.get(own.server_id, "")
         self.note_recorded(self._hinted)
@@ -42,7 +45,17 @@ class Relocation:
         """Take an address that the cluster has recorded for this server; "" stands for none."""
         if address and not self.has_moved and not _is_same_place(address, _address(self._own)):
             self.has_moved = True
-            write_hints(self._file, {"from": address})
+            self._save()
+
+    def note_met(self, places: Mapping[int, str]) -> None:
+        """Take the addresses that the servers which were found give as their own."""
+        if self.has_moved and not places.items() <= self.met.items():
+            self.met = {**self.met, **places}
+            self._save()
+
+    def _save(self) -> None:
+        met = {str(server_id): place for server_id, place in self.met.items()}
+        write_hints(self._file, {"at": _address(self._own), "met": met})
 
     def check_not_beside_original(
         self,
@@ -55,7 +68,7 @@ class Relocation:
         ``ask`` returns the status of the servers that answer on some hosts.
         """
         own = self._own
-        if self._hinted == _address(own):
+        if self._hinted == _address(own) and not self.has_moved:
             return
         for status in ask(others):
             recorded = _address_in(status, own.server_id)
@@ -87,6 +100,10 @@ class Relocation:
 
 def _address(member: Member) -> str:
     return write_host_port(member.host, member.rpc_port)
+
+
+def _places_in(hints: object) -> dict[int, str]:
+    return {one.server_id: _address(one) for one in members_in(hints)}
 
 
 def _address_in(status: Status, server_id: int) -> str:

@@ -7,6 +7,9 @@ the first start. It runs the installed version, and ends with the start's own er
 A rehearsal precedes each restart. For ``rayft status``, one also follows each change of the files
 that the command names, and a timer covers the rest, such as expiry dates and host names.
 
+A rehearsal that is killed or takes too long has no result: the host may only be busy. No restart
+follows it, but ``rayft status`` hears of it only if the next one has no result either.
+
 A *full* rehearsal also imports Ray and the server's code, which takes seconds and much memory. It
 is made when the installation has changed, and before a planned restart unless memory is scarce.
 """
@@ -14,6 +17,7 @@ is made when the installation has changed, and before a planned restart unless m
 from __future__ import annotations
 
 import os
+import signal
 import stat
 import subprocess
 import sys
@@ -40,6 +44,8 @@ RETRY_SECONDS = 30.0
 REHEARSAL_SECONDS_MAX = 120.0
 MESSAGE_CHARS_MAX = 600
 _WAKE_SECONDS = 0.2
+_TOO_SLOW = f"the check of its start did not end within {REHEARSAL_SECONDS_MAX:g} s"
+_KILLED = "the check of its start was killed, probably for lack of memory"
 
 _Signature = tuple[object, ...]
 
@@ -76,6 +82,7 @@ class StartCheck:
         self._checked_at = time.monotonic()
         # The installation that is known to work; None after a failed full rehearsal.
         self._sound_installation: _Signature | None = _installation()
+        self._lacks_result = False  # whether the last rehearsal had none
         self.problem = ""  # why the last rehearsal has failed
 
     def watch(self, report: Callable[[str], None]) -> None:
@@ -85,15 +92,15 @@ class StartCheck:
         while not self._stopped.wait(POLL_SECONDS):
             before = seen
             seen = self._signature()
-            pause = RETRY_SECONDS if self.problem else REPEAT_SECONDS
+            pause = RETRY_SECONDS if self.problem or self._lacks_result else REPEAT_SECONDS
             is_due = seen != self._checked or time.monotonic() > self._checked_at + pause
             if is_due and seen == before:  # files that are still being replaced would fail
-                self.rehearse()
+                self.rehearse(is_routine=True)
             if self.problem != said and not self._stopped.is_set():
                 said = self.problem
                 report(f"warning: this host {said}" if said else "this host can start again")
 
-    def rehearse(self, *, is_planned_restart: bool = False) -> str:
+    def rehearse(self, *, is_planned_restart: bool = False, is_routine: bool = False) -> str:
         """Rehearse the start now, and return ``problem``: "" if it has succeeded."""
         with self._lock:
             self._checked = self._signature()
@@ -101,9 +108,13 @@ class StartCheck:
             is_wanted = is_planned_restart and self._has_spare_memory
             is_full = is_wanted or installed != self._sound_installation
             failure = self._run(FULL_REHEARSAL if is_full else REHEARSAL)
-            if is_full:
+            is_excused = is_routine and not self._lacks_result
+            self._lacks_result = failure in (_TOO_SLOW, _KILLED)
+            if is_full and not self._lacks_result:
                 self._sound_installation = None if failure else installed
             self._checked_at = time.monotonic()
+            if self._lacks_result and is_excused:
+                return self.problem
             text = " ".join(failure.split())[:MESSAGE_CHARS_MAX]
             self.problem = text and f"would not start again: {text}"
             return self.problem
@@ -125,15 +136,17 @@ class StartCheck:
             return f"{self._command[0]} cannot be run: {error.strerror}"
         with suppress(OSError):  # if memory runs out, Linux is to end this process first
             Path(f"/proc/{process.pid}/oom_score_adj").write_text("1000", "ascii")
-        deadline = time.monotonic() + REHEARSAL_SECONDS_MAX
-        while time.monotonic() < deadline and not self._stopped.is_set():
+        # Waits are counted instead of seconds, because the whole host may be paused.
+        for _ in range(round(REHEARSAL_SECONDS_MAX / _WAKE_SECONDS)):
+            if self._stopped.is_set():
+                break
             with suppress(subprocess.TimeoutExpired):
-                _, output = process.communicate(timeout=_WAKE_SECONDS)
+                output = process.communicate(timeout=_WAKE_SECONDS)[1]
                 return _message(process.returncode, output)
         process.kill()
         with suppress(subprocess.TimeoutExpired):  # it may hang on a disk
             process.communicate(timeout=POLL_SECONDS)
-        return f"the check of its start did not end within {REHEARSAL_SECONDS_MAX:g} s"
+        return _TOO_SLOW
 
     def _signature(self) -> _Signature:
         """A fingerprint of the start's files, which changes whenever they do."""
@@ -147,6 +160,8 @@ def _message(status: int, output: str) -> str:
     """The essential part of a rehearsal's error output; "" after a success."""
     if not status:
         return ""
+    if status == -signal.SIGKILL:
+        return _KILLED
     lines = output.strip().splitlines()
     if not lines:
         return f"the check of its start has ended with status {status}"

@@ -901,13 +901,20 @@ class Supervisor:
 
     def _find_others(self, *, ask_ray: bool) -> None:
         """Look for other hosts. A copy must not call the recorded ones (``relocation.py``)."""
-        has_moved = False
-        if self._host is not None:
+        relocation = self._host.relocation if self._host else None
+        if relocation is not None:
             own = self._plan.servers[0].member.server_id
-            self._host.relocation.note_recorded(self._catalog.addresses.get(own, ""))
-            has_moved = self._host.relocation.has_moved
-        places = self._listed if has_moved else self._all_places()
-        self._neighbours.find(places, ask_ray=ask_ray, checks_ports=has_moved)
+            relocation.note_recorded(self._catalog.addresses.get(own, ""))
+        if relocation is None or not relocation.has_moved:
+            self._neighbours.find(self._all_places(), ask_ray=ask_ray)
+            return
+        self._neighbours.find(self._listed, ask_ray=ask_ray, checks_ports=True)
+        places = self._all_places()
+        unlisted = relocation.met.items() - self._listed.items()
+        if further := {host: at for host, at in unlisted if host in places}:
+            self._neighbours.find(further, ask_ray=ask_ray, checks_ports=True)
+        servers = (one for one in self._neighbours.known() if one.kind == "server")
+        relocation.note_met({one.server_id: one.address for one in servers if one.address})
 
     def _misses_further_servers(self) -> bool:
         found, own = self._neighbours.servers, self._hosts.keys()

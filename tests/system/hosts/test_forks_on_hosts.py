@@ -7,6 +7,7 @@ import shutil
 
 import pytest
 
+from rayft.actors.launch.hint_files import read_hints
 from tests.project.manual.examples import examples
 from tests.system.cluster.running import ROOT, eventually
 from tests.system.hosts import Rig, why_not
@@ -158,6 +159,29 @@ def test_the_recipe_for_a_copy_and_a_move(with_spare_hosts):
     assert count(database, 1) == 1
     assert database.lives() == before
     assert database.is_well()
+
+
+def test_two_moved_servers_with_outdated_files_are_a_majority(with_spare_hosts):
+    database = with_spare_hosts
+    rig = database.rig
+    database.start()
+    originals = {server: rig[server] for server in (1, 2, 3)}
+    for server, host in ((3, rig[4]), (2, rig[5])):
+        wait_for_write(database, server)
+        rig[server].cut_power()
+        copy(data(rig[server]), data(host))
+        list_hosts(host, originals | {server: host})
+        database.serve(host, server=server)
+        wait_for_write(database, host.number)
+        database.wait_until_well(START_SECONDS)
+    for file in (data(rig[4]) / "server_3.moved", data(rig[5]) / "server_2.moved"):
+        eventually(lambda file=file: len(read_hints(file)["met"]) == 2, "both have met")
+
+    rig[1].cut_power()
+    rig[5].cut_power()
+    rig[5].switch_on()
+    database.serve(rig[5], server=2)
+    wait_for_write(database, 5)
 
 
 def test_the_newest_snapshot_steps_aside(database):

@@ -107,3 +107,18 @@ def test_a_changed_file_is_noticed_and_so_is_its_repair(
 
 def test_a_missing_python(stopped: threading.Event) -> None:
     assert "/gone/python cannot be run" in StartCheck(["/gone/python"], {}, [], stopped).rehearse()
+
+
+@pytest.mark.parametrize(
+    ("script", "text"), [("kill -9 $$", "lack of memory"), ("exec sleep 600", "did not end")]
+)
+def test_one_rehearsal_without_a_result_raises_no_alarm(
+    stopped: threading.Event, monkeypatch: pytest.MonkeyPatch, script: str, text: str
+) -> None:
+    if "sleep" in script:
+        monkeypatch.setattr(start_check, "REHEARSAL_SECONDS_MAX", 0.2)
+    check = StartCheck(["/bin/sh", "-c", script], {"PATH": os.defpath}, [], stopped)
+    assert not check.rehearse(is_routine=True)
+    assert text in check.rehearse(is_routine=True)
+    fresh = StartCheck(["/bin/sh", "-c", script], {"PATH": os.defpath}, [], stopped)
+    assert text in fresh.rehearse(is_planned_restart=True)

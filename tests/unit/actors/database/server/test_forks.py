@@ -5,6 +5,7 @@ from dataclasses import replace
 
 import pytest
 from little_cluster import LittleCluster, Server
+from test_witness import two_and_a_witness
 
 from rayft.actors.base.errors import RolledBack
 from rayft.actors.database.rpc.peer_messages import Sightings, encode_note
@@ -88,6 +89,18 @@ def test_the_newest_snapshot_steps_aside_for_a_majority_that_has_gone_on(
     assert "steps aside" in str(cluster.servers[3].ended)
     write(cluster, "New")
     assert [cluster.servers[one].view().node_count for one in (1, 2)] == [writes + 2] * 2
+
+
+@pytest.mark.parametrize(("older", "newest"), [([1, 2], 3), ([1, 3], 2)])
+def test_a_witness_counts_on_either_side_of_a_fork(older, newest):
+    cluster = two_and_a_witness()
+    restore_all(cluster, older)
+    restart(cluster, *older)
+    write(cluster, "New")
+    restart(cluster, newest)
+    assert retired(cluster) == [newest]
+    write(cluster, "New")
+    assert cluster.servers[1].view().node_count == 3
 
 
 def test_two_of_five_step_aside():
