@@ -120,7 +120,8 @@ class ZoneMigration:
 
     def _fix_rules(self) -> bool:
         """Propose the installed rules for the graphs that have none, if there are any."""
-        waiting, fixed = self._databases.unmigrated, self._databases.fixed_rules
+        waiting = self._databases.unmigrated
+        fixed = self._databases.fixed_rules
         if len(fixed) >= len(waiting):
             return False
         graphs = tuple(sorted(waiting.keys() - fixed.keys()))

@@ -34,7 +34,9 @@ from rayft.actors.tools.transfer.mapping.options import Choice, MappingOptions, 
 from rayft.actors.tools.transfer.mapping.proposal import Proposal, propose
 from rayft.actors.tools.transfer.mapping.source_graph_type import source_graph_type
 from rayft.actors.tools.transfer.script_runner import ScriptRunner, check_script
+from rayft.actors.tools.transfer.server_zones import ServerZones
 from rayft.actors.tools.transfer.table_import import constrain_keys, sources_of
+from rayft.actors.tools.transfer.tables.arrow_tables import ParquetTable
 from rayft.actors.tools.transfer.unfinished import unfinished
 
 __all__ = [
@@ -126,6 +128,13 @@ class ImportPlan:
             proposal.offers,
             proposal.bad_row_estimate,
         )
+
+    def use_zones_of(self, database: ImportTarget) -> None:
+        """Make Parquet's date-times in named zones get the offsets that parameters get."""
+        zones = ServerZones(database)
+        for named in self.files.tables:
+            if isinstance(named.table, ParquetTable):
+                named.table.adjust = zones.adjusted
 
     def fitted_to(self, database: ImportTarget | None) -> ImportPlan:
         """Adapt the mappings to a database's graph type, or raise ``FileProblem``."""
@@ -241,6 +250,7 @@ def carried_out(
     # changed.
     meaning = plan.meaning
     plan = plan.fitted_to(cluster)
+    plan.use_zones_of(cluster)
     found, encoding = plan.files, plan.options.encoding
     # Uploaded and downloaded scripts have a new temporary path in each run, so their progress
     # records are found by file name.

@@ -260,7 +260,8 @@ def _date_time_keys(vector: TemporalVector) -> list[bytes | None] | None:
     tag = _TAGS[semantics.ZONED_DATETIME]
     names = [string_prefix(zone_name(zone) or "") + _STOP for zone in vector.zones]
     # The instant and the offset, as ``_integer`` encodes them, form one big integer.
-    size, shift = instant_bytes + offset_bytes, 8 * offset_bytes
+    size = instant_bytes + offset_bytes
+    shift = 8 * offset_bytes
     bias = (1 << (8 * size - 1)) + (1 << (shift - 1))
     return [
         None

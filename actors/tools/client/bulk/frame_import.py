@@ -19,7 +19,6 @@ import numpy as np
 from rayft.actors.tools.client.bulk.batch_writer import BatchWriter, Refusal
 from rayft.actors.tools.client.bulk.import_summary import ImportSummary
 from rayft.actors.tools.client.bulk.progress import notebook_progress
-from rayft.actors.tools.client.bulk.server_zones import ServerZones
 from rayft.actors.tools.client.query_runner import QueryRunner
 from rayft.actors.tools.data_frames.frame import Frame, FrameError
 from rayft.actors.tools.data_frames.networkx_tables import Elements, edge_tables, node_tables
@@ -40,6 +39,7 @@ from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
 from rayft.actors.tools.transfer.mapping.model import Reference, TableMapping
 from rayft.actors.tools.transfer.refresh.run import RefreshOptions, check_ends, refresh_tables
 from rayft.actors.tools.transfer.refresh.summary import RefreshSummary
+from rayft.actors.tools.transfer.server_zones import ServerZones
 from rayft.actors.tools.transfer.table_import import import_tables, unique_keys
 from rayft.actors.tools.transfer.tables.csv_columns import NATIVE, ImportColumn
 from rayft.actors.tools.transfer.tables.frame_tables import Adjust, FrameTable, plain_cells
@@ -73,7 +73,8 @@ def import_nodes(
     runner: QueryRunner, source: Any, label: str | Sequence[str], key: Any, append: bool
 ) -> ImportSummary:
     """Import the rows of a frame as nodes, for ``Database.import_nodes``."""
-    frame, labels = _KeyedFrame(source, _zones(runner)), _labels(label)
+    frame = _KeyedFrame(source, _zones(runner))
+    labels = _labels(label)
     if frame.is_blank:
         return ImportSummary()
     mapping = _node_mapping(frame, labels, key)
@@ -442,7 +443,15 @@ def _frame_of(
 def _zones(runner: QueryRunner) -> Adjust:
     """Return a function that gives the date-times among some cells the server's offsets."""
     # A writer takes over the calling coroutine's work, which is for the one that writes the rows.
-    return ServerZones(copy_context().run(BatchWriter, runner)).adjusted
+    zones = ServerZones(copy_context().run(BatchWriter, runner))
+
+    def adjusted(cells: list[Any]) -> list[Any]:
+        try:
+            return zones.adjusted(cells)
+        except Refusal as refusal:
+            raise refusal.error from None
+
+    return adjusted
 
 
 @contextmanager

@@ -83,6 +83,7 @@ def refresh_plan(
                 f"line break. If the file is complete, end it with a line break. {_NOT_DONE}"
             )
     goes_on(database, [])
+    plan.use_zones_of(database)
     return refresh_tables(database, tables_to_refresh(database, plan), options, progress)
 
 

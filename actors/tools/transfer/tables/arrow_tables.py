@@ -8,7 +8,7 @@ period columns.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final
@@ -54,6 +54,8 @@ class ParquetTable(Table):
 
     def __init__(self, paths: Sequence[Path], nested: bool = False) -> None:
         self.allows_nested = nested
+        # Gives date-times in named zones the offsets of the server, once that is known.
+        self.adjust: Callable[[list[Any]], list[Any]] = list
         self._arrow, self._parquet = import_arrow()
         names: dict[str, None] = {}
         count, numbers, schemas = 0, [], set()
@@ -133,6 +135,8 @@ class ParquetTable(Table):
                         (array,), (finer,) = table[name].chunks, in_nanos[name].chunks
                         try:
                             found = column_cells(array, finer, leaves)
+                            if isinstance(found, list) and _has_zones(array.type):
+                                found = self.adjust(found)
                             columns[name] = _with_periods(file, name, array, found)
                         except _UNREADABLE as error:
                             raise FileProblem(f"{path}: column {name!r}: {error}") from None
@@ -230,6 +234,11 @@ def _range_index(file: Any) -> dict[str, range]:
 def _typed_cells(column: Any) -> Sequence[Any]:
     vector = arrow_vector(column)
     return () if vector is None else TypedCells(vector)
+
+
+def _has_zones(kind: Any) -> bool:
+    members = (kind.field(number).type for number in range(kind.num_fields))
+    return getattr(kind, "tz", None) not in (None, "UTC") or any(map(_has_zones, members))
 
 
 def _with_periods(file: Any, name: str, column: Any, cells: Sequence[Any]) -> Sequence[Any]:

@@ -66,6 +66,16 @@ def test_rows_without_a_key_are_found_again(db):
     assert stored(db, "(e:Plain)") == [STORED]
 
 
+def test_a_parquet_file_gets_the_offsets_of_parameters(db, tmp_path):
+    arrow = pytest.importorskip("pyarrow")
+    path = tmp_path / "filed.parquet"
+    pytest.importorskip("pyarrow.parquet").write_table(arrow.Table.from_pylist(ROWS), path)
+    for _ in range(2):
+        db.import_files(nodes={"Filed": path})
+    db.query("MERGE (:Filed {at: $at, list: [$at]})", at=AT)
+    assert stored(db, "(e:Filed)") == [STORED]
+
+
 def test_a_zone_that_the_server_lacks_keeps_its_offset(db):
     db.import_nodes([{"at": AT.astimezone(pytz.timezone("Europe/Paris"))}], "Unknown")
     assert stored(db, "(e:Unknown)") == ["2027-01-15T09:00:00+01:00[Europe/Paris]"]

@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, Final
 
+from neo4j.exceptions import Neo4jError
 from neo4j.time import DateTime
 
-from rayft.actors.tools.client.bulk.batch_writer import Refusal
 from rayft.actors.tools.transfer.cluster import ImportTarget
 from rayft.graph.values.temporal.from_python import as_parameter, at_offset
 from rayft.graph.values.temporal.values import (
@@ -76,9 +76,9 @@ class ServerZones:
             some = wanted[start : start + _ASKED_MAX]
             try:
                 ((offsets,),) = self._database.run(_OFFSETS, {"zone": name, "seconds": some})
-            except Refusal as refusal:
-                if not refusal.code.startswith(_OF_STATEMENT):
-                    raise refusal.error from None
+            except Neo4jError as error:
+                if not (error.code or "").startswith(_OF_STATEMENT):
+                    raise
                 offsets = [None] * len(some)
             known.update(zip(some, offsets, strict=True))
 
