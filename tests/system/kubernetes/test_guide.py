@@ -7,6 +7,8 @@ the client's writes.
 from __future__ import annotations
 
 import json
+import logging
+import ssl
 import subprocess
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -76,7 +78,8 @@ def lose_a_volume(kubernetes: Cluster, writer: Writer) -> None:
     with writer.step("lose a volume"):
         follow(kubernetes, "volume")
         wait_until_healthy(kubernetes)
-    assert voters(writer) == {1, 3, 4}
+    (new,) = voters(writer) - {1, 3}
+    assert new > 3  # an id is skipped if the pod starts twice
     allowed = "--for=jsonpath='{.status.disruptionsAllowed}'=1"
     kubernetes.type(f"kubectl wait poddisruptionbudget/rayft {allowed} --timeout=2m")
 
@@ -101,7 +104,7 @@ def test_recovery_from_one_volume(kubernetes: Cluster) -> None:
         kubernetes.type("kubectl delete pod rayft-1 rayft-2")
         follow(kubernetes, "recover")
         wait_until_healthy(kubernetes)
-        assert voters(writer) == {3, 4, 5}
+        assert (len(voters(writer)), min(voters(writer))) == (3, 3)
 
 
 def test_a_whole_life(kubernetes: Cluster) -> None:
@@ -153,7 +156,7 @@ def drain(kubernetes: Cluster, writer: Writer) -> None:
         kubernetes.wait_for_servers()
 
 
-def certify(kubernetes: Cluster, authority: trustme.CA, age_days: int) -> bytes:
+def certify(kubernetes: Cluster, authority: trustme.CA, age_days: int) -> str:
     """Store a certificate for 90 days with the guide's names, as cert-manager would."""
     names = [f"{pod}.rayft" for pod in PODS]
     names += ["*.rayft.default.svc.cluster.local", "rayft-bolt.default.svc.cluster.local"]
@@ -164,7 +167,7 @@ def certify(kubernetes: Cluster, authority: trustme.CA, age_days: int) -> bytes:
     authority.cert_pem.write_to_path(kubernetes.home / "ca.crt")
     create = "kubectl create secret generic rayft-tls --from-file=tls.crt,tls.key,ca.crt"
     kubernetes.type(f"{create} --dry-run=client --output=yaml | kubectl apply --filename=-")
-    return issued.cert_chain_pems[0].bytes()
+    return issued.cert_chain_pems[0].bytes().decode()
 
 
 def encrypt_and_renew(kubernetes: Cluster, writer: Writer) -> None:
@@ -177,17 +180,16 @@ def encrypt_and_renew(kubernetes: Cluster, writer: Writer) -> None:
         kubernetes.type(required)
         wait_until_healthy(kubernetes)
 
-    def starts() -> dict[int, int]:
-        return dict(writer.query("SHOW SERVERS YIELD id, incarnation"))
-
     with writer.step("renew the certificates"):
-        before = starts()
-        certify(kubernetes, authority, age_days=0)
+        renewed = certify(kubernetes, authority, age_days=0)
+        ports = [(kubernetes.kubelet.pod(pod).address, 7687) for pod in PODS]
         eventually(
-            lambda: all((count or 0) > before[number] for number, count in starts().items()),
-            "each host has restarted, so that Ray has the new certificate",
-            600,
+            lambda: all(ssl.get_server_certificate(port, timeout=30) == renewed for port in ports),
+            "each server shows the new certificate",
         )
+        wait_until_healthy(kubernetes)
+        # Some days later the hosts restart in this way by themselves, so that Ray has it, too.
+        kubernetes.type(STATUS.replace("status", "restart --rolling"), ANSWERS)
         wait_until_healthy(kubernetes)
 
 
@@ -228,6 +230,7 @@ def meet_the_memory_limit(writer: Writer) -> None:
 def bucket(kubernetes: Cluster) -> Iterator[None]:
     """A store like S3 that the pods reach, and ``backup.env`` with its keys."""
     moto = pytest.importorskip("moto.server")
+    logging.getLogger("werkzeug").setLevel(logging.WARNING)
     server = moto.ThreadedMotoServer(kubernetes.address, port=0, verbose=False)
     server.start()
     try:
