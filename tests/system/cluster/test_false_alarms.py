@@ -42,6 +42,10 @@ def cluster() -> Iterator[Cluster]:
         with cluster.driver() as driver:
             driver.execute_query("CREATE CONSTRAINT FOR (n:Item) REQUIRE n.key IS UNIQUE")
             driver.execute_query("CREATE FULLTEXT INDEX words FOR (n:Item) ON EACH [n.text]")
+            driver.execute_query("ENABLE TTL EVERY '1s'")
+            driver.execute_query("CREATE (:TTL {ttl: (timestamp() + 3600000) * 1000})")
+            driver.execute_query("CREATE DATABASE shop")
+            driver.execute_query("CREATE BRANCH trial FROM shop EXPIRES IN 1 HOUR")
         write(cluster)
         yield cluster
 
@@ -63,6 +67,9 @@ def check_unharmed(cluster: Cluster, pids: list[int | None], since: int) -> None
     write(cluster)
     assert [cluster.pid(server) for server in SERVERS] == pids
     assert len({str(cluster.read(server, TOTALS)) for server in SERVERS}) == 1
+    with cluster.driver() as driver:
+        assert driver.execute_query("MATCH (n:TTL) RETURN n").records
+        assert driver.execute_query("RETURN 1", database_="shop@trial").records
     logs = [path.read_text() for path in cluster.place.data.glob("server_*/log/server.log")]
     assert len(logs) == len(SERVERS)
     said = "\n".join([*logs, cluster.command.output[since:]])
@@ -72,7 +79,8 @@ def check_unharmed(cluster: Cluster, pids: list[int | None], since: int) -> None
 @pytest.mark.parametrize("paused", ["leader", "follower", "machine"])
 def test_a_pause_beyond_every_timer(cluster: Cluster, paused: str) -> None:
     leader = cluster.wait_until_whole()
-    pids, since = [cluster.pid(server) for server in SERVERS], len(cluster.command.output)
+    pids = [cluster.pid(server) for server in SERVERS]
+    since = len(cluster.command.output)
     victim = leader if paused == "leader" else leader % 3 + 1
     with ExitStack() as stack:
         for process in cluster.place.processes() if paused == "machine" else [cluster.pid(victim)]:
@@ -90,6 +98,7 @@ def test_a_crash_of_all_and_then_the_checks_of_healthy_data(cluster: Cluster) ->
             cluster.kill(server)
     eventually(lambda: not {cluster.pid(one) for one in SERVERS} & {None, *before}, "new servers")
     cluster.wait_until_whole()
-    pids, since = [cluster.pid(server) for server in SERVERS], len(cluster.command.output)
+    pids = [cluster.pid(server) for server in SERVERS]
+    since = len(cluster.command.output)
     keep_busy(max(LOOK_SECONDS, FIRST_SECONDS) + 15, lambda: write(cluster))
     check_unharmed(cluster, pids, since)
