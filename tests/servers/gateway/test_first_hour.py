@@ -77,6 +77,17 @@ def create(page: Any, kind: str, name: str) -> None:
     page.wait_for_url(lambda url: name in url)
 
 
+def test_a_list_of_keys_is_a_question(page: Any) -> None:
+    films = '[{"id": 1, "genre_ids": [1, 2]}, {"id": 2, "genre_ids": [2]}]'
+    page.get_by_role("button", name="Import files").wait_for()
+    page.evaluate(DROP, {"films.json": films, "genres.csv": "id,name\n1,drama\n2,war\n"})
+    page.get_by_text("'genre_ids' seems to be a list of keys").wait_for()
+    press(page, "Link it to Genre.id")
+    press(page, "Import")
+    press(page, "Show the graph", "link")
+    page.get_by_role("img", name="Graph of 4 nodes and 3 relationships").wait_for()
+
+
 def test_from_three_files_to_a_merge(page: Any, db: rayft.Database) -> None:
     create(page, "Database", "shop")
     page.get_by_role("button", name="Import files").wait_for()

@@ -63,6 +63,14 @@ def test_rights_names_and_flags(gateway, user, name, flags, status, part) -> Non
     assert answer[0] == status and part in answer[1], answer
 
 
+def test_too_many_bad_rows_name_a_tolerance_that_the_page_takes(gateway) -> None:
+    twins = b"id,name\n1,Ada\n1,Bob\n2,Cy\n2,Di\n"
+    flags = "--id id --bad-tolerance"
+    assert "add --bad-tolerance 2" in upload(gateway, "ada", "twins.csv", twins, f"{flags} 1")[1]
+    assert "takes a number" in upload(gateway, "ada", "twins.csv", twins, f"{flags} many")[1]
+    assert "2 nodes and 0" in upload(gateway, "ada", "twins.csv", twins, f"{flags} 2")[1]
+
+
 def test_a_vector_of_the_wrong_length_is_warned_of(gateway) -> None:
     script = b"""CREATE VECTOR INDEX FOR (n:V) ON n.e
         OPTIONS {indexConfig: {`vector.dimensions`: 2}}; CREATE (:V {e: [1]});"""

@@ -15,7 +15,7 @@ import numpy as np
 
 from rayft.actors.tools.transfer.mapping import names
 from rayft.actors.tools.transfer.mapping.drafts import MappingDraft
-from rayft.actors.tools.transfer.mapping.evidence import Evidence, judge_foreign_key
+from rayft.actors.tools.transfer.mapping.evidence import Evidence, TargetVerdict, judge_foreign_key
 from rayft.actors.tools.transfer.mapping.model import Reference
 from rayft.actors.tools.transfer.mapping.options import (
     NODES,
@@ -142,6 +142,26 @@ class Documents:
                 found = [t for t in found if {*t.columns}.isdisjoint(pool.columns)] + [pool]
         return found
 
+    def parent(self, draft: MappingDraft) -> tuple[TargetVerdict, str]:
+        """The nodes that nested objects were in, and the type of the relationship to them."""
+        table = draft.profile.table
+        assert isinstance(table, JsonTable) and table.nesting
+        column, name, key = table.nesting
+        evidence = self._evidence(draft, column)
+        owners = [
+            target
+            for target in self._targets
+            for profile, stored in target.columns
+            if (profile.table.family, profile.table.paths, stored) == (name, table.paths, key)
+            if evidence.share(target) > 0
+        ]
+        target = owners[0] if len(owners) == 1 else self.pool(key) if owners else None
+        kind = names.reference_type("", ("parent",) if name == table.family else names.words(name))
+        if target and evidence.share(target) == 1:
+            return TargetVerdict(target), kind
+        doubt = "some of its objects were in rows that are no nodes"
+        return TargetVerdict(None, (target,) if target else (), doubt), kind
+
     def _end(self, draft: MappingDraft, column: str) -> _End | None:
         """Find the nodes of other tables that a column of text names."""
         evidence = self._evidence(draft, draft.profile.members.get(column, column))
@@ -246,6 +266,11 @@ class Documents:
         is_stated = options.kind_of(draft.profile.table) or self._is_flagged(draft, options.start)
         return [] if is_stated else self.relationship_flags(draft)
 
+    def _awaits_split(self, draft: MappingDraft) -> bool:
+        """Whether a split may still replace the labels that a flag for this table would name."""
+        paths = draft.profile.table.paths
+        return any(self.split_flags(d) for d in self._drafts if d.profile.table.paths == paths)
+
     def doubts(
         self, draft: MappingDraft, keys: Callable[[], Sequence[Target]]
     ) -> Iterator[tuple[str, dict[str, Flags]]]:
@@ -257,6 +282,8 @@ class Documents:
         if flags := self.split_flags(draft):
             choices = {"make a table of each type": flags, "keep one label": as_nodes}
             yield "its objects are of several types.", choices
+        elif self._awaits_split(draft):
+            return
         elif flags := self._unstated_ends(draft):
             start, end = (text.removeprefix(f"{name}.").partition("=")[0] for _, text in flags[:2])
             creating = ", and create the missing nodes" * (("create-nodes", "") in flags)

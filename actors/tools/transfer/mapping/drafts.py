@@ -14,6 +14,7 @@ from rayft.actors.tools.transfer.mapping.options import RELATIONSHIPS, NamedTabl
 from rayft.actors.tools.transfer.mapping.profiles import TableProfile
 from rayft.actors.tools.transfer.sources.catalog import Precedent
 from rayft.actors.tools.transfer.tables.csv_columns import NATIVE
+from rayft.actors.tools.transfer.tables.json_tables import JsonTable
 
 __all__ = ["KEY_NAMES", "MappingDraft"]
 
@@ -64,6 +65,12 @@ class MappingDraft:
         return [name for name, column in columns.items() if not column.role and name not in numbers]
 
     @property
+    def parent_column(self) -> str:
+        """The column by which nested objects name the row that they were in, or ""."""
+        table = self.profile.table
+        return table.nesting.column if isinstance(table, JsonTable) and table.nesting else ""
+
+    @property
     def unused_row_numbers(self) -> list[str]:
         """The columns that are not imported, because they only hold row numbers."""
         profile = self.profile
@@ -106,7 +113,7 @@ class MappingDraft:
                 rank = 1
             else:
                 rank = 3 if place == 0 and not other and not names.is_role(name) else None
-            if rank is not None:
+            if rank is not None and name != self.parent_column:
                 ranked.append((rank, place, name))
         return [name for _, _, name in sorted(ranked)]
 

@@ -150,6 +150,8 @@ class Evidence:
             return False
         if self.rank(target) < 0.75 and not (target.is_key or (self._is_role and self.is_text)):
             return False
+        if self._is_unique_by_chance(target):
+            return False
         # A code may repeat its own row's id. So may a parent, but only in the root.
         own = [name for profile, name in target.columns if profile is self.profile]
         echo = self.profile.equal_share(self.column, own[0]) if own and not self.has_members else 0
@@ -158,9 +160,17 @@ class Evidence:
         is_expected = self.rank(target) >= 0.5 or names.is_pointer(self.name)
         return self.share(target) >= (_FIT_MIN if is_expected else _UNNAMED_FIT_MIN)
 
+    def _is_unique_by_chance(self, target: Target) -> bool:
+        """Whether no name speaks for the key of a single row, in which every column is unique."""
+        is_named = self._is_role or self._table_naming(target) or names.is_id_like(target.property)
+        is_alike = names.words(self.name) == names.words(target.property)
+        return target.row_count() == 1 and is_alike and not is_named
+
     def is_namesake(self, target: Target) -> bool:
         """Whether the column repeats the values of a unique one that has its name."""
         if self.is_own(target) or names.words(self.name) != names.words(target.property):
+            return False
+        if self._is_unique_by_chance(target):
             return False
         is_telling = names.stem(self.name) not in _GENERIC and self.profile.has_repeats(self.column)
         return is_telling and self.share(target) >= _UNNAMED_FIT_MIN
@@ -199,7 +209,7 @@ class Evidence:
             weight = 0
         is_filled = self._is_upward and self.is_own(target)
         is_filled |= self._is_role and names.fills_role(self.name, target.subject)
-        if is_filled and not names.measures(self.name):
+        if is_filled and not self._describes_role():
             weight = max(weight, _ROLE)
         if names.names_place(self.name, target.subject):
             weight = max(weight, _PLACE if self.is_text else 0)
@@ -214,6 +224,12 @@ class Evidence:
             return _NAMES_OTHER_KIND
         return _POINTER if names.is_pointer(self.name) else 0
 
+    def _describes_role(self) -> bool:
+        """Whether the column says something about a role, as ``owner_height`` does."""
+        if self._has_id_word or self.is_text:
+            return names.measures(self.name)
+        return {*self._samples} == {"0", "1"} or not names.ends_in_role(self.name)
+
     def _names_other_table(self, target: Target) -> bool:
         others = (draft.subject for draft in self._others if draft.subject != target.subject)
         return any(names.likeness(self.name, subject) == 3 for subject in others)
@@ -223,7 +239,10 @@ class Evidence:
         stem = names.stem(self.name)
         subject = target.subject
         if len(subject) == 1 or not {*stem} <= {*subject}:
-            return _ABBREVIATES
+            # A name that is nearly as long is another word, such as county beside country.
+            is_short = 4 * len("".join(stem[-1:])) <= 3 * len("".join(subject))
+            is_bare_own = self.is_own(target) and len(stem) == 1
+            return _ABBREVIATES if is_short and not is_bare_own else (0, 0)
         if stem[-1:] != subject[-1:]:  # ``order_id`` is not the id of an order item
             return 0, 0
         return _ENDS_IN_KEY if {*subject[:-1]} & {*self._subject} else _NAMES_PART
@@ -294,8 +313,18 @@ class Evidence:
         own, theirs = self._other_columns(target)
         shared = len(own & theirs)
         if shared < 2:
-            return bool(own) and own == theirs
+            return bool(own) and (own == theirs or (own <= theirs and self._repeats_rows(target)))
         return own <= theirs or shared >= 0.6 * len(own | theirs)
+
+    def _repeats_rows(self, target: Target) -> bool:
+        """Whether the joined rows have the same value in a further column of the same name."""
+        return any(
+            self.profile.joined_equal_share((self.column, name), table, (key, name)) >= 0.95
+            for table, key in target.columns[:1]
+            for name in self._draft.id_columns
+            if name not in (self.column, key) and name in table.columns
+            if not (names.is_pointer(name) or self.profile.has_repeats(name))
+        )
 
     def _agreement(self, target: Target) -> int:
         """1 if the joined rows agree in a reference that both have, -1 if in none, and else 0."""

@@ -19,6 +19,7 @@ __all__ = [
     "contradicts",
     "dates_an_event",
     "edge_columns",
+    "ends_in_role",
     "fills_role",
     "is_amount",
     "is_id_like",
@@ -246,6 +247,14 @@ def contradicts(column: str, subject: Words, key: str) -> bool:
 def is_role(column: str) -> bool:
     """Whether a column's name is a person's role, such as manager or author."""
     return bool(_ROLES & set(stem(column))) or stem(column)[-1:] == ("by",)
+
+
+def ends_in_role(column: str) -> bool:
+    """Whether the last word, which says what a column holds, is a role or the kind of a parent."""
+    parts = stem(column)
+    if not {"parent", "reply"}.isdisjoint(parts):
+        return not measures(column)
+    return not (_ROLES | _RELATIVES | _PEOPLE).isdisjoint(parts[-1:])
 
 
 def fills_role(column: str, subject: Words) -> bool:

@@ -541,14 +541,46 @@ class _Proposer:
             is_settled = column in declared or flagged.get(column, "none") != "none"
             if is_settled or column in draft.references or (is_key and not names.stem(column)):
                 continue
+            if column == draft.parent_column:
+                if column not in flagged:
+                    self._link_to_parent(draft)
+                continue
             evidence = self._evidence(draft, column)
             verdict = judge_foreign_key(evidence, self._allowed_targets(draft, evidence, is_key))
+            if self._refreshes and not verdict.target:
+                verdict = self._as_in_graph(draft, column, verdict)
             draft.has_own_id |= any(evidence.is_own_id(one) for one in verdict.candidates)
             if column not in flagged:
                 self._follow_verdict(draft, column, verdict, is_key)
         order = {name: place for place, name in enumerate(table.header)}
         places = sorted(draft.references, key=lambda name: order.get(name, len(order)))
         draft.references = {name: draft.references[name] for name in places}
+
+    def _link_to_parent(self, draft: MappingDraft) -> None:
+        column = draft.parent_column
+        verdict, kind = self._documents.parent(draft)
+        if verdict.target:
+            draft.references[column] = verdict.target.reference(column, kind)
+        elif verdict.candidates:
+            self._follow_verdict(draft, column, verdict, is_key=True)
+
+    def _as_in_graph(
+        self, draft: MappingDraft, column: str, verdict: TargetVerdict
+    ) -> TargetVerdict:
+        """Settle a doubt as an earlier import has, so that its relationships stay up to date."""
+        as_end = names.type_of_table(draft.profile.table.name, draft.subject)
+        is_label = draft.labels[0] in self._graph.properties
+        linked = [
+            target
+            for target in verdict.candidates
+            if self._graph.has_link(
+                draft.labels[0] if is_label else "",
+                names.reference_type(column, target.subject) if is_label else as_end,
+                target.label,
+            )
+            if is_label or names.likeness(column, target.subject)
+        ]
+        return TargetVerdict(linked[0]) if len(linked) == 1 else verdict
 
     def _find_composite_references(self) -> None:
         """Infer composite foreign keys for tables that have no declared foreign keys."""

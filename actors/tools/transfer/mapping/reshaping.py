@@ -14,7 +14,8 @@ from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.entity_batches import id_text
 from rayft.actors.tools.transfer.mapping import names
 from rayft.actors.tools.transfer.mapping.options import MappingOptions, NamedTable, column_among
-from rayft.actors.tools.transfer.tables.json_tables import JsonTable, flat, is_rows
+from rayft.actors.tools.transfer.tables.json_tables import JsonTable, Nesting, flat, is_rows
+from rayft.actors.tools.transfer.tables.table import Table
 
 __all__ = ["TYPES_MAX", "flag_value", "reshaped"]
 
@@ -36,7 +37,10 @@ def reshaped(
     unused = []
     # A list within a list can only be named when the outer one is a table.
     waiting = list(dict.fromkeys(options.unnest))
-    while text := next((t for t in waiting if any(_list_in(one, t) for one in found)), ""):
+    while ready := [t for t in waiting if any(_list_in(one, t) for one in found)]:
+        # A tree comes first, so that the other flags apply to all its levels.
+        trees = (t for t in ready for one in found if _is_tree(one.table, _list_in(one, t)))
+        text = next(trees, ready[0])
         waiting.remove(text)
         found = [new for one in found for new in _unnested(one, text, found)]
     unused += [("unnest", text) for text in waiting]
@@ -74,8 +78,13 @@ def _unnested(named: NamedTable, text: str, tables: Sequence[NamedTable]) -> Ite
         rest.beside = {path: rows for path, rows in parent.beside.items() if path != column}
         yield from (replace(named, table=rest), NamedTable(child))
         return
+    if tree := _flattened_tree(parent, column):
+        yield replace(named, table=tree)
+        return
     key = _parent_key(parent) if parent.row_count > 1 else ""
     child = parent.derived(name, flag_value(parent, column), partial(_members, parent, column, key))
+    if key:
+        child.nesting = Nesting(f"{parent.name}_{key}", parent.name, key)
     if parent.row_count > 1 and not key:
         child.notes.append(f"its rows do not name those of {parent.name}, which have no id")
     if any(row for _, row in _without(parent, column)):
@@ -85,6 +94,49 @@ def _unnested(named: NamedTable, text: str, tables: Sequence[NamedTable]) -> Ite
     else:
         child.beside = parent.beside
     yield NamedTable(child)
+
+
+def _is_tree(table: Table, column: str) -> bool:
+    """Whether a column's lists hold objects of the table's own kind."""
+    if not isinstance(table, JsonTable) or table.nesting or column not in table.object_lists:
+        return False
+    members = (row for _, row in _members(table, column, "") if isinstance(row, dict))
+    is_named_alike = names.words(column) == names.words(table.name)
+    return is_named_alike or any(is_rows(flat(row).get(column)) for row in members)
+
+
+def _flattened_tree(table: JsonTable, column: str) -> JsonTable | None:
+    """One table for all levels of a tree, if its objects have ids."""
+    if not _is_tree(table, column):
+        return None
+    unlinked = table.derived(table.name, "", partial(_descendants, table, column, None))
+    if not (key := _parent_key(unlinked)):
+        return None
+    link = f"parent_{key}"
+    while link in unlinked.header:
+        link = f"{table.name}_{link}"
+    nesting = Nesting(link, table.name, key)
+    tree = table.derived(table.name, "", partial(_descendants, table, column, nesting))
+    tree.is_derived = True
+    tree.primary_key = (key,)
+    tree.nesting = nesting
+    return tree
+
+
+def _descendants(table: JsonTable, column: str, nesting: Nesting | None) -> _Rows:
+    """Yield each row, and then the objects below it at any depth, which name their parents."""
+    for number, top in table.rows():
+        waiting: list[tuple[Any, dict[str, Any]]] = [(top, {})]
+        while waiting:
+            row, link = waiting.pop()
+            if not isinstance(row, dict):
+                yield number, row
+                continue
+            yield number, {**_without_list(row, column), **link}
+            cells = flat(row)
+            if is_rows(cells.get(column)):
+                link = {nesting.column: cells[nesting.key]} if nesting else {}
+                waiting += [(member, link) for member in reversed(cells[column])]
 
 
 def _parent_key(table: JsonTable) -> str:
@@ -156,6 +208,8 @@ def _split(named: NamedTable, text: str, tables: Sequence[NamedTable]) -> Iterat
         table.part = whole.part
         table.family = whole.family
         table.split_by = column
+        if whole.nesting and whole.nesting.column in table.header:
+            table.nesting = whole.nesting
         table.primary_key = tuple(name for name in whole.primary_key if name in table.header)
         table.beside = whole.beside if place == 0 else {}
         table.notes = [*whole.notes] if place == 0 else []

@@ -111,6 +111,14 @@ class GraphKeys:
         query = f"MATCH (n:{quoted_name(label)}) RETURN count(n)"
         return int(self._database.run(query, {})[0][0]) if self._database else 0
 
+    def has_link(self, start: str, kind: str, end: str) -> bool:
+        """Whether a type leads from one label to another. Without ``start``, in any direction."""
+        if self._database is None or end not in self.properties:
+            return False
+        step = f"-[:{quoted_name(kind)}]-"
+        step = f"(:{quoted_name(start)}){step}>" if start else f"(){step}"
+        return bool(self._database.run(f"MATCH {step}(:{quoted_name(end)}) RETURN 1 LIMIT 1", {}))
+
     def has_repeats(self, label: str, name: str) -> bool:
         """Whether two nodes of a label have the same value of a property."""
         value = f"n.{quoted_name(name)}"

@@ -13,7 +13,7 @@ from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.entity_batches import id_text
@@ -21,7 +21,7 @@ from rayft.actors.tools.transfer.tables.csv_blocks import TableBlock
 from rayft.actors.tools.transfer.tables.table import ForeignKey, Table, blocks_of, table_name
 from rayft.actors.tools.transfer.text_files import TextFile
 
-__all__ = ["JsonTable", "first_object", "flat", "is_rows", "json_tables"]
+__all__ = ["JsonTable", "Nesting", "first_object", "flat", "is_rows", "json_tables"]
 
 # The limit on distinct keys. With more, the keys are probably data, such as ids, and not column
 # names.
@@ -42,10 +42,19 @@ _WRAPPERS: Final[dict[str, Callable[[str], Any]]] = {
 Rows = Callable[[], Iterable[tuple[int, Any]]]
 
 
+class Nesting(NamedTuple):
+    """How the rows that ``--unnest`` has made name the row that they were in."""
+
+    column: str
+    table: str
+    key: str
+
+
 class JsonTable(Table):
     """A table of JSON objects, each numbered by its line or its place in a list."""
 
     is_derived = False  # whether ``--unnest`` or ``--split`` has made it
+    nesting: Nesting | None = None
     split_by = ""  # the column by whose value ``--split`` has chosen its rows
 
     def __init__(self, name: str, origin: str, path: Path, rows: Rows, nested: bool) -> None:
@@ -89,6 +98,7 @@ class JsonTable(Table):
             table.primary_key = self.primary_key
             table.is_numbered = self.is_numbered
             table.ends = self.ends
+            table.nesting = self.nesting
         return table
 
     def blocks(self) -> Iterator[TableBlock]:

@@ -87,7 +87,28 @@ ORDERS = {
         )
     }
 }
+SUMS = {"hashes": [{"alg": "MD5", "name": "sum"}]}
+FIR = {"bom-ref": "pkg:fir", "name": "fir", **SUMS}
+ELM = {"bom-ref": "pkg:elm", "name": "elm", "components": [FIR]}
+NESTED_BILL = {
+    "components": [
+        {"bom-ref": "pkg:ash", "name": "ash", **SUMS, "components": [ELM]},
+        {"bom-ref": "pkg:oak", "name": "oak"},
+    ],
+    "dependencies": rows("ref dependsOn", ["pkg:oak", ["pkg:fir"]], ["pkg:elm", ["pkg:oak"]]),
+}
 DOCUMENTS = {
+    "components within components": (
+        NESTED_BILL,
+        [
+            *("elm DEPENDS_ON oak", "elm HAS_PARENT ash", "fir HAS_PARENT elm"),
+            *("oak DEPENDS_ON fir", "sum HAS_COMPONENT ash", "sum HAS_COMPONENT fir"),
+        ],
+    ),
+    "rows within those of a file with a short name": (
+        ORDERS["data"]["orders"],
+        ["jam HAS_D May", "tea HAS_D May"],
+    ),
     "adjacency list": (
         BILL,
         ["? DEPENDS_ON fir", "elm DEPENDS_ON ash", "fir DEPENDS_ON ash", "fir DEPENDS_ON elm"],
@@ -217,3 +238,19 @@ def test_wrong_flags_are_refused(command: Command, flag: str, said: str) -> None
     command.write({"d.json": json.dumps(FILMS)})
     command(f"d.json {flag}", status=1)
     assert said in command.said and not command.nodes()
+
+
+def test_no_flag_names_a_label_that_a_split_may_replace(command: Command) -> None:
+    nodes = rows("id type name born", ["x:a", "pub", "Inn"], ["x:b", "guest", "Ada", 1990])
+    near = rows("ref others", ["x:a", ["x:b"]], ["x:b", ["x:a"]])
+    command.write({"d.json": json.dumps({"near": near, "nodes": nodes})})
+    command(f"d.json {advised_flags(command)}")
+    assert set(command.shape()) == {"Pub HAS_OTHER Guest", "Guest HAS_OTHER Pub"}
+
+
+def test_a_column_of_a_single_row_is_no_key_for_its_namesakes(command: Command) -> None:
+    tools = rows("scope name", ["library", "saw"])
+    parts = rows("id scope", [1, "library"], [2, "library"])
+    command.write({"d.json": json.dumps({"tools": tools, "parts": parts})})
+    command("d.json")
+    assert not command.relationships() and "To link" not in command.said

@@ -84,6 +84,11 @@ def test_the_answer_no_keeps_the_rows_as_nodes(command: Command) -> None:
     ("other", "keys", "column", "cells", "is_linked"),
     [
         ("people", range(1, 13), "lead_time", [3, 12, 7], False),
+        ("people", range(1, 13), "owner_height", [3, 12, 7], False),
+        ("people", range(1, 13), "friend_cnt", [3, 12, 7], False),
+        ("people", range(2), "is_manager", [0, 1], False),
+        ("people", range(1, 13), "second_author", [3, 12, 7], True),
+        ("countries", range(1, 13), "county_id", [3, 12, 7], False),
         ("people", range(1, 13), "created_by", [1, 2], True),
         ("people", range(1, 13), "thing_id", [3, 12, 7], False),
         ("ratings", range(1, 40), "rating", [1, 5, 3], False),
@@ -137,6 +142,26 @@ def test_a_terminal_is_asked(
     monkeypatch.setattr("sys.stdin", io.StringIO("1\ny\n"))
     tables = {"sales": table(30, sale_id=int), "online_sales": table(9, sale_id=int, url=["a"])}
     assert len(links(command, tables, flags)) == count
+
+
+def test_a_copy_of_some_columns_is_not_linked(command: Command) -> None:
+    columns = {"shop_id": lambda n: 7919 * n * n, "name": "Shop {}x".format}
+    tables = {"shops": table(9, **columns, size=[2]), "shops_kept": table(6, **columns)}
+    assert not links(command, tables)
+
+
+@pytest.mark.parametrize("has_ends", [False, True], ids=["nodes", "relationships"])
+def test_a_refresh_keeps_a_doubtful_link_of_the_graph_up_to_date(
+    command: Command, has_ends: bool
+) -> None:
+    more = {"person_id": [3, 12]} if has_ends else {"url": ["a"]}
+    tables = {"sales": table(30, sale_id=int), "people": PEOPLE}
+    tables["web_sales"] = table(9, sale_id=int, **more)
+    (link,) = links(command, tables, "--reference web_sales.sale_id=Sale")
+    if not has_ends:
+        command.graph.run("CREATE CONSTRAINT FOR (n:WebSale) REQUIRE n.sale_id IS UNIQUE", {})
+    links(command, {"web_sales": table(10, sale_id=int, **more)}, "--refresh")
+    assert command.shape() == {link: 10} and "not linked" not in command.said
 
 
 def test_the_rates_in_drawn_schemas() -> None:
