@@ -111,11 +111,11 @@ def counts_from_start(values: IntArray, target: Target) -> bool:
     return bool(np.isin(first, values).mean() >= _DENSITY_MIN)
 
 
-def spread(values: IntArray, row_count: int, target: Target) -> float:
+def spread(values: IntArray, row_count: int, target: Target, *, is_named: bool) -> float:
     """The evidence from how far the values of ``row_count`` rows reach into a counter.
 
     References tend to reach its end. Unrelated numbers, such as ratings, end anywhere, and most
-    often early.
+    often early. An early end is excused only if the column ``is_named`` after the target in full.
     """
     count, reach = _reach(values, target)
     if not count or count < 0.95 * len(values) - 1:
@@ -126,5 +126,5 @@ def spread(values: IntArray, row_count: int, target: Target) -> float:
     if_unrelated = 1 / (reach * (math.log(size) + 1))
     bits = math.log2(max(if_reference / if_unrelated, 2**_SPREAD_MIN))
     # References may favour the oldest rows, and a few rows say little.
-    least = math.log2(reach / size) if row_count >= 2 * count else 0
+    least = math.log2(reach / size) if row_count >= 2 * count or not is_named else 0
     return min(max(bits, least), _SPREAD_MAX)

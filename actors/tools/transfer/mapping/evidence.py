@@ -198,7 +198,9 @@ class Evidence:
         """The evidence from how far the values reach into a target that is a counter."""
         if self._fits_anyway(target):
             return 0
-        return chance.spread(self.values, self.profile.filled_count(self.column), target)
+        is_named = self.naming(target) != 1 or self._is_role
+        count = self.profile.filled_count(self.column)
+        return chance.spread(self.values, count, target, is_named=is_named)
 
     def _name_weight(self, target: Target) -> float:
         form = 0 if self._has_id_word else 1
@@ -258,8 +260,11 @@ class Evidence:
         if draft.key == (self.column,) or self._names_own_table:
             return True
         is_first = not draft.key and draft.plain_columns[:1] == [self.column]
-        # In a few rows, a foreign key is often unique by chance.
-        return is_first and self._has_id_word and not self._is_role and len(self.values) > 3
+        if not is_first or not self._has_id_word or self._is_role:
+            return False
+        # In a few rows, a foreign key is often unique by chance, so the columns must be alike, too.
+        own, theirs = self._other_columns(target)
+        return len(self.values) > 3 or (len(own & theirs) > 1 and self._has_same_columns(target))
 
     @property
     def _names_own_table(self) -> bool:

@@ -547,7 +547,7 @@ class _Proposer:
                 continue
             evidence = self._evidence(draft, column)
             verdict = judge_foreign_key(evidence, self._allowed_targets(draft, evidence, is_key))
-            if self._refreshes and not verdict.target:
+            if self._refreshes and not (verdict.target or draft.precedent or column in flagged):
                 verdict = self._as_in_graph(draft, column, verdict)
             draft.has_own_id |= any(evidence.is_own_id(one) for one in verdict.candidates)
             if column not in flagged:

@@ -88,6 +88,7 @@ def test_the_answer_no_keeps_the_rows_as_nodes(command: Command) -> None:
         ("people", range(1, 13), "friend_cnt", [3, 12, 7], False),
         ("people", range(2), "is_manager", [0, 1], False),
         ("people", range(1, 13), "second_author", [3, 12, 7], True),
+        ("partners", range(1, 90), "part_id", range(1, 25), False),
         ("countries", range(1, 13), "county_id", [3, 12, 7], False),
         ("people", range(1, 13), "created_by", [1, 2], True),
         ("people", range(1, 13), "thing_id", [3, 12, 7], False),
@@ -142,6 +143,11 @@ def test_a_terminal_is_asked(
     monkeypatch.setattr("sys.stdin", io.StringIO("1\ny\n"))
     tables = {"sales": table(30, sale_id=int), "online_sales": table(9, sale_id=int, url=["a"])}
     assert len(links(command, tables, flags)) == count
+
+
+def test_three_rows_with_the_columns_of_another_table_have_their_own_ids(command: Command) -> None:
+    drafts = table(3, sale_id=int, amount=int, day=["Tu"])
+    assert not links(command, {"sales": SALES, "sale_drafts": drafts})
 
 
 def test_a_copy_of_some_columns_is_not_linked(command: Command) -> None:
