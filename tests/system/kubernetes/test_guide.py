@@ -214,15 +214,17 @@ def meet_the_memory_limit(writer: Writer) -> None:
             return False
         return True
 
-    def embed_twice() -> None:
-        embed = "CALL gds.fastRP.stats('points', {embeddingDimension: 512})"
+    def embed_twice(dimension: int) -> list[bool]:
+        embed = f"CALL gds.fastRP.stats('points', {{embeddingDimension: {dimension}}})"
         with ThreadPoolExecutor() as threads:
-            print("two algorithms have run:", list(threads.map(fits, [embed, embed])))
+            return list(threads.map(fits, [embed, embed]))
 
-    embed_twice()
+    outcomes = [embed_twice(dimension) for dimension in (16, 64, 128, 512)]
+    print("pairs of growing algorithms that have run:", outcomes)
+    assert any(outcomes[0])
     fill = "UNWIND range(1, 400) AS i CREATE (:Ballast {text: replace($s, '.', toString(rand()))})"
     assert not all(fits(fill.replace("$s", f"'{'.' * 5000}'")) for _ in range(100))
-    embed_twice()
+    embed_twice(64)
     writer.query("DROP DATABASE ballast", "system")
 
 
