@@ -70,6 +70,7 @@ USES = {
     "times in logs": [
         "base/logs.py",
         "cli/follow_command.py",
+        "launch/log_relay.py",
         "database/execution/running_transactions.py",
         "database/gateway/commands/cluster_events.py",
         "database/gateway/commands/progress.py",

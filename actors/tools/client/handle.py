@@ -977,9 +977,9 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
             lambda: work(timeout=timeout, freeze=freeze, expires_in=expires_in)
         )
 
-    async def aserve(self, port: int = 0) -> str:
+    async def aserve(self, port: int = 0, *, password: str | None = None) -> str:
         """Open a port as ``serve`` does, without blocking the event loop."""
-        return await self._aside.aside(lambda: self.serve(port))
+        return await self._aside.aside(lambda: self.serve(port, password=password))
 
     async def aclose(self) -> None:
         """Close the handle as ``close`` does, without blocking the event loop."""
