@@ -30,6 +30,7 @@ import weakref
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial
+from math import inf
 from pathlib import Path
 
 from rayft.actors.platform.prctl import refuse_huge_pages
@@ -39,6 +40,7 @@ __all__ = [
     "ProcessMemory",
     "RealMemory",
     "cgroup_folders",
+    "container_spare_bytes",
     "is_scarce",
     "machine_bytes",
 ]
@@ -51,6 +53,10 @@ _AMPLE_BYTES = 2 * 2**30
 # The files that hold memory limits, by cgroup version. Above memory.high, Linux slows a process
 # almost to a halt.
 _CGROUP_FILES = {1: ("memory.limit_in_bytes",), 2: ("memory.max", "memory.high")}
+# The fields of memory.stat that count what the system cannot reclaim, by cgroup version.
+_CGROUP_USES = {1: ("total_rss", "total_shmem"), 2: ("anon", "shmem")}
+# The rest of a container's memory is left to the kernel, and to the pages of the programs' files.
+_CONTAINER_PART = 0.9
 
 
 class ProcessMemory:
@@ -167,14 +173,31 @@ def is_scarce(limit_bytes: int, servers: int, root: Path = Path("/")) -> bool:
 
 def machine_bytes(root: Path = Path("/")) -> int:
     """The host's memory, or the lowest limit of a cgroup that this process is in."""
-    return min([os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES"), *_cgroup_limits(root)])
+    return min([_host_bytes(), *(limit for limit, _, _ in _cgroup_limits(root))])
 
 
-def _cgroup_limits(root: Path) -> Iterator[int]:
+def container_spare_bytes(root: Path = Path("/")) -> float:
+    """The memory that the processes of this container can still take; ``inf`` without a limit."""
+    spare = inf
+    for limit, version, folder in _cgroup_limits(root):
+        if limit < _host_bytes():
+            with suppress(OSError, ValueError):
+                fields = dict(map(str.split, (folder / "memory.stat").read_text().splitlines()))
+                used = sum(int(fields.get(name, 0)) for name in _CGROUP_USES[version])
+                spare = min(spare, _CONTAINER_PART * limit - used)
+    return spare
+
+
+def _host_bytes() -> int:
+    return os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
+
+
+def _cgroup_limits(root: Path) -> Iterator[tuple[int, int, Path]]:
+    """Yield each limit on this process's memory, with the version and the folder of its cgroup."""
     for version, folder in cgroup_folders("memory", root):
         for name in _CGROUP_FILES[version]:
             with suppress(OSError, ValueError):  # "max" is no limit
-                yield int((folder / name).read_text())
+                yield int((folder / name).read_text()), version, folder
 
 
 def cgroup_folders(controller: str, root: Path) -> Iterator[tuple[int, Path]]:

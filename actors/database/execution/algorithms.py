@@ -9,7 +9,8 @@ them in place, and its result comes back in the same way.
     query thread    put the job, start the task, wait; look at deadline and cancellation meanwhile
     task             run the job in a thread of lower priority than the servers have
 
-The server cannot measure the task's memory, so it reserves an estimate under its own limit.
+A task is outside the server's memory limit. But a container that runs out of memory is killed with
+its server, so there large tasks run one at a time, and only if their estimate fits.
 
 The task writes its progress into a temporary file of eight bytes, which the query thread reads.
 
@@ -20,10 +21,12 @@ for it.
 
 from __future__ import annotations
 
+import fcntl
 import os
 import struct
 import tempfile
 import threading
+import time
 from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import contextmanager, suppress
@@ -35,7 +38,9 @@ from ray.exceptions import RayError
 from rayft.actors.base import limits
 from rayft.actors.base.logs import log
 from rayft.actors.database.execution.engine_factory import NewEngine
+from rayft.actors.database.execution.failures import no_room
 from rayft.actors.platform.placement import on_node
+from rayft.actors.platform.process_memory import container_spare_bytes
 from rayft.graph.algorithms.catalogue import Job, run_here
 from rayft.graph.algorithms.procedures import algorithm_procedures
 from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
@@ -52,6 +57,8 @@ POLL_SECONDS = 0.05
 NICENESS = 10
 # The memory of a task's process before it works.
 PROCESS_BYTES = 64 * 2**20
+# A task is large if it needs more than this part of the memory that its container has left.
+LARGE_PART = 0.25
 _PROGRESS = struct.Struct("d")
 
 
@@ -70,7 +77,7 @@ class TaskRunner:
 
         Raises:
             GraphError: what the algorithm raises; LimitError also if too many run already, or
-                the task's process ended; the memory pool's error if there is no room for it.
+                the task's process ended; a transient error if the container has no room for it.
         """
         if job.work <= self._work_here:
             return run_here(job, budget)
@@ -80,7 +87,7 @@ class TaskRunner:
                 "is the limit. Try again when one has ended."
             )
         try:
-            with budget.reserving(_task_bytes(job, budget)), _progress_file() as path:
+            with _room_for(job, budget), _progress_file() as path:
                 return self._run_away(job, budget, path)
         finally:
             self._free.release()
@@ -115,8 +122,48 @@ class TaskRunner:
         return dict(columns)
 
 
+@contextmanager
+def _room_for(job: Job, budget: Budget) -> Iterator[None]:
+    """Let a large task wait for the container's other large tasks, and see whether it fits."""
+    needed = _task_bytes(job, budget)
+    if needed <= LARGE_PART * container_spare_bytes():
+        yield
+        return
+    with _large_task_lock(budget):
+        if needed > (spare := container_spare_bytes()):
+            raise no_room(
+                ErrorText(
+                    f"The algorithm {job.algorithm} needs about {needed >> 20} MiB of memory, but "
+                    f"the server's container has {max(int(spare), 0) >> 20} MiB left.",
+                    "Give the container more memory, or run the algorithm on a smaller graph.",
+                )
+            )
+        yield
+
+
+@contextmanager
+def _large_task_lock(budget: Budget) -> Iterator[None]:
+    """Lock the directory for temporary files, which a server shares with its readers."""
+    descriptor = os.open(tempfile.gettempdir(), os.O_RDONLY)
+    try:
+        while not _try_lock(descriptor):
+            budget.check()
+            time.sleep(POLL_SECONDS)
+        yield
+    finally:
+        os.close(descriptor)
+
+
+def _try_lock(descriptor: int) -> bool:
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except OSError as error:
+        return not isinstance(error, BlockingIOError)  # some file systems have no locks
+    return True
+
+
 def _task_bytes(job: Job, budget: Budget) -> int:
-    """The memory that the server must leave to a task: its process, its input and its work."""
+    """Estimate the memory of a task: its process, its input and its work."""
     input_bytes = 16 * len(job.graph.sources)
     return PROCESS_BYTES + input_bytes + min(int(job.memory_bytes), max(budget.left_bytes, 0))
 
