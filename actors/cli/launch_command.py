@@ -231,12 +231,15 @@ def launch(
     for server_id in plan.removed:
         report(f"server {server_id} was removed from the cluster, so it is not started")
     first = plan.servers[0]
-    if plan.listing and not is_member(first.directory, first.member.server_id):
-        from rayft.actors.launch.empty_host import wait_for_id
+    if plan.listing:
+        from rayft.actors.launch.empty_host import has_successor, wait_for_id
 
-        if not (server_id := wait_for_id(plan, shutdown.stopped, report)):
-            _give_up_start()
-        plan = plan_with_id(server_id)
+        if not is_member(first.directory, first.member.server_id):
+            if not (server_id := wait_for_id(plan, shutdown.stopped, report)):
+                _give_up_start()
+            plan = plan_with_id(server_id)
+        elif has_successor(plan):
+            _refuse_directory(DirectoryRefused(_replaced_text(plan)))
     report("starting " + _how_many(plan) + " ...")
     # Discard Ray's output. It prints a paragraph for each process that dies, which the supervisor
     # reports in one line.

@@ -13,6 +13,7 @@ import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import Future, wait
 from dataclasses import dataclass, field
+from math import inf
 from typing import Any
 
 from rayft.actors.base.addresses import parse_address, write_host_port
@@ -25,9 +26,9 @@ from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.launch import ray_node
 from rayft.actors.launch.hint_files import remember_members
 from rayft.actors.launch.options import LaunchPlan
-from rayft.actors.launch.successor import EMPTY, own_ids
+from rayft.actors.launch.successor import WAITS, own_ids
 
-__all__ = ["Survey", "founding_obstacle", "wait_for_id"]
+__all__ = ["Survey", "founding_obstacle", "has_successor", "is_succeeded", "wait_for_id"]
 
 ROUND_SECONDS = 0.5
 ANSWER_SECONDS_MAX = 3.0
@@ -85,6 +86,31 @@ def _address(member: Member) -> str:
     return write_host_port(member.host, member.rpc_port)
 
 
+def is_succeeded(member: Member, status: Status) -> bool:
+    """Whether another server's status lacks ``member``, and has a later one at its address."""
+    places = {server_id: address for server_id, _, address in status["members"]}
+    there = [server_id for server_id, address in places.items() if address == _address(member)]
+    return member.server_id not in places and max(there, default=0) > member.server_id
+
+
+def has_successor(plan: LaunchPlan) -> bool:
+    """Whether a listed host says that this host's directory was replaced.
+
+    A host with data asks before its server starts. Two directories that return together, after
+    ``rayft recover``, would otherwise be a majority of their old cluster.
+    """
+    own = plan.servers[0].member
+    others = [one for one in plan.coordination.members if one != own]
+    calls = [actor.status.remote().future() for one in others for actor in _actors(plan, one)]
+    wait(calls, ANSWER_SECONDS_MAX)
+    return any(is_succeeded(own, status) for status in map(_result, calls) if status)
+
+
+def _actors(plan: LaunchPlan, member: Member) -> list[RemoteActor]:
+    ports = plan.peer_ports().candidates(member.rpc_port)
+    return [RemoteActor("tcp:" + write_host_port(member.host, port)) for port in ports]
+
+
 def wait_for_id(plan: LaunchPlan, stopped: threading.Event, report: Callable[[str], None]) -> int:
     """Wait until this host may start a server, and return its id; 0 if the command is stopped.
 
@@ -96,7 +122,7 @@ def wait_for_id(plan: LaunchPlan, stopped: threading.Event, report: Callable[[st
         return 0
     address = ray_node.address_of(server.member.host)
     check_certificate(address, server.member.host)
-    report(f"{EMPTY}, and asks the others whether the cluster is new")
+    report("this host has no data, and asks the others whether the cluster is new")
     try:
         vacancy = Vacancy(address, server.channel_port, _address(server.member))
     except OSError as error:
@@ -127,7 +153,10 @@ class _EmptyHost:
         self._others = [one for one in self._listed.members if one != self._entry]
 
     def wait(self) -> int:
-        earliest = time.monotonic() + CALLED_SECONDS * bool(self._others)
+        patience = CALLED_SECONDS * bool(self._others)
+        earliest = time.monotonic() + patience
+        # All hosts count from the start of the last one, so that they found the cluster together.
+        founding_at = inf
         said = ""
         while True:
             survey = self._survey(self._others)
@@ -138,11 +167,13 @@ class _EmptyHost:
             is_due = time.monotonic() >= earliest
             if is_due and not reason and self._listed.is_changed and not self._joins:
                 reason = "no listed host has data, and a new cluster needs the ids from 1 on"
-            if is_due and not reason:
+            if not reason:
+                founding_at = min(founding_at, time.monotonic() + patience)
+            if is_due and not reason and time.monotonic() >= founding_at:
                 self._report("no listed host has data: a new cluster begins")
                 return 0 if self._stopped.wait(LINGER_SECONDS) else self._entry.server_id
-            if is_due and reason != said:
-                self._report(f"warning: this empty host waits, because {reason}")
+            if is_due and reason and reason != said:
+                self._report(f"{WAITS}, because {reason}")
                 said = reason
             if self._stopped.wait(ROUND_SECONDS):
                 return 0
@@ -151,7 +182,7 @@ class _EmptyHost:
         calls = [
             (member, actor.vacant_address.remote().future(), actor.status.remote().future())
             for member in members
-            for actor in self._actors(member)
+            for actor in _actors(self._plan, member)
         ]
         wait([call for _, *pair in calls for call in pair], ANSWER_SECONDS_MAX)
         survey = Survey(is_called=time.monotonic() - self._vacancy.called_at < CALLED_SECONDS)
@@ -163,10 +194,6 @@ class _EmptyHost:
                 survey.statuses[member] = status
         survey.silent = [one for one in members if one not in {*survey.empty, *survey.statuses}]
         return survey
-
-    def _actors(self, member: Member) -> list[RemoteActor]:
-        ports = self._plan.peer_ports().candidates(member.rpc_port)
-        return [RemoteActor("tcp:" + write_host_port(member.host, port)) for port in ports]
 
     def _known_id(self, survey: Survey) -> int:
         """The id of a directory here that has just become a member, and has no data yet; or 0."""
@@ -193,7 +220,8 @@ class _EmptyHost:
         leader = Member(status["leader"], *parse_address(places[status["leader"]]))
         highest = max(one.server_id for one in self._listed.members)
         question = self._entry.server_id, own, len(self._listed.founders), highest
-        calls = [actor.offer_id.remote(*question).future() for actor in self._actors(leader)]
+        actors = _actors(self._plan, leader)
+        calls = [actor.offer_id.remote(*question).future() for actor in actors]
         wait(calls, ANSWER_SECONDS_MAX)
         offer: int | str = next(filter(None, map(_result, calls)), "")
         if not offer:

@@ -18,7 +18,7 @@ from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.launch.hint_files import known_members
 
 __all__ = [
-    "EMPTY",
+    "WAITS",
     "Listing",
     "current_id",
     "ids_of_directories",
@@ -27,7 +27,8 @@ __all__ = [
     "with_current_ids",
 ]
 
-EMPTY = "this host has no data"  # the command's line, for which ``rayft start`` waits
+# The beginning of an empty host's line, for which ``rayft start`` waits if it cannot get ready.
+WAITS = "warning: this empty host waits"
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,9 +54,16 @@ def ids_of_directories(root: Path) -> list[int]:
     ids = []
     for directory in root.glob("server_*"):
         number = directory.name.removeprefix("server_")
-        if number.isascii() and number.isdigit() and DataDirectory.holds_identity(directory):
+        if number.isascii() and number.isdigit() and _may_hold_identity(directory):
             ids.append(int(number))
     return ids
+
+
+def _may_hold_identity(directory: Path) -> bool:
+    try:
+        return DataDirectory.holds_identity(directory)
+    except OSError:  # a later check explains what is wrong with it
+        return True
 
 
 def own_ids(root: Path, listed: Coordination, entry: Member) -> list[int]:

@@ -45,7 +45,7 @@ from rayft.actors.launch.log_relay import as_text
 from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, check, parse
 from rayft.actors.launch.preflight import check_room
 from rayft.actors.launch.ray_token import put_token_back
-from rayft.actors.launch.successor import EMPTY
+from rayft.actors.launch.successor import WAITS
 from rayft.actors.platform.prctl import end_with_parent, set_name
 
 __all__ = ["DaemonFiles", "keep", "start", "stop"]
@@ -207,7 +207,7 @@ def start(arguments: Sequence[str]) -> int:
         (f"server {plan.servers[0].member.server_id}: Bolt on ",) if first else ("ready: ",)
     )
     if plan.listing is not None:  # an empty host waits for the others
-        there = (*there, EMPTY)
+        there = (*there, "ready: ", WAITS)
     return _wait_until_there(files, there, show=new)
 
 

@@ -107,7 +107,7 @@ def test_two_empty_hosts_wait_for_a_recovery(database):
     for host in rig.hosts[:3]:
         host.cut_power()
     for host in rig.hosts[:2]:
-        shutil.rmtree(data(host))
+        data(host).rename(data(host).with_name("old"))
         database.switch_on(host)
     for host in (1, 2):
         wait_for_output(database, host, f"no answer from {rig[3].address}")
@@ -125,6 +125,14 @@ def test_two_empty_hosts_wait_for_a_recovery(database):
     database.serve(rig[3])
     wait_for_members(database, 3, 4, 5)
     assert [count(database, host) for host in (1, 2, 3)] == [before] * 3
+
+    for host in rig.hosts[:2]:  # together, the old directories are a majority of the old cluster
+        swap_disk(host, "new", back="old")
+    for host in rig.hosts[:2]:
+        database.switch_on(host)
+    for host in (1, 2):
+        wait_for_output(database, host, "has its outdated data")
+        assert "Bolt on" not in database.commands[host].output
 
 
 def test_certificates_with_names_only():

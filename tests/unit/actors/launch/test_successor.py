@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import json
+from types import SimpleNamespace
 
 import pytest
 
 from rayft.actors.base.config import ConfigurationError, Member
 from rayft.actors.database.storage.data_directory import DataDirectory
-from rayft.actors.launch.empty_host import Survey, founding_obstacle
+from rayft.actors.launch import empty_host
+from rayft.actors.launch.empty_host import Survey, founding_obstacle, is_succeeded
 from rayft.actors.launch.hint_files import remember_members
 from rayft.actors.launch.options import plan_launch, read_options
 
@@ -95,3 +97,44 @@ def test_a_cluster_is_founded_only_if_all_hosts_are_empty(survey, reason):
     obstacle = founding_obstacle(survey)
     assert reason in obstacle
     assert bool(obstacle) == bool(reason)
+
+
+@pytest.mark.parametrize(
+    ("own_id", "ids_at_its_address", "expected"),
+    [(1, [4], True), (1, [1], False), (1, [1, 4], False), (4, [1], False), (1, [], False)],
+)
+def test_a_directory_is_outdated_if_only_a_later_id_has_its_address(
+    own_id, ids_at_its_address, expected
+):
+    members = [(9, "VOTER", "db-3:7001")]
+    members += [(one, "VOTER", "db-1:7001") for one in ids_at_its_address]
+    assert is_succeeded(Member(own_id, "db-1", 7001), {"members": members}) == expected
+
+
+@pytest.mark.parametrize("started_at", [0, 25, 30])
+def test_hosts_that_start_at_different_times_found_together(tmp_path, monkeypatch, started_at):
+    """The last host starts at second 30. A host that founded sooner would fall silent for it."""
+    clock = SimpleNamespace(now=started_at)
+
+    def wait(seconds):
+        clock.now += seconds
+
+    def survey(*_):
+        return Survey(empty=[ONE, THREE]) if clock.now >= 30 else Survey(silent=[THREE])
+
+    monkeypatch.setattr(empty_host, "time", SimpleNamespace(monotonic=lambda: clock.now))
+    monkeypatch.setattr(empty_host._EmptyHost, "_survey", survey)
+    lines = []
+    host = empty_host._EmptyHost(plan(tmp_path, 2), None, SimpleNamespace(wait=wait), lines.append)
+    assert host.wait() == 2
+    assert clock.now == 30 + empty_host.CALLED_SECONDS + empty_host.LINGER_SECONDS
+    assert sum("warning" in line for line in lines) == (started_at == 0)
+
+
+def test_an_unreadable_directory_is_not_taken_for_none(tmp_path, monkeypatch):
+    def refuse(_):
+        raise PermissionError
+
+    make_directory(tmp_path, 4)
+    monkeypatch.setattr(DataDirectory, "holds_identity", refuse)
+    assert plan(tmp_path, 2).servers[0].member.server_id == 4
