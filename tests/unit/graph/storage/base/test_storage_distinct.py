@@ -57,7 +57,7 @@ def test_small_integers_keep_their_type() -> None:
 
 
 HASHING = {"unique", "setdiff1d", "intersect1d", "union1d"}
-SORTING = {"return_index", "return_inverse", "return_counts"}
+SORTING = {"return_index", "return_indices", "return_inverse", "return_counts"}
 
 
 def hashing_calls(source: str) -> Iterator[int]:
