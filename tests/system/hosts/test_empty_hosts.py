@@ -9,6 +9,7 @@ import pytest
 
 from tests.system.cluster.running import eventually
 from tests.system.hosts import Rig, why_not
+from tests.system.hosts.cluster import RayCluster
 from tests.system.hosts.database import RPC_PORT, START_SECONDS, HostedDatabase
 from tests.system.hosts.test_forks_on_hosts import count, data, wait_for_output, wait_for_write
 
@@ -166,3 +167,24 @@ def test_certificates_with_names_only():
         finally:
             for number, command in database.commands.items():
                 print(f"--- host {number}\n{command.output[-2500:]}")
+
+
+def test_ray_up_with_the_flag():
+    with Rig(hosts=3) as rig:
+        cluster = RayCluster(rig)
+        file = cluster.directory / "cluster.yaml"
+        flag = " --coordination_config_file"
+        file.write_text(file.read_text().replace(flag, f" --replace_if_empty{flag}"))
+        assert cluster.up().count("ready: ") == 2
+        cluster.ask(2, "CREATE ()")
+
+        rig[2].cut_power()
+        shutil.rmtree(next(rig[2].disk.rglob("server_2")).parent)
+        rig[2].switch_on()
+        assert "under the new id 4" in cluster.up()
+        ids = "SHOW SERVERS YIELD id RETURN id ORDER BY id"
+        eventually(lambda: cluster.ask(1, ids) == "[[1], [3], [4]]", "2 is gone", START_SECONDS)
+        assert cluster.ask(2, "MATCH (n) RETURN count(n)") == "[[1]]"
+        assert "all is well" in cluster.run("rayft", "check")
+        assert "is already running" in cluster.up()
+        cluster.down()
