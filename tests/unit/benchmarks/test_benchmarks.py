@@ -73,13 +73,15 @@ WITH_SERVERS = {
 TOO_LARGE = {"restricted", "stored"}
 PARTS = {"bolt_client", "engine_peers", "engine_workload", "local_cluster", "shop"}
 PARTS |= {"bank_workload", "secured_shop", "social_network"}
+# It prints counts and no times, and test_evidence.py runs its parts.
+COUNTING = {"references"}
 
 
 FIGURE = re.compile(r"(?<![\w.,])\d[\d,]*(?:\.\d+)?(?= (?:us|µs|ms|s|MB|M rows/s)\b| \|)")
 
 
 def test_every_benchmark_is_tried() -> None:
-    known = {*TINY, *WITH_SERVERS, *TOO_LARGE, *PARTS}
+    known = {*TINY, *WITH_SERVERS, *TOO_LARGE, *PARTS, *COUNTING}
     assert {path.stem for path in BENCHMARKS.glob("*.py")} == known
 
 
