@@ -14,7 +14,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-from rayft.actors.base.config import PORT_MAX, host_key, host_problem, is_loopback
+from rayft.actors.base.config import PORT_MAX, Member, host_key, host_problem, is_loopback
 from rayft.actors.raft.membership import Membership
 
 __all__ = [
@@ -22,6 +22,7 @@ __all__ = [
     "directories_of",
     "is_on_network",
     "join_host_port",
+    "member_address",
     "parse_address",
     "write_host_port",
 ]
@@ -89,6 +90,11 @@ def write_host_port(host: str, port: int) -> str:
     The host is not normalized, because a certificate may be issued for that very name.
     """
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+
+
+def member_address(member: Member) -> str:
+    """The host:rpc_port of an entry of coordination.json, as the log records it."""
+    return write_host_port(member.host, member.rpc_port)
 
 
 def directories_of(membership: Membership) -> dict[int, str]:

@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 from math import inf
 from typing import Any
 
-from rayft.actors.base.addresses import parse_address, write_host_port
+from rayft.actors.base.addresses import member_address, parse_address, write_host_port
 from rayft.actors.base.config import Member
 from rayft.actors.base.errors import RayftError
 from rayft.actors.database.rpc.bridge import RemoteActor
@@ -79,17 +79,15 @@ def _has_data(status: Status) -> bool:
 
 
 def _hosts(members: Iterable[Member]) -> str:
-    return ", ".join(map(_address, members))
-
-
-def _address(member: Member) -> str:
-    return write_host_port(member.host, member.rpc_port)
+    return ", ".join(map(member_address, members))
 
 
 def is_succeeded(member: Member, status: Status) -> bool:
     """Whether another server's status lacks ``member``, and has a later one at its address."""
     places = {server_id: address for server_id, _, address in status["members"]}
-    there = [server_id for server_id, address in places.items() if address == _address(member)]
+    there = [
+        server_id for server_id, address in places.items() if address == member_address(member)
+    ]
     return member.server_id not in places and max(there, default=0) > member.server_id
 
 
@@ -124,7 +122,7 @@ def wait_for_id(plan: LaunchPlan, stopped: threading.Event, report: Callable[[st
     check_certificate(address, server.member.host)
     report("this host has no data, and asks the others whether the cluster is new")
     try:
-        vacancy = Vacancy(address, server.channel_port, _address(server.member))
+        vacancy = Vacancy(address, server.channel_port, member_address(server.member))
     except OSError as error:
         raise RayftError(
             f"port {server.channel_port} at {address} cannot be used: {error.strerror}. Correct "
@@ -188,7 +186,7 @@ class _EmptyHost:
         survey = Survey(is_called=time.monotonic() - self._vacancy.called_at < CALLED_SECONDS)
         for member, vacant, running in calls:
             status = _result(running)
-            if _result(vacant) == _address(member):
+            if _result(vacant) == member_address(member):
                 survey.empty.append(member)
             elif status and (_has_data(status) or status["server_id"] == member.server_id):
                 survey.statuses[member] = status
@@ -212,7 +210,7 @@ class _EmptyHost:
             return ""
         status = max(led, key=lambda one: one["term"])
         places = {server_id: address for server_id, _, address in status["members"] if address}
-        own = _address(self._plan.servers[0].member)
+        own = member_address(self._plan.servers[0].member)
         if self._joins and own not in places.values():
             return self._entry.server_id  # it waits for ADD SERVER, as without the flag
         if status["leader"] not in places:

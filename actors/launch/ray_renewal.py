@@ -22,11 +22,13 @@ from typing import Any
 
 from ray.exceptions import RayError
 
+from rayft.actors.base.host_report import BUILDING_INDEX
 from rayft.actors.database.rpc.bridge import RemoteActor
 from rayft.actors.database.rpc.host_secrets import ray_certificate, tls_lockout, token_lockout
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.server.secrets_watch import SecretsWatch
 from rayft.actors.launch.start_check import StartCheck
+from rayft.actors.raft.quorum import majority
 
 __all__ = ["RenewalTurn", "Renewals"]
 
@@ -87,12 +89,12 @@ class RenewalTurn:
             if status.get("stopping") or (host < self._server_id and status.get("needs_restart")):
                 return False
         current = {host: one for host, one in answers.items() if _is_current(one, own)}
-        is_building = any(one.get("building_index") for one in current.values())
+        is_building = any(one.get(BUILDING_INDEX) for one in current.values())
         if not is_repair and (is_building or len(current) < len(others)):
             return False
         voters = [host for host, role in roles.items() if role == "VOTER"]
         left = [current[host] for host in voters if host in current]
-        return 2 * len(left) > len(voters) and not all(one.get("is_witness") for one in left)
+        return len(left) >= majority(len(voters)) and not all(one.get("is_witness") for one in left)
 
 
 def _is_current(status: Status, own: Status) -> bool:

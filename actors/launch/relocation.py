@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from rayft.actors.base.addresses import join_host_port, parse_address, write_host_port
+from rayft.actors.base.addresses import join_host_port, member_address, parse_address
 from rayft.actors.base.config import Member
 from rayft.actors.base.errors import DirectoryRefused, RayftError
 from rayft.actors.database.storage.data_directory import DataDirectory
@@ -36,14 +36,18 @@ class Relocation:
         moved = read_hints(self._file) if is_used else {}
         self.has_moved = bool(moved)
         # The host:rpc_port of the servers that were met at this address. A further copy has none.
-        self.met = _places_in(moved.get("met")) if moved.get("at") == _address(own) else {}
-        hinted = {one.server_id: _address(one) for one in known_members(directory) if is_used}
+        self.met = _places_in(moved.get("met")) if moved.get("at") == member_address(own) else {}
+        hinted = {one.server_id: member_address(one) for one in known_members(directory) if is_used}
         self._hinted = hinted.get(own.server_id, "")
         self.note_recorded(self._hinted)
 
     def note_recorded(self, address: str) -> None:
         """Take an address that the cluster has recorded for this server; "" stands for none."""
-        if address and not self.has_moved and not _is_same_place(address, _address(self._own)):
+        if (
+            address
+            and not self.has_moved
+            and not _is_same_place(address, member_address(self._own))
+        ):
             self.has_moved = True
             self._save()
 
@@ -55,7 +59,7 @@ class Relocation:
 
     def _save(self) -> None:
         met = {str(server_id): place for server_id, place in self.met.items()}
-        write_hints(self._file, {"at": _address(self._own), "met": met})
+        write_hints(self._file, {"at": member_address(self._own), "met": met})
 
     def check_not_beside_original(
         self,
@@ -68,13 +72,13 @@ class Relocation:
         ``ask`` returns the status of the servers that answer on some hosts.
         """
         own = self._own
-        if self._hinted == _address(own) and not self.has_moved:
+        if self._hinted == member_address(own) and not self.has_moved:
             return
         for status in ask(others):
             recorded = _address_in(status, own.server_id)
             if status["cluster_id"] != cluster_id or not recorded:
                 continue
-            if _is_same_place(recorded, _address(own)):
+            if _is_same_place(recorded, member_address(own)):
                 continue
             if own.server_id in status.get("connected", ()):
                 raise DirectoryRefused(self._copy_text(recorded, status["server_id"]))
@@ -98,12 +102,8 @@ class Relocation:
         )
 
 
-def _address(member: Member) -> str:
-    return write_host_port(member.host, member.rpc_port)
-
-
 def _places_in(hints: object) -> dict[int, str]:
-    return {one.server_id: _address(one) for one in members_in(hints)}
+    return {one.server_id: member_address(one) for one in members_in(hints)}
 
 
 def _address_in(status: Status, server_id: int) -> str:

@@ -35,7 +35,7 @@ import ray
 from ray.exceptions import GetTimeoutError, RayError, RayTaskError
 
 from rayft.actors.base import limits
-from rayft.actors.base.addresses import parse_address, write_host_port
+from rayft.actors.base.addresses import member_address, parse_address, write_host_port
 from rayft.actors.base.config import is_loopback
 from rayft.actors.base.errors import (
     DirectoryRefused,
@@ -156,7 +156,7 @@ class Supervisor:
         )
         members = plan.coordination.members
         # Each server's host:rpc_port: from the coordination file at first, later from the Raft log.
-        self._places = {m.server_id: write_host_port(m.host, m.rpc_port) for m in members}
+        self._places = {m.server_id: member_address(m) for m in members}
         self._listed = dict(self._places)  # also has the servers that ADD SERVER has named here
         self._bolt_settings: dict[int, BoltSettings] = {}  # by server id
         self._deaths: dict[tuple[str, int, int, int], int] = {}
@@ -924,7 +924,7 @@ class Supervisor:
         """Return host:rpc_port by id, for all groups' members and all hosts marked with "join"."""
         coordination = self._plan.coordination
         listed = (one for one in coordination.members if one.server_id in coordination.joining)
-        places = {one.server_id: write_host_port(one.host, one.rpc_port) for one in listed}
+        places = {one.server_id: member_address(one) for one in listed}
         places |= {host: at for host, at in self._catalog.addresses.items() if at}
         return places | self._places
 

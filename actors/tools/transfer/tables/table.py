@@ -71,9 +71,8 @@ class Table:
     ) -> None:
         """Flags and mappings refer to the table by ``name``. Messages show ``origin``."""
         self.name = name
-        self.family = (
-            name  # the table that this one was split from, by whose name flags know it too
-        )
+        # The table that this one was split from, by whose name flags know it too.
+        self.family = name
         self.origin = origin
         self.raw_header = list(header)
         self.header = _distinct(header)
