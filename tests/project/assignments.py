@@ -13,16 +13,21 @@ import sys
 from tests.queries.regression.versions import LAST_RELEASE, ROOT, has_commit
 
 _HUNK = re.compile(r"@@ \S+ \+(\d+)(?:,(\d+))? @@")
+_SEQUENCES = (ast.Tuple, ast.List)
 
 
 def packed_assignments(source):
     """Yield the range of lines of each assignment that could be several."""
     for node in ast.walk(ast.parse(source)):
-        match node:
-            case ast.Assign([ast.Tuple(targets)], ast.Tuple(values)):
-                is_unpacking = any(isinstance(each, ast.Starred) for each in (*targets, *values))
-                if not is_unpacking and not _is_swap(targets, values):
-                    yield range(node.lineno, node.end_lineno + 1)
+        if isinstance(node, ast.Assign) and any(_is_packed(to, node.value) for to in node.targets):
+            yield range(node.lineno, node.end_lineno + 1)
+
+
+def _is_packed(target, value):
+    if not (isinstance(target, _SEQUENCES) and isinstance(value, _SEQUENCES)):
+        return False
+    is_unpacking = any(isinstance(each, ast.Starred) for each in (*target.elts, *value.elts))
+    return not is_unpacking and not _is_swap(target.elts, value.elts)
 
 
 def _is_swap(targets, values):
@@ -42,19 +47,28 @@ def changed_lines(diff):
     return changed
 
 
+def refusals(root, commit):
+    """A message for each such assignment that is newer than the commit, also in untracked files."""
+
+    def git(*arguments):
+        command = ["git", "-c", "core.quotePath=false", *arguments, "--", "*.py"]
+        return subprocess.run(command, cwd=root, capture_output=True, text=True, check=True).stdout
+
+    options = ["--unified=0", "--find-renames", "--diff-filter=d", "--dst-prefix=b/"]
+    changed = changed_lines(git("diff", "--no-color", "--no-ext-diff", *options, commit))
+    untracked = git("ls-files", "--others", "--exclude-standard").splitlines()
+    return [
+        f"{path}:{lines.start}: write one assignment a line"
+        for path in (*changed, *untracked)
+        for lines in packed_assignments((root / path).read_text("utf-8"))
+        if path in untracked or not changed[path].isdisjoint(lines)
+    ]
+
+
 def main():
     if not has_commit(LAST_RELEASE):
         return f"The history lacks the last release, {LAST_RELEASE}: run git fetch --unshallow."
-    options = ["--unified=0", "--find-renames", "--diff-filter=d", "--dst-prefix=b/"]
-    command = ["git", "diff", "--no-color", "--no-ext-diff", *options, LAST_RELEASE, "--", "*.py"]
-    diff = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True).stdout
-    found = [
-        f"{path}:{lines.start}: write one assignment a line"
-        for path, numbers in changed_lines(diff).items()
-        for lines in packed_assignments((ROOT / path).read_text())
-        if not numbers.isdisjoint(lines)
-    ]
-    return "\n".join(found) or 0
+    return "\n".join(refusals(ROOT, LAST_RELEASE)) or 0
 
 
 if __name__ == "__main__":
