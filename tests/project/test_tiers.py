@@ -99,6 +99,8 @@ FILES = {
         (["--tier=extended", "test_of_quick.py", "test_of_extended.py"], "extended", "extended"),
         (["."], "extended quick", None),
         ([".", "-m", "slow"], "slow variant", None),
+        ([".", "-m", "not extended"], "quick", None),
+        (["-m", "not extended"], "quick", None),
         (["test_of_quick.py"], "quick variant", None),
         (["test_of_extended.py"], "extended", None),
         (["-m", "not slow"], "extended quick", None),
@@ -112,6 +114,8 @@ def test_what_runs(pytester, monkeypatch, arguments, expected, tier) -> None:
     output = pytester.runpytest_inprocess("-p", "tests.support.tiers", "-v", *arguments).stdout
     assert sorted(re.findall(r"::test_(\w+) PASSED", output.str())) == expected.split()
     assert re.findall(r"Only the (\w+) tier", output.str()) == ([tier] if tier else [])
-    assert ("A folder runs with" in output.str()) == (arguments == ["."])
+    assert ("A folder runs with" in output.str()) == (
+        arguments == ["."] or "not extended" in arguments
+    )
     if not arguments:
         assert not (pytester.path / "imported").exists()

@@ -1,8 +1,8 @@
 """A plugin that sorts the files of tests into tiers, and runs one tier (tests/README.md).
 
 A file is ``quick`` unless its ``pytestmark`` has the mark ``extended`` or ``slow``. Pytest without
-a path or ``-m`` runs the quick tier, and says so. A file that is named runs whole, and a folder
-runs without its slow tests, which can take hours.
+a path or ``-m`` runs the quick tier, and says so. A file that is named runs whole. Other slow
+tests, which can take hours, run only if ``-m`` names their mark.
 """
 
 from __future__ import annotations
@@ -59,10 +59,11 @@ def pytest_ignore_collect(collection_path, config):
 
 
 def _names_a_folder(config: pytest.Config) -> bool:
-    """Whether the command line selects the tests by a folder, and not by a tier or a mark."""
-    if config.option.tier or config.option.markexpr:
+    """Whether the command line selects a folder, or all, without a tier or the mark ``slow``."""
+    if _chosen_tier(config) or re.search(r"\bslow\b", config.option.markexpr):
         return False
-    return any((config.invocation_params.dir / name).is_dir() for name in config.option.file_or_dir)
+    names = config.option.file_or_dir
+    return not names or any((config.invocation_params.dir / name).is_dir() for name in names)
 
 
 def pytest_collection_modifyitems(config, items):
