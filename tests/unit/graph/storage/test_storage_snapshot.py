@@ -224,4 +224,5 @@ def test_damage_under_a_good_checksum_is_corruption_too() -> None:
                 digest(read_snapshot(forged))
             except CorruptionError:
                 refused += 1
-    assert refused > tried / 2, (refused, tried)  # the others change only a value
+    # The others change only a value. Were all refused, the forged checksums would be wrong.
+    assert tried / 2 < refused < tried

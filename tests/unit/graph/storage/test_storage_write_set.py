@@ -157,7 +157,7 @@ def test_damage_under_a_good_checksum_is_corruption_too(monkeypatch: pytest.Monk
             decode(bytes(damaged))
         except CorruptionError:
             refused += 1
-    assert refused > 100
+    assert 100 < refused < len(body) - 8  # were all refused, the forged checksums would be wrong
 
 
 def test_another_version_is_refused_by_name() -> None:

@@ -1,4 +1,4 @@
-"""The order of one tenant's line, and the shares of several tenants."""
+"""Adaptive LIFO within one tenant's queue, and fair queuing between tenants."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from rayft.actors.database.admission.adaptive_lifo import OLDEST_TURNS, STANDING_SECONDS
+from rayft.actors.database.admission.adaptive_lifo import STANDING_SECONDS
 from rayft.actors.database.admission.fair_queuing import CREATED_MAX, FairQueue
 from rayft.actors.database.admission.job import FINISHING, Job, Tenant, priority_after
 from rayft.actors.database.admission.usage import Usage
@@ -47,7 +47,7 @@ def test_the_oldest_job_gets_a_turn_however_many_go_before_it():
     queue.put(Job("oldest"), 0.0)
     for _ in range(100):
         queue.put(Job("commit", priority=FINISHING), 1.0)
-    assert order(queue, 1.0).index("oldest") < OLDEST_TURNS
+    assert order(queue, 1.0).index("oldest") < 16
 
 
 @pytest.mark.parametrize("hangs_up", [True, False])
@@ -162,7 +162,7 @@ def test_a_quiet_tenant_does_not_give_way_to_a_loud_one(part, gives_way):
 @pytest.mark.parametrize("others_give_up", [False, True])
 def test_clients_that_stay_in_their_transactions_leave_turns_to_patient_ones(others_give_up):
     queue = FairQueue()
-    ranks = []
+    priorities = []
     for priority in [0, priority_after(9)] * 20:
         queue.put(Job(None, priority=priority), 0.0)
     for step in range(600):
@@ -171,6 +171,6 @@ def test_clients_that_stay_in_their_transactions_leave_turns_to_patient_ones(oth
             queue.put(Job(None, deadline=now + 0.05), now)
         queue.remove(lambda job, now=now: job.is_abandoned(now), now)
         (job,) = queue.take(now, 1)
-        ranks.append(job.priority)
+        priorities.append(job.priority)
         queue.put(job, now)
-    assert ranks[300:].count(0) >= 300 / 8
+    assert priorities[300:].count(0) >= 300 / 8
