@@ -6,7 +6,8 @@ Each statement of ``shop.py`` is a transaction as drivers send it for ``execute_
 and PULL together, then COMMIT. Half of the reads are in read mode. The mix draws from all
 statements, and a fifth of it are writes. Rayft's clients all connect to its first gateway, as they
 do with a bolt:// address. Peers are given and take turns as in ``bolt_peers.py``. A second table
-has the processor time of a transaction, of the databases that are started here.
+has the processor time of a transaction, of the databases that are started here. A third compares
+the reads and the writes with each peer's, by the median statement.
 
 ``--secured`` adds three servers with TLS, a restricted role and the change capture
 (``secured_shop.py``). ``--peer-warm-up`` gives a peer's just-in-time compiler the minutes it needs.
@@ -15,16 +16,17 @@ has the processor time of a transaction, of the databases that are started here.
 from __future__ import annotations
 
 import argparse
+import math
 import statistics
 import sys
 from collections.abc import Callable, Mapping, Sequence
-from itertools import islice
+from itertools import islice, product
 from random import Random
 
 import secured_shop
 import shop
 from bolt_client import Connection, Statement
-from bolt_peers import Figures, compare, parse, parser_for_peers, take_turns
+from bolt_peers import Figure, Figures, compare, parse, parser_for_peers, take_turns
 from load import measure
 
 BATCH = 5_000
@@ -124,7 +126,7 @@ def table(results: dict[str, Figures], connections: Sequence[int]) -> str:
     lines = [f"| transactions a second | {' | '.join(titles)} |", "|---|" + "---:|" * len(titles)]
 
     def ratio(peer: str, name: str, count: int) -> float:
-        return results[ours][name, count].rate / results[peer][name, count].rate
+        return _rate_ratio(results[ours][name, count], results[peer][name, count])
 
     for name in (*shop.READS, *shop.WRITES, MIX):
         cells = [
@@ -134,16 +136,36 @@ def table(results: dict[str, Figures], connections: Sequence[int]) -> str:
             for database, found in results.items()
         ]
         lines.append(f"| {name} | {' | '.join(cells)} |")
-    for title, names in (("reads", shop.READS), ("writes", shop.WRITES)) if peers else ():
-        cells = [
-            ""
-            if database == ours
-            else f"({statistics.geometric_mean(ratio(database, n, count) for n in names):.2f})"
-            for count in connections
-            for database in results
+    count = max(connections)
+    summary = ["", *summary_lines(results, count)] if set(peers) - {SECURED} else []
+    return "\n".join([*lines, "", *processor_lines(results, count), *summary])
+
+
+def _rate_ratio(first: Figure, second: Figure) -> float:
+    """Infinite if the second database has answered nothing in most rounds."""
+    return first.rate / second.rate if second.rate else math.inf
+
+
+def summary_lines(results: dict[str, Figures], count: int) -> list[str]:
+    """Rayft's time divided by each peer's, for the median statement, the best and the worst.
+
+    A mean would follow a single statement that is several times as fast on one side.
+    """
+    ours = [next(iter(results)), *([SECURED] if SECURED in results else [])]
+    peers = [database for database in results if database not in ours]
+    parts = {"reads": shop.READS, "writes": shop.WRITES}
+    lines = [
+        f"| time divided by the peer's, {count} at once | peer | median | best | worst |",
+        "|---|---|---:|---:|---:|",
+    ]
+    for peer, database, part in product(peers, ours, parts):
+        ratios = [
+            _rate_ratio(results[peer][name, count], results[database][name, count])
+            for name in parts[part]
         ]
-        lines.append(f"| geometric mean of the {title} | {' | '.join(cells)} |")
-    return "\n".join([*lines, "", *processor_lines(results, max(connections))])
+        cells = [f"{pick(ratios):.2f}" for pick in (statistics.median, min, max)]
+        lines.append(f"| {database}: {part} | {peer} | {' | '.join(cells)} |")
+    return lines
 
 
 def processor_lines(results: dict[str, Figures], count: int) -> list[str]:
