@@ -7,7 +7,7 @@ first four methods, which only put them into the same ``Mailbox``. The others ar
     deliver       messages of other servers    own thread, so that they never wait for clients
     deliver_bulk  their entries and snapshots  own queue, so that heartbeats never wait for them
     submit        requests of gateways         parsed and sorted (``dispatch.py``)
-    tick          the server loop's own, when the core's deadline has come
+    tick          the server's own timer       when the Raft core's deadline has come
     introduce     a new server or gateway, or a new incarnation of one
     watch         returns when the server stops; ends in an error when its process dies
     refused       a member says that this server must not take part, and why
