@@ -4,6 +4,9 @@ Such a batch has a few entries for each of thousands of groups, and updating a g
 cost of about a hundred entries. So a batch is only split by group and buffered. A group merges its
 buffered entries when it is accessed, and all groups do so when the buffer is full.
 
+Without the buffer, the time of ``UNWIND $rows AS x MATCH (a:User {id: x.a}), (b:User {id: x.b})
+CREATE (a)-[:KNOWS]->(b)`` grows with the graph, to three times as much among ten million nodes.
+
 A group's state after a batch is the same in all forks that have the batch. So the batch caches that
 state, and readers, checkpoints and the next write compute it only once.
 """

@@ -312,25 +312,6 @@ class CellTable(Generic[Dense]):
             parts, values = pieces(ids[is_dense]), values.take(is_dense)
         return had + self.own_array(name).write(parts, values, fresh=fresh)
 
-    def write_cells(self, names: IntArray, ids: IntArray, values: Vector) -> None:
-        """Set the key or label ``names[i]`` of each entity ``ids[i]`` to ``values[i]``.
-
-        No value may be null. If a cell repeats, its last value wins.
-        """
-        ids = self.packing.slots(ids)
-        for number, rows, _, count in pieces(ids):
-            every = np.arange(rows.start, rows.stop) if isinstance(rows, slice) else rows
-            if not self.sparse.takes_singly(number, count):
-                places = (ids[every] & CHUNK_MASK) << 32 | names[every]
-                every = every[::-1][np.unique(places[::-1], return_index=True)[1]]
-                are_dense = np.isin(names[every], self.dense_in(number))
-                sparse, every = every[~are_dense], every[are_dense]
-                self._merge(names[sparse], number, ids[sparse], values.take(sparse))
-                self._promote(number)
-            cells = names[every].tolist(), ids[every].tolist(), values.take(every).to_list()
-            for cell in zip(*cells, strict=True):
-                self._put(*cell)
-
     def _put_each(self, name: int, ids: IntArray, values: Vector) -> int:
         return sum(map(self._put, [name] * len(ids), ids.tolist(), values.to_list()))
 
@@ -341,7 +322,7 @@ class CellTable(Generic[Dense]):
         self._promote(number)
         return had
 
-    def _merge(self, name: int | IntArray, number: int, ids: IntArray, values: Vector) -> int:
+    def _merge(self, name: int, number: int, ids: IntArray, values: Vector) -> int:
         sparse = self.own_sparse()
         tags, cells = encode_vector(values, sparse.heap)
         tags = np.full(len(ids), tags, dtype=np.uint8)

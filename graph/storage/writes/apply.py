@@ -51,7 +51,6 @@ from rayft.graph.storage.writes.index_upkeep import (
     update_entries,
 )
 from rayft.graph.storage.writes.joined import JoinedRelationships, unjoined, with_joined_creations
-from rayft.graph.storage.writes.many_keys import ManyKeys, set_many_keys, with_many_keys
 from rayft.graph.storage.writes.regrouped import CHANGES_MIN, regrouped
 from rayft.graph.storage.writes.repacking import make_slots
 from rayft.graph.storage.writes.scattered import with_single_changes
@@ -75,7 +74,7 @@ def apply(root: IndexReads, write_set: WriteSet, partial: bool) -> Counters:
         root.add_names(*names_in(unjoined(steps)))
     findings = FINDINGS.count
     try:
-        for step in with_many_keys(root, steps):
+        for step in steps:
             _APPLIERS[type(step)](root, step, counters)
         if FINDINGS.count != findings:
             root.rebuild_wrong_indexes()
@@ -320,7 +319,6 @@ _APPLIERS: dict[type, Callable[[IndexReads, Any, Counters], None]] = {
     RemoveLabel: _remove_label,
     DeleteNodes: _delete_nodes,
     DeleteRelationships: _delete_relationships,
-    ManyKeys: set_many_keys,
     **ENTITY_APPLIERS,
 }
 _CREATIONS = frozenset(

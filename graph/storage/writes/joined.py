@@ -2,6 +2,9 @@
 
 A write set has a step for each type, so a batch of irregular data has hundreds of tiny steps, and
 each would pay for dozens of NumPy calls. The result is the same.
+
+This halves the time of ``UNWIND $rows AS x MATCH (a:E {id: x.a}), (b:E {id: x.b}) CREATE
+(a)-[:$(x.type)]->(b)`` for batches of 1,000 rows in a graph with 3,000 types.
 """
 
 from __future__ import annotations

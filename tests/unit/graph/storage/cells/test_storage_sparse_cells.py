@@ -21,7 +21,6 @@ from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.roots import LEGACY_VERSION, adopt
 from rayft.graph.storage.write_set import Counters, WriteSet
-from rayft.graph.storage.writes import many_keys
 from rayft.graph.storage.writes.compaction import adopt_pieces, compact
 from rayft.graph.storage.writes.growth import growth_bytes
 from rayft.graph.values.vector import Vector
@@ -43,10 +42,9 @@ def with_nodes(ids: Any) -> Root:
 
 
 def apply_densely(root: Root, write_set: WriteSet) -> Counters:
-    """Apply the steps one by one, to a root in which each name has an array."""
+    """Apply the steps to a root in which each name has an array."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(CellTable, "_suits_array", lambda *_: True)
-        patch.setattr(many_keys, "_KEYS_MIN", 2**30)
         return root.apply(write_set)
 
 
@@ -94,7 +92,6 @@ def differences(old: Root, new: Root) -> dict[str, list[int]]:
 )
 def test_a_random_history_equals_that_of_a_root_with_arrays_only(seed: int, monkeypatch) -> None:
     change(monkeypatch, sparse_cells(20))
-    monkeypatch.setattr(many_keys, "_KEYS_MIN", 2)
     monkeypatch.setattr("rayft.graph.storage.cells.tagged_cells._GARBAGE_SPARE", 3)
     rng, store = Random(seed), BlockStore()
     pairs = [[with_nodes(IDS), with_nodes(IDS)]]
