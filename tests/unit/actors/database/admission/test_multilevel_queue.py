@@ -291,6 +291,21 @@ def test_jobs_that_hold_memory_end_before_lower_levels_take_more(before):
     assert processor.most_memory < (SLOTS + 0.5) * 0.09
 
 
+@pytest.mark.parametrize("seed", [9, 39])  # these bursts exceed the memory if holders wait in turn
+def test_the_largest_holder_goes_first_in_a_burst_of_unequal_jobs(seed):
+    rng = Random(seed)
+    processor = Processor()
+    jobs = []
+    for number in range(24):
+        before = rng.choice([0.05, 0.1, 0.3, 0.6, 1.2])
+        part = rng.choice([0.02, 0.09, 0.15])
+        after = rng.choice([0.3, 0.6, 2])
+        jobs.append(add_allocating(processor, before, part, after, str(number % 3)))
+        processor.run(rng.choice([0, 0, 0.2]))
+    assert processor.finishes(jobs, 90)
+    assert processor.most_memory < 1
+
+
 @pytest.mark.parametrize("before", [0.01, 0.02, 0.06])
 @pytest.mark.parametrize("pause", [0, 0.1])
 @pytest.mark.parametrize("texts", [1, 24])
