@@ -67,6 +67,7 @@ __all__ = [
     "IDENTITIES",
     "JOINED_PARTS",
     "KEPT_TRIGGER_RUNS",
+    "NARROW_BLOCKS",
     "NEWEST",
     "OLDEST",
     "OLDEST_PEER",
@@ -121,6 +122,8 @@ FORKS = 12
 BRANCH_REVIEWS = 12
 # From this format on, a projection may be committed in parts (``graph/gds/split_changes.py``).
 SPLIT_PROJECTIONS = 12
+# From this format on, large graphs are stored in narrow blocks (``graph/storage/stored/roots.py``).
+NARROW_BLOCKS = 12
 
 # From this format on, a migration of date-times begins by fixing its rules, and covers triggers.
 ZONE_RULES = 12

@@ -38,6 +38,7 @@ class BlockStore:
         self.written = 0
         self.shared = Shared()
         self.defers_merges = False
+        self.may_narrow = True
 
     def keep(self, name: bytes) -> bool:
         self.used.add(name)
@@ -61,6 +62,7 @@ class BlockStore:
                 root.fork(),
                 self,
                 with_searches=self.version == SEARCH_VERSION,
+                may_narrow=self.may_narrow,
                 defers_merges=lambda: self.defers_merges,
             )
         while True:

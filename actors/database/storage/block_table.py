@@ -14,6 +14,7 @@ settled block. That at most doubles the work.
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Callable, Iterable, Mapping
 from functools import cached_property
 from typing import Any, NamedTuple, TypeAlias
@@ -85,7 +86,8 @@ class Settled:
     def __init__(self, place: Place | None = None, data: bytes | memoryview = b"") -> None:
         self.place = place
         count = len(data) // (_KEY.itemsize + ROW.itemsize)
-        self._keys = np.frombuffer(data, _KEY, count)
+        # A binary search in a memoryview keeps the interpreter lock, which NumPy would hand over.
+        self._keys = memoryview(data)[: count * _KEY.itemsize].cast("q")
         self.rows: _Rows = np.frombuffer(data, ROW, count, self._keys.nbytes)
 
     @staticmethod
@@ -102,8 +104,8 @@ class Settled:
     def index(self, name: bytes) -> int | None:
         """The position of a block's row, if it has one."""
         keys, key = self._keys, int.from_bytes(name[: _KEY.itemsize], "little", signed=True)
-        at = int(keys.searchsorted(key))
-        while at < len(keys) and keys.item(at) == key:
+        at = bisect_left(keys, key)
+        while at < len(keys) and keys[at] == key:
             if self.rows.item(at)[0] == name:
                 return at
             at += 1

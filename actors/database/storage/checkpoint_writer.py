@@ -64,7 +64,8 @@ class CheckpointWriter(MendingSink):
     """Writes the blocks of a new checkpoint. It is the ``Sink`` to which graphs are written.
 
     ``rest`` is called after each piece of work, and may sleep. While ``defers_merges()``, adjacency
-    runs and files are merged only as far as a bulk load can afford.
+    runs and files are merged only as far as a bulk load can afford. ``may_narrow`` says that all
+    servers can read narrow blocks.
     """
 
     def __init__(
@@ -73,7 +74,10 @@ class CheckpointWriter(MendingSink):
         blocks: BlockDirectory,
         rest: Callable[[], None],
         defers_merges: Callable[[], bool] = lambda: False,
+        *,
+        may_narrow: bool = False,
     ) -> None:
+        self._may_narrow = may_narrow
         self._base = base = draft.base
         self._file, self._lasting, self._prepared = draft.file, draft.lasting, draft.prepared
         self._draft, self._blocks = draft, blocks
@@ -213,7 +217,10 @@ class CheckpointWriter(MendingSink):
         if missing := self._blocks.damage.missing:
             mark_damaged_segments(root, set(missing))
         defers = self._defers_merges if self._has_spare_room else lambda: True
-        return self._finish(write_root(root, self, with_searches=True, defers_merges=defers))
+        steps = write_root(
+            root, self, with_searches=True, may_narrow=self._may_narrow, defers_merges=defers
+        )
+        return self._finish(steps)
 
     def _finish(self, steps: Steps[bytes]) -> bytes:
         try:

@@ -201,7 +201,8 @@ class SnapshotStore:
         """
         draft = self.blocks.begin()
         try:
-            writer = CheckpointWriter(draft, self.blocks, rest, defers_merges)
+            narrows = meta.log_format >= formats.NARROW_BLOCKS
+            writer = CheckpointWriter(draft, self.blocks, rest, defers_merges, may_narrow=narrows)
             written = writer.write(roots, meta.databases)
             name = self.save(replace(meta, databases=()), [written.checkpoint.manifest.encode()])
         except (NoDiskRoom, CorruptionError) as error:

@@ -48,7 +48,7 @@ class Stretches:
         self._types = types
         self._picked = types if types is not None and len(types) > SEARCHED_TYPES_MAX else None
         # For each searched run: its entries, the input rows, and each row's start and stop in the
-        # run.
+        # run. Only the types of the keys are read, so one type may stand for all keys of a run.
         self._found: list[tuple[Entries, IntArray, Array, Array]] = []
         self._marked: BoolArray = np.zeros(len(ids), dtype=np.bool_)
         order, numbers, cuts = sorted_by_chunk(ids)
@@ -69,8 +69,13 @@ class Stretches:
         for run in group.runs:
             arrays = run.arrays()
             if types is None or arrays.only_type in types:
-                offsets = arrays.offsets
-                found.append((arrays.entries, rows, offsets.take(local), offsets[1:].take(local)))
+                offsets, of_keys, relationships, neighbours, only_type = arrays
+                entries = (
+                    of_keys if len(of_keys) else np.array([only_type]),
+                    relationships,
+                    neighbours,
+                )
+                found.append((entries, rows, offsets.take(local), offsets[1:].take(local)))
             elif arrays.only_type == ANY_TYPE:
                 searched.append(arrays.entries)
         for entries in searched:
@@ -93,7 +98,7 @@ class Stretches:
         runs, rows, starts, stops = zip(*self._found, strict=True)
         low, high = np.concatenate(starts, dtype=np.int64), np.concatenate(stops, dtype=np.int64)
         lengths = np.array([*map(len, rows)])
-        sizes = np.array([len(entries[0]) for entries in runs]).repeat(lengths)
+        sizes = np.array([len(entries[1]) for entries in runs]).repeat(lengths)
         if ((low < 0) | (low > high) | (high > sizes)).any():
             raise CorruptionError("a block of the stored graph has changed since it was verified")
         return np.concatenate(rows), low, high - low, lengths.cumsum() - lengths
@@ -121,7 +126,8 @@ class Stretches:
         ]
 
         def column(place: int) -> IntArray:
-            return np.concatenate([run[place].take(at) for run, at in parts], dtype=np.int64)
+            pieces = [run[place].take(at, mode="clip") for run, at in parts]
+            return np.concatenate(pieces, dtype=np.int64)
 
         rows = rows.repeat(counts)
         keys = rows << TYPE_BITS

@@ -16,14 +16,17 @@ from bisect import bisect_left
 import numpy as np
 
 from rayft.graph.storage.adjacency.runs import (
+    ANY_TYPE,
     ENTRY_BYTES,
     SEARCHED_TYPES_MAX,
     TYPE_BITS,
     AdjacencyRun,
     Array,
     Entries,
+    RunArrays,
     Selection,
     merged,
+    merged_runs,
     of_types,
     sorted_entries,
     taken,
@@ -172,13 +175,16 @@ class AdjacencyGroup:
         if size <= _TAIL_MAX:
             self._set_runs((*runs, AdjacencyRun(size, (added, older))), 0)
             return
-        parts = [sorted_entries((added, older))]
+        parts = [RunArrays.of(sorted_entries((added, older)))]
         # Leave stored runs for the checkpoint to merge, one group at a time. Merging them here
         # would load them into memory, and a bulk load would hold the lists of all groups at once.
         while runs and runs[-1].extent is None and size * _MERGE_RATIO >= runs[-1].size:
             size += runs[-1].size
-            parts.append(runs.pop().arrays().entries)
-        entries = self._live(merged(parts), table)
+            parts.insert(0, runs.pop().arrays())
+        if not self.dead or table is None:
+            self._set_runs((*runs, AdjacencyRun.with_arrays(merged_runs(parts))), 0)
+            return
+        entries = self._live(merged([part.entries for part in parts]), table)
         if len(entries[0]):
             runs.append(AdjacencyRun.of(entries))
         self._set_runs(tuple(runs), size - len(entries[0]))
@@ -256,11 +262,17 @@ class AdjacencyGroup:
 
 
 def _parts_of(run: AdjacencyRun, local: int, types: Selection) -> list[Entries]:
-    offsets, keys, _, _, _ = run.views or run.read()
+    offsets, keys, _, _, only_type = run.views or run.read()
     low, high = offsets[local], offsets[local + 1]
     if low == high:
         return []
-    entries = run.arrays().entries
+    arrays = run.arrays()
+    if only_type != ANY_TYPE:
+        if types is not None and only_type not in types:
+            return []
+        implied = np.full(high - low, local << TYPE_BITS | only_type, np.int32)
+        return [(implied, arrays.relationships[low:high], arrays.neighbours[low:high])]
+    entries = arrays.entries
     if types is None or len(types) > SEARCHED_TYPES_MAX:
         part = taken(entries, slice(low, high))
         return [part if types is None else taken(part, of_types(part[0], types))]

@@ -21,6 +21,7 @@ from rayft.graph.storage.adjacency.flat import FlatAdjacency, GroupsCopy, flat_c
 from rayft.graph.storage.adjacency.gather import Stretches
 from rayft.graph.storage.adjacency.groups import AdjacencyGroup, node_bits
 from rayft.graph.storage.adjacency.runs import (
+    ANY_TYPE,
     ENTRY_BYTES,
     NO_EDGES,
     SEARCHED_TYPES_MAX,
@@ -230,6 +231,8 @@ class Adjacency:
             if low == high:
                 continue
             if only_type != number:
+                if only_type != ANY_TYPE:
+                    continue
                 key = local << TYPE_BITS | number
                 if keys[low] != key:
                     low = bisect_left(keys, key, low, high - 1)
@@ -260,14 +263,18 @@ class Adjacency:
         neighbours: list[int] = []
         is_ordered = True
         for run in group.runs:
-            offsets, of_keys, of_relationships, of_neighbours, _ = run.views or run.read()
+            offsets, of_keys, of_relationships, of_neighbours, only_type = run.views or run.read()
             low, high = offsets[local], offsets[local + 1]
             if high - low > LISTED_MAX:
                 return self._viewed(table, None, node)
             if low < high:
-                if keys and (keys[-1], relationships[-1]) > (of_keys[low], of_relationships[low]):
+                if only_type == ANY_TYPE:
+                    more = of_keys[low:high].tolist()
+                else:
+                    more = [local << TYPE_BITS | only_type] * (high - low)
+                if keys and (keys[-1], relationships[-1]) > (more[0], of_relationships[low]):
                     is_ordered = False
-                keys += of_keys[low:high].tolist()
+                keys += more
                 relationships += of_relationships[low:high].tolist()
                 neighbours += of_neighbours[low:high].tolist()
         if group.latest_count and local in (latest := group.latest or group.decode()):
@@ -331,7 +338,7 @@ class Adjacency:
             if types is None or low == high or only_type in types:
                 total += high - low
                 continue
-            for number in types:
+            for number in types if only_type == ANY_TYPE else ():
                 start = bisect_left(keys, first + number, low, high)
                 total += bisect_left(keys, first + number + 1, start, high) - start
         if group.latest_count:

@@ -38,6 +38,7 @@ __all__ = [
     "Unsorted",
     "concatenated",
     "merged",
+    "merged_runs",
     "narrowed",
     "of_types",
     "offsets_of",
@@ -178,7 +179,10 @@ def offsets_of(keys: Array) -> Array:
 
 
 class RunArrays(NamedTuple):
-    """The contents of a run. ``only_type`` is the type of all its entries, or ``ANY_TYPE``."""
+    """The contents of a run. ``only_type`` is the type of all its entries, or ``ANY_TYPE``.
+
+    A run of one type may have empty ``keys``, since its offsets imply them.
+    """
 
     offsets: Array
     keys: Array
@@ -196,11 +200,51 @@ class RunArrays(NamedTuple):
 
     @property
     def entries(self) -> Entries:
-        return self.keys, self.relationships, self.neighbours
+        """All entries. Implied keys are computed anew by each call."""
+        keys = self.keys
+        if not len(keys):
+            keys = (_FIRST_KEYS[:-1] | self.only_type).repeat(self.counts)
+        return keys, self.relationships, self.neighbours
+
+    @property
+    def counts(self) -> IntArray:
+        """The number of entries of each node."""
+        counts: IntArray = np.subtract(self.offsets[1:], self.offsets[:-1], dtype=np.int64)
+        return counts
 
     @property
     def size_bytes(self) -> int:
         return sum([array.nbytes for array in self[:4]])
+
+
+def merged_runs(runs: Sequence[RunArrays]) -> RunArrays:
+    """Merge runs, given the oldest first.
+
+    A bulk load makes runs of one type, each with higher ids than the one before. A node's list is
+    then the concatenation of its lists, so the offsets give each entry's place without a sort.
+    """
+    if len(runs) == 1:
+        return runs[0]
+    only_type = runs[0].only_type
+    if only_type == ANY_TYPE or not all(
+        after.only_type == only_type and before.relationships.max() < after.relationships.min()
+        for before, after in pairwise(runs)
+    ):
+        return RunArrays.of(merged([run.entries for run in runs]))
+    offsets = np.add.reduce([run.offsets for run in runs], dtype=np.int64)
+    size = offsets.item(-1)
+    relationships = np.empty(size, np.result_type(*[run.relationships for run in runs]))
+    neighbours = np.empty(size, np.result_type(*[run.neighbours for run in runs]))
+    free = offsets[:-1].copy()  # the next free place in each node's list
+    for run in runs:
+        counts = run.counts
+        places = (free - run.offsets[:-1]).repeat(counts)
+        places += np.arange(len(places))
+        relationships[places] = run.relationships
+        neighbours[places] = run.neighbours
+        free += counts
+    offsets = offsets.astype(offsets_type(size))
+    return RunArrays(offsets, _FIRST_KEYS[:0], relationships, neighbours, only_type)
 
 
 class AdjacencyRun:
@@ -211,7 +255,7 @@ class AdjacencyRun:
 
     ``block`` is where the run was stored, and ``extent`` locates its arrays if they are mapped. If
     the run was stored merged with earlier runs, ``merged_into`` has weak references to those runs,
-    and the block's name. So it keeps no file open.
+    the block's name, and whether it is narrow. So it keeps no file open.
     """
 
     __slots__ = (
@@ -234,13 +278,17 @@ class AdjacencyRun:
         self.type_bits = -1
         self.block: Block | None = None
         self.extent: Extent | None = None
-        self.merged_into: tuple[tuple[ReferenceType[AdjacencyRun], ...], bytes] | None = None
+        self.merged_into: tuple[tuple[ReferenceType[AdjacencyRun], ...], bytes, bool] | None = None
 
     @staticmethod
     def of(entries: Entries) -> AdjacencyRun:
         """Build a run from sorted, non-empty entries."""
-        run = AdjacencyRun(len(entries[0]))
-        run._arrays = RunArrays.of(entries)
+        return AdjacencyRun.with_arrays(RunArrays.of(entries))
+
+    @staticmethod
+    def with_arrays(arrays: RunArrays) -> AdjacencyRun:
+        run = AdjacencyRun(len(arrays.relationships))
+        run._arrays = arrays
         return run
 
     def arrays(self) -> RunArrays:

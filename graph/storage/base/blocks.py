@@ -134,14 +134,17 @@ class Block:
 
     ``extent`` is the block's location. For a newly written block, it is None until ``locate`` finds
     the block. ``parsed`` caches the readers' views of the bytes, and is cleared when the block
-    moves.
+    moves. ``is_narrow`` is set if the block may have a narrow form (``stored/roots.py``).
     """
 
-    __slots__ = ("__weakref__", "extent", "name", "parsed")
+    __slots__ = ("__weakref__", "extent", "is_narrow", "name", "parsed")
 
-    def __init__(self, name: bytes, extent: Extent | None = None) -> None:
+    def __init__(
+        self, name: bytes, extent: Extent | None = None, *, is_narrow: bool = False
+    ) -> None:
         self.name = name
         self.extent = extent
+        self.is_narrow = is_narrow
         self.parsed: Any = None
 
     def locate(self, source: BlockSource) -> bool:
@@ -193,18 +196,23 @@ class Shared(WeakValueDictionary[Hashable, Any]):
 class DirectoryWriter:
     """Builds a directory block: a list of child blocks, and a description of numbers and bytes.
 
-    ``DirectoryReader`` returns the items in the order in which they were written.
+    ``DirectoryReader`` returns the items in the order in which they were written. ``has_narrow``
+    is set by whoever lists a narrow block below this directory.
     """
 
-    __slots__ = ("_description", "directories", "leaves")
+    __slots__ = ("_description", "directories", "has_narrow", "leaves")
 
     def __init__(self) -> None:
         self.directories: list[bytes] = []
         self.leaves: list[bytes] = []
+        self.has_narrow = False
         self._description = bytearray()
 
     def numbers(self, *numbers: int) -> None:
         self._description += struct.pack(f"<{len(numbers)}q", *numbers)
+
+    def replace_first_number(self, number: int) -> None:
+        struct.pack_into("<q", self._description, 0, number)
 
     def data(self, data: bytes) -> None:
         self._description += _LENGTH.pack(len(data))
@@ -217,12 +225,25 @@ class DirectoryWriter:
 
 
 class DirectoryReader:
-    """Parses a directory block item by item. Any method may raise ``CorruptionError``."""
+    """Parses a directory block item by item. Any method may raise ``CorruptionError``.
 
-    __slots__ = ("_block", "_data", "_position", "directories", "leaves", "shared", "source")
+    The owner sets ``has_narrow`` if the blocks below this directory may have narrow forms.
+    """
+
+    __slots__ = (
+        "_block",
+        "_data",
+        "_position",
+        "directories",
+        "has_narrow",
+        "leaves",
+        "shared",
+        "source",
+    )
 
     def __init__(self, source: BlockSource, name: bytes, shared: Shared | None = None) -> None:
         self.source = source
+        self.has_narrow = False
         self.shared = Shared() if shared is None else shared
         self._block = Block(name, _found(source, name))
         self._data = self._block.read().tobytes()

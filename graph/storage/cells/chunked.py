@@ -63,6 +63,7 @@ __all__ = [
     "CHUNK_BITS",
     "CHUNK_IDS",
     "CHUNK_MASK",
+    "NARROW_LAYOUT",
     "PATCH_CELLS_MAX",
     "ZEROS",
     "CellChunk",
@@ -105,6 +106,10 @@ Layout = tuple[tuple[Any, Any], ...]
 Cells = tuple[int, ...]
 
 _NO_EDITS: dict[int, Cells] = {}  # never written to
+# The layout of a narrow block of the relationship table. ``CellChunk.views`` and ``layers`` show
+# its arrays as they are stored. All other arrays, and all writable ones, have the table's types.
+NARROW_LAYOUT: Layout = ((np.uint16, 0), (np.int32, 0), (np.int32, 0))
+_NARROW_TYPE = np.dtype(np.uint16)
 
 
 class Epoch:
@@ -338,13 +343,15 @@ class CellChunk:
                 return arrays
             self._arrays, self.views, self.extent = arrays, views, None
             self.edits = _NO_EDITS
-        return self._arrays
+        return _widened(self._arrays)
 
     @property
     def first_array(self) -> npt.NDArray[Any]:
-        """The same as ``arrays[0]``, but the other arrays of a stored chunk are not copied."""
+        """The values of ``arrays[0]``. The other arrays of a stored chunk are not copied."""
         edits, arrays = self.layers()
-        if not edits or self.extent is None or len(arrays) == 1:
+        if not edits:
+            return arrays[0]
+        if self.extent is None or len(arrays) == 1:
             return self.arrays[0]
         first = np.frombuffer(bytearray(arrays[0].data), arrays[0].dtype)
         _enter(edits, (first.data,))
@@ -378,7 +385,10 @@ class CellChunk:
 
     def copied_arrays(self) -> Arrays:
         """Copy the arrays without the edits, and without releasing the interpreter lock."""
-        return tuple([np.frombuffer(bytearray(array.data), array.dtype) for array in self._arrays])
+        arrays = self._arrays
+        if arrays[0].dtype == _NARROW_TYPE:
+            return _widened(arrays)
+        return tuple([np.frombuffer(bytearray(array.data), array.dtype) for array in arrays])
 
     def edited(self, epoch: Epoch, offset: int, cells: Cells) -> CellChunk:
         """Return a copy with ``cells`` at ``offset``. It shares the arrays, and stores an edit."""
@@ -432,13 +442,22 @@ def encoded_patch(offsets: IntArray, cells: Arrays, layout: Layout) -> bytes:
 def _arrays_of(base: Block, data: memoryview, layout: Layout) -> Arrays:
     """Return views of a chunk's arrays within ``data``, the bytes of the block ``base``."""
     size = CHUNK_IDS * (patch_dtype(layout).itemsize - 2)
-    if len(data) != size and base is not ZEROS:
+    if len(layout) == len(NARROW_LAYOUT) and 2 * len(data) == size:
+        layout = NARROW_LAYOUT
+    elif len(data) != size and base is not ZEROS:
         raise base.malformed()
     arrays, start = [], 0
     for dtype, _ in layout:
         arrays.append(np.frombuffer(data, dtype, CHUNK_IDS, start))
         start += arrays[-1].nbytes
     return tuple(arrays)
+
+
+def _widened(arrays: Arrays) -> Arrays:
+    """Copy the arrays of a narrow block into the types of the table. Return others as they are."""
+    if arrays[0].dtype != _NARROW_TYPE:
+        return arrays
+    return arrays[0].astype(np.int32), arrays[1].astype(np.int64), arrays[2].astype(np.int64)
 
 
 def base_chunk(base: Block, layout: Layout) -> CellChunk:
@@ -460,9 +479,13 @@ def _empty_chunk(layout: Layout) -> CellChunk:
     return CellChunk(None, _arrays_of(ZEROS, _Zeros().read(), layout))
 
 
-def _end_to_end(arrays: Arrays) -> npt.NDArray[Any]:
+def _end_to_end(arrays: Arrays, dtype: Any) -> npt.NDArray[Any]:
     """Concatenate small arrays. NumPy would hand over the interpreter lock for each of them."""
-    return np.frombuffer(bytearray().join([array.data for array in arrays]), arrays[0].dtype)
+    first = arrays[0].dtype
+    if any(array.dtype != first for array in arrays):
+        return np.concatenate(arrays, dtype=dtype)
+    joined = np.frombuffer(bytearray().join([array.data for array in arrays]), first)
+    return joined.astype(dtype, copy=False)
 
 
 def _enter(edits: dict[int, Cells], views: tuple[Any, ...]) -> None:
@@ -677,6 +700,8 @@ class Chunked:
         edits, arrays = chunk.layers()
         if edits or np.count_nonzero((offsets := ids - (number << CHUNK_BITS)) >> CHUNK_BITS):
             return None
+        if arrays[0].dtype == _NARROW_TYPE:
+            return _widened(tuple([array.take(offsets) for array in arrays]))[fields]
         return tuple([array.take(offsets) for array in arrays[fields]])
 
     def span(self, ids: IntArray, fields: slice = _ALL_FIELDS) -> Arrays | None:
@@ -722,7 +747,8 @@ class Chunked:
             parts.append(arrays)
             if edits:
                 edited += [(start + offset, cells) for offset, cells in edits.items()]
-        out = tuple([_end_to_end(field) for field in zip(*parts, strict=True)])
+        typed = zip(zip(*parts, strict=True), self.layout[fields], strict=True)
+        out = tuple([_end_to_end(field, dtype) for field, (dtype, _) in typed])
         if edited:
             inside = {id - first: cells[fields] for id, cells in edited if first <= id < stop}
             _enter(inside, tuple([array.data for array in out]))

@@ -64,9 +64,9 @@ def _view_over(buffer: Any, arrays: dict[int, Array]) -> tuple[Array, dict[int, 
 
 def _windows(chunks: Mapping[int, Layers], bits: int) -> list[_Window]:
     """Build windows that cover all ``chunks``. The window with the most chunks comes first."""
-    groups: dict[int, dict[int, Sequence[Array]]] = {}
+    groups: dict[tuple[int, int], dict[int, Sequence[Array]]] = {}
     for number, (_, arrays) in chunks.items():
-        groups.setdefault(id(_buffer_of(arrays[0])), {})[number] = arrays
+        groups.setdefault((id(_buffer_of(arrays[0])), arrays[0].itemsize), {})[number] = arrays
     windows: list[_Window] = []
     for group in groups.values():
         fields = list(zip(*group.values(), strict=True))
@@ -154,7 +154,8 @@ class CellPages:
             if spans:
                 elsewhere = positions.take(others)
                 positions[others] = 0
-            out.append(arrays[0].take(positions))
+            # A window of narrow blocks has smaller types than the last one, which has the zeros.
+            out.append(arrays[0].take(positions).astype(arrays[-1].dtype, copy=False))
             if spans:
                 parts = [arrays[window].take(elsewhere[span]) for window, span in spans]
                 out[-1][others] = np.concatenate(parts)

@@ -66,13 +66,13 @@ def _uses_heap(cells: TaggedCells) -> bool:
 # writing
 
 
-def write_cells(root: RootState, sink: Sink, top: DirectoryWriter) -> Steps[None]:
+def write_cells(root: RootState, sink: Sink, top: DirectoryWriter, *, narrows: bool) -> Steps[None]:
     """Write a root's cells to ``sink``, and list them in the directory ``top``.
 
-    The root must not change meanwhile.
+    The root must not change meanwhile. ``narrows`` allows narrow blocks of the relationship table.
     """
     yield from write_chunks(root.alive, sink, top)
-    yield from write_chunks(root.table, sink, top)
+    yield from write_chunks(root.table, sink, top, narrows=narrows)
     for table in _tables(root):
         top.numbers(len(table.arrays), bool(table.sparse.chunks))
         for name, dense in sorted(table.arrays.items()):

@@ -4,6 +4,8 @@ A chunk is stored as a *base* and a *patch*. The base is a block with the chunk'
 concatenated in their in-memory layout. The patch has the few cells that differ from the base, and
 is stored in the directory (``parts.py``). So scattered small writes add no block, and similar forks
 share their bases. A nearly empty chunk has an all-zero base, which is not stored.
+
+A *narrow* base of the relationship table has 16 bits for a type and 32 for an end: half the bytes.
 """
 
 from __future__ import annotations
@@ -24,11 +26,11 @@ from rayft.graph.storage.base.blocks import (
     Steps,
     Store,
     put,
-    put_readable,
 )
 from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.cells.chunked import (
     CHUNK_IDS,
+    NARROW_LAYOUT,
     PATCH_CELLS_MAX,
     ZEROS,
     Arrays,
@@ -50,18 +52,20 @@ __all__ = ["adopt_chunks", "open_chunks", "purge_chunks", "write_chunks"]
 _LONE_CELLS_MAX = CHUNK_IDS // 2  # drawn: 2..4
 
 
-def write_chunks(piece: Chunked, sink: Sink, top: DirectoryWriter) -> Steps[None]:
+def write_chunks(
+    piece: Chunked, sink: Sink, top: DirectoryWriter, *, narrows: bool = False
+) -> Steps[None]:
     """Write an array's chunks to ``sink``, and list their directories in ``top``.
 
-    The array must not change meanwhile.
+    The array must not change meanwhile. Only the relationship table may ask for ``narrows``.
     """
-    return write_parts(piece.chunks, partial(_write_chunk, piece, sink), sink, top)
+    return write_parts(piece.chunks, partial(_write_chunk, piece, sink, narrows), sink, top)
 
 
-def _write_chunk(piece: Chunked, sink: Sink, chunk: CellChunk) -> StoredPart:
+def _write_chunk(piece: Chunked, sink: Sink, narrows: bool, chunk: CellChunk) -> StoredPart:
     stored = chunk.stored
     if stored is None or not _keep(stored.base, sink):
-        stored = StoredChunk(*_base_and_patch(chunk, piece, sink), piece.layout)
+        stored = StoredChunk(*_base_and_patch(chunk, piece, sink, narrows), piece.layout)
         chunk.origin = chunk.stored = stored
     return () if stored.base is ZEROS else ((stored.base, CHUNK_IDS),), stored.patch
 
@@ -70,7 +74,9 @@ def _keep(base: Block, sink: Sink) -> bool:
     return base is ZEROS or base.keep(sink)
 
 
-def _base_and_patch(chunk: CellChunk, piece: Chunked, sink: Sink) -> tuple[Block, bytes]:
+def _base_and_patch(
+    chunk: CellChunk, piece: Chunked, sink: Sink, narrows: bool
+) -> tuple[Block, bytes]:
     """Reuse or write a base block for a chunk. Return it with a patch of the differing cells."""
     edits, under = chunk.layers()
     arrays, origin = chunk.arrays, chunk.origin
@@ -89,8 +95,19 @@ def _base_and_patch(chunk: CellChunk, piece: Chunked, sink: Sink) -> tuple[Block
         earlier = CellChunk.unread(origin).arrays
         if len(_differences(arrays, earlier)) <= PATCH_CELLS_MAX // 2:
             under = earlier
-    base = Block(put(sink, b"".join([array.data for array in under])))
+    base = _put_base(under, piece.layout, sink, narrows)
     return base, _patch(arrays, _differences(arrays, under), piece.layout)
+
+
+def _put_base(arrays: Arrays, layout: Layout, sink: Sink, narrows: bool) -> Block:
+    """Write a base block. It is narrow if that is allowed, and all cells fit."""
+    is_narrow = narrows and all(
+        array.min() >= 0 and array.max() <= np.iinfo(dtype).max
+        for array, (dtype, _) in zip(arrays, NARROW_LAYOUT, strict=True)
+    )
+    fields = zip(arrays, NARROW_LAYOUT if is_narrow else layout, strict=True)
+    data = b"".join([array.astype(dtype, copy=False).data for array, (dtype, _) in fields])
+    return Block(put(sink, data), is_narrow=is_narrow)
 
 
 def _differences(arrays: Arrays, others: Arrays) -> Any:
@@ -171,6 +188,8 @@ def purge_chunks(piece: Chunked, store: Store) -> Steps[None]:
             arrays, under = chunk.arrays, base_chunk(base, layout).arrays
             hidden = _differences(arrays, under)
             if any(array[hidden].any() for array in under):
-                base = put_readable(store, b"".join([array.data for array in arrays]))
+                narrows = base.is_narrow and len(layout) == len(NARROW_LAYOUT)
+                base = _put_base(arrays, layout, store, narrows)
+                base.locate(store)
                 piece.chunks[number] = CellChunk.unread(StoredChunk(base, b"", layout))
             yield

@@ -2,8 +2,11 @@
 
 Each run of a group is a block::
 
-    i32 the type of all entries or -1, u8 bytes of a relationship, u8 bytes of a neighbour, u16 0
+    i32 the type of all entries or -1, u8 bytes of a relationship, u8 bytes of a neighbour,
+    u8 1 if the run is narrow, u8 0
     keys, relationships, neighbours, and for a long run its 4,097 offsets; each padded to 8 bytes
+
+A long run of one type may be *narrow*. It then has no keys, and takes 8 bytes for an entry.
 
 The group's patch (``parts.py``) has its latest entries and its deletion marks. So a few new or
 deleted relationships add no block::
@@ -34,10 +37,12 @@ from rayft.graph.storage.adjacency import Adjacency
 from rayft.graph.storage.adjacency.buffer import BufferedGroups
 from rayft.graph.storage.adjacency.groups import ALL_NODES, AdjacencyGroup, is_tail
 from rayft.graph.storage.adjacency.runs import (
+    ANY_TYPE,
     TYPE_BITS,
+    TYPE_MASK,
     AdjacencyRun,
     RunArrays,
-    merged,
+    merged_runs,
     offsets_of,
     offsets_type,
 )
@@ -77,7 +82,7 @@ _TIER_RATIO = 3  # drawn: 1..3
 _MERGED_MAX = 1 << 20  # drawn: 8..256
 # The minimum size of a run whose offsets are stored. Shorter runs compute them when they are read.
 _WITH_OFFSETS_MIN = 1_025
-_RUN_HEAD = struct.Struct("<iBBxx")
+_RUN_HEAD = struct.Struct("<iBB?x")
 _PATCH_END = struct.Struct("<qH")
 # A patch encodes the nodes with dead entries as a list of 16-bit offsets, or as a bit mask of this
 # size if that is shorter.
@@ -99,8 +104,11 @@ class _StoredAdjacencyRun(AdjacencyRun):
 
 
 def _parsed(data: memoryview, size: int) -> RunArrays:
-    only_type, *widths = _RUN_HEAD.unpack_from(data)
-    fields = [(_ID_TYPES[width], size) for width in (4, *widths)]
+    only_type, *widths, is_narrow = _RUN_HEAD.unpack_from(data)
+    if is_narrow and not (0 <= only_type <= TYPE_MASK and size >= _WITH_OFFSETS_MIN):
+        raise ValueError("an adjacency block has neither keys nor a type and offsets")
+    fields = [(_ID_TYPES[4], 0 if is_narrow else size)]
+    fields += [(_ID_TYPES[width], size) for width in widths]
     if size >= _WITH_OFFSETS_MIN:
         fields.append((offsets_type(size), CHUNK_IDS + 1))
     arrays, position = [], _RUN_HEAD.size
@@ -116,12 +124,16 @@ def _parsed(data: memoryview, size: int) -> RunArrays:
     return RunArrays(offsets, keys, relationships, neighbours, only_type)
 
 
-def _write_run(arrays: RunArrays, sink: Sink) -> Block:
-    offsets, keys, relationships, neighbours, only_type = arrays
-    parts: list[Any] = [_RUN_HEAD.pack(only_type, relationships.itemsize, neighbours.itemsize)]
-    for array in (*arrays.entries, offsets) if len(keys) >= _WITH_OFFSETS_MIN else arrays.entries:
+def _write_run(arrays: RunArrays, sink: Sink, narrows: bool) -> Block:
+    offsets, _, relationships, neighbours, only_type = arrays
+    is_long = len(relationships) >= _WITH_OFFSETS_MIN
+    is_narrow = narrows and is_long and only_type != ANY_TYPE
+    columns = (relationships, neighbours) if is_narrow else arrays.entries
+    head = _RUN_HEAD.pack(only_type, relationships.itemsize, neighbours.itemsize, is_narrow)
+    parts: list[Any] = [head]
+    for array in (*columns, offsets) if is_long else columns:
         parts += np.ascontiguousarray(array).data, bytes(-array.nbytes % 8)
-    return Block(put(sink, b"".join(parts)))
+    return Block(put(sink, b"".join(parts)), is_narrow=is_narrow)
 
 
 def _run_in(block: Block, size: int) -> AdjacencyRun:
@@ -167,13 +179,19 @@ def nodes_of(data: bytes, dead: int) -> int:
 
 
 def write_groups(
-    adjacency: Adjacency, sink: Sink, top: DirectoryWriter, defers_merges: Callable[[], bool]
+    adjacency: Adjacency,
+    sink: Sink,
+    top: DirectoryWriter,
+    defers_merges: Callable[[], bool],
+    *,
+    narrows: bool,
 ) -> Steps[None]:
     """Write the adjacency lists to ``sink``, and list their directories in ``top``.
 
     ``adjacency`` must not change meanwhile. ``defers_merges`` is asked for each group anew.
     """
-    return write_parts(adjacency.groups, partial(_write_group, sink, defers_merges), sink, top)
+    write = partial(_write_group, sink, defers_merges, narrows)
+    return write_parts(adjacency.groups, write, sink, top)
 
 
 def prepare_deferred_merges(adjacency: Adjacency) -> bool:
@@ -196,7 +214,7 @@ def prepare_deferred_merges(adjacency: Adjacency) -> bool:
 
 
 def _write_group(
-    sink: Sink, defers_merges: Callable[[], bool], group: AdjacencyGroup
+    sink: Sink, defers_merges: Callable[[], bool], narrows: bool, group: AdjacencyGroup
 ) -> StoredPart:
     runs = group.runs
     batches = [runs] if runs else []
@@ -204,7 +222,7 @@ def _write_group(
         stored = next((at for at, run in enumerate(runs) if run.extent is None), len(runs))
         cuts = _cuts([run.size for run in runs], stored if defers_merges() else None)
         batches = [runs[start:stop] for start, stop in pairwise(cuts)]
-    blocks = tuple([(_write_batch(batch, sink), _size_of(batch)) for batch in batches])
+    blocks = tuple([(_write_batch(batch, sink, narrows), _size_of(batch)) for batch in batches])
     if group.patch is not None or not (group.latest_count or group.dead):
         return blocks, group.patch or b""
     end = _PATCH_END.pack(group.dead, group.latest_count)
@@ -246,19 +264,19 @@ def _starts(sizes: list[int], first: int, stop: int, ratio: float) -> list[int]:
     return starts[::-1]
 
 
-def _write_batch(runs: Runs, sink: Sink) -> Block:
+def _write_batch(runs: Runs, sink: Sink, narrows: bool) -> Block:
     last = runs[-1]
     if len(runs) == 1:
         block = last.block
         if block is None or not block.keep(sink):
-            block = last.block = _write_run(last.arrays(), sink)
+            block = last.block = _write_run(last.arrays(), sink, narrows)
         return block
     earlier = tuple(map(weakref.ref, runs[:-1]))
     known = last.merged_into
     if known is not None and known[0] == earlier and sink.keep(known[1]):
-        return Block(known[1])
-    block = _write_run(RunArrays.of(merged([run.arrays().entries for run in runs])), sink)
-    last.merged_into = earlier, block.name
+        return Block(known[1], is_narrow=known[2])
+    block = _write_run(merged_runs([run.arrays() for run in runs]), sink, narrows)
+    last.merged_into = earlier, block.name, block.is_narrow
     return block
 
 
@@ -311,7 +329,7 @@ def _stored_runs(runs: Runs, source: BlockSource) -> Runs:
         start = stop - 1
         if (known := run.merged_into) is not None:
             first = max(start - len(known[0]), 0)
-            block = Block(known[1])
+            block = Block(known[1], is_narrow=known[2])
             if known[0] == tuple(map(weakref.ref, runs[first:start])) and block.locate(source):
                 run = _run_in(block, _size_of(runs[first:stop]))
                 start = first
@@ -335,9 +353,11 @@ def purge_groups(adjacency: Adjacency, table: RelationshipTable, store: Store) -
     """
     groups = adjacency.groups = adjacency.groups.copy()
     for number in [number for number, group in groups.items() if group.dead]:
-        entries = groups.pop(number).entries(None, table)
+        group = groups.pop(number)
+        narrows = any(run.block is not None and run.block.is_narrow for run in group.runs)
+        entries = group.entries(None, table)
         if size := len(entries[0]):
-            block = _write_run(RunArrays.of(entries), store)
+            block = _write_run(RunArrays.of(entries), store, narrows)
             block.locate(store)
             groups[number] = AdjacencyGroup(None, (_run_in(block, size),))
         yield

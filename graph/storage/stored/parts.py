@@ -70,10 +70,11 @@ class PartFactory(Protocol[T]):
 class _Listed(dict[int, Blocks]):
     """A parsed listing block, which maps the numbers of chunks or groups to their blocks."""
 
-    __slots__ = ("__weakref__", "name")
+    __slots__ = ("__weakref__", "_is_marked", "name")
 
     def __init__(self, parent: DirectoryReader, name: bytes) -> None:
         self.name = name
+        self._is_marked = False
         listing = parent.directory(name)
         while listing.has_more:
             number, count = listing.numbers(2)
@@ -83,6 +84,13 @@ class _Listed(dict[int, Blocks]):
 
     def blocks(self) -> list[Block]:
         return [block for blocks in self.values() for block, _ in blocks]
+
+    def mark_narrow(self) -> None:
+        """Record that the listed blocks may have narrow forms."""
+        if not self._is_marked:
+            for block in self.blocks():
+                block.is_narrow = True
+            self._is_marked = True
 
 
 class _OpenedDirectory(NamedTuple):
@@ -235,7 +243,8 @@ def write_parts(
         stored = ((number, write(parts[number])) for number in sorted(parts))
     count = 0
     for high, some in groupby(stored, lambda item: item[0] >> _DIRECTORY_BITS):
-        top.directories.append((yield from _write_directory(high << _DIRECTORY_BITS, some, sink)))
+        first = high << _DIRECTORY_BITS
+        top.directories.append((yield from _write_directory(first, some, sink, top)))
         count += 1
     top.numbers(count)
 
@@ -247,7 +256,7 @@ def _kept(part: StoredPart, sink: Sink) -> StoredPart:
 
 
 def _write_directory(
-    first: int, parts: Iterable[tuple[int, StoredPart]], sink: Sink
+    first: int, parts: Iterable[tuple[int, StoredPart]], sink: Sink, top: DirectoryWriter
 ) -> Steps[bytes]:
     directory, patches = DirectoryWriter(), {}
     for _, some in groupby(parts, lambda item: item[0] >> _LISTING_BITS):
@@ -255,7 +264,9 @@ def _write_directory(
         for number, (blocks, patch) in some:
             if blocks:
                 listing.numbers(number, len(blocks), *[size for _, size in blocks])
-                listing.leaves += [block.name for block, _ in blocks]
+                for block, _ in blocks:
+                    listing.leaves.append(block.name)
+                    top.has_narrow |= block.is_narrow
             if patch or not blocks:
                 patches[number - first] = patch
             yield
@@ -273,6 +284,9 @@ def open_parts(
 ) -> None:
     """Lazily open the next chunks or groups in the directory ``top``, as ``piece.<attribute>``."""
     opened = [_open_directory(top.next_directory()) for _ in range(top.number())]
+    if top.has_narrow:
+        for listed in chain.from_iterable(directory.listings for directory in opened):
+            listed.mark_narrow()
     setattr(piece, attribute, Unopened(piece, attribute, form, opened, top.shared, packing))
 
 

@@ -6,6 +6,10 @@ names and the schema, and then each piece that is not empty, with its counts and
 The parts of a root are immutable once the root has been forked. So each chunk, run and page
 remembers the block that it was written to, and the next ``write_root`` of any root that shares it
 only asks the sink to keep that block. ``adopt`` replaces such parts by views of their blocks.
+
+A large graph is written in *narrow* forms if the writer allows that: the relationship table with
+32-bit ids (``chunks.py``), and adjacency runs of one type without keys (``groups.py``). Forks share
+those blocks, so the version of every root that lists one says so, whoever writes it.
 """
 
 from __future__ import annotations
@@ -50,6 +54,7 @@ __all__ = [
     "LEGACY_VERSION",
     "SEARCH_VERSION",
     "VERSION",
+    "WITH_NARROW",
     "WITH_PACKS",
     "Lender",
     "adopt",
@@ -70,6 +75,11 @@ SEARCH_VERSION = 4
 LEGACY_VERSION = 2
 # This bit is added to the version of a root that has packs (``packs.py``).
 WITH_PACKS = 256
+# This bit is added to the version of a root that may have narrow blocks.
+WITH_NARROW = 512
+_FLAGS = WITH_PACKS | WITH_NARROW
+# A graph with fewer relationships would gain little, and keeps a form that older releases read.
+_NARROW_RELATIONSHIPS_MIN = 1 << 18  # drawn: 0..4
 # Change log segments are grouped into directories, each covering this many transaction numbers.
 _TRANSACTIONS_PER_DIRECTORY = 16_384
 
@@ -82,6 +92,7 @@ def write_root(
     sink: Sink,
     *,
     with_searches: bool = False,
+    may_narrow: bool = False,
     defers_merges: Callable[[], bool] = lambda: False,
 ) -> Steps[bytes]:
     """Write the blocks of ``root`` that ``sink`` lacks, and return the top block's name.
@@ -91,6 +102,7 @@ def write_root(
 
     Search and vector indexes are stored only ``with_searches``. Otherwise they are built again when
     the root is opened. While ``defers_merges()``, fewer adjacency runs are merged (``groups.py``).
+    New blocks get narrow forms only if ``may_narrow``.
 
     Raises:
         CorruptionError: a stored block that had to be read is damaged.
@@ -103,13 +115,18 @@ def write_root(
     if with_searches and (searches := (yield from write_searches(root, sink))):
         top.directories.append(searches)
         version = SEARCH_VERSION
-    top.numbers(version | WITH_PACKS if root.has_packs else version)
+    if root.has_packs:
+        version |= WITH_PACKS
+    top.numbers(version)
     write_description(root, sink, top)
     if root.has_packs:
         yield from write_packs(root, sink, top)
-    yield from write_cells(root, sink, top)
+    narrows = may_narrow and root.table.count >= _NARROW_RELATIONSHIPS_MIN
+    yield from write_cells(root, sink, top, narrows=narrows)
     for side in root.topology.sides():
-        yield from write_groups(side, sink, top, defers_merges)
+        yield from write_groups(side, sink, top, defers_merges, narrows=narrows)
+    if top.has_narrow:
+        top.replace_first_number(version | WITH_NARROW)
     for index in root.schema.ordered:
         assert isinstance(index, RangeIndex)
         entries = root.exact_entries(index.info.name)
@@ -165,7 +182,7 @@ def open_root(
     """
     directory = DirectoryReader(source, top, shared)
     version = directory.number()
-    if version & ~WITH_PACKS not in (LEGACY_VERSION, VERSION, SEARCH_VERSION):
+    if version & ~_FLAGS not in (LEGACY_VERSION, VERSION, SEARCH_VERSION):
         raise CorruptionError(
             f"the graph is stored in version {version}, but this server reads versions up to "
             f"{SEARCH_VERSION}; use the release that wrote it"
@@ -187,14 +204,13 @@ def searches_of(top: DirectoryReader) -> bytes | None:
     The root can be opened without that directory.
     """
     return (
-        top.directories[0]
-        if top.directories and top.number() & ~WITH_PACKS == SEARCH_VERSION
-        else None
+        top.directories[0] if top.directories and top.number() & ~_FLAGS == SEARCH_VERSION else None
     )
 
 
 def _open(top: DirectoryReader, version: int, lend: Lender | None) -> Root:
-    stored = StoredSearches(top, are_listed=version & ~WITH_PACKS == SEARCH_VERSION)
+    stored = StoredSearches(top, are_listed=version & ~_FLAGS == SEARCH_VERSION)
+    top.has_narrow = bool(version & WITH_NARROW)
     if version == LEGACY_VERSION:
         root, indexes, constraints = described(top.data())
         root.alive.count, root.table.count = top.numbers(2)

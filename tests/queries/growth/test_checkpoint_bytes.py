@@ -7,13 +7,14 @@ from pathlib import Path
 import numpy as np
 import pytest
 
+from rayft.actors.base import formats
 from rayft.actors.database.storage import merging
 from rayft.actors.database.storage.disk import FileDisk
 from rayft.actors.database.storage.snapshots import SnapshotMeta, SnapshotStore
 from rayft.graph.storage.adjacency.runs import AdjacencyRun
 from rayft.graph.storage.projections import CatalogAction, CatalogChange
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.stored import groups
+from rayft.graph.storage.stored import groups, roots
 from rayft.graph.storage.stored.roots import adopt
 from rayft.graph.storage.write_set import WriteSet
 from tests.support.block_store import BlockStore
@@ -124,3 +125,16 @@ def test_a_new_part_of_a_projection_does_not_rewrite_the_others(size_bytes: int)
         root.apply(WriteSet(projections=(CatalogChange(action, "", "g", 7, time_ms, parts),)))
         assert store.reopened(root).projections == root.projections
     assert store.written < 1_000
+
+
+@pytest.mark.parametrize("log_format", [formats.NARROW_BLOCKS - 1, formats.NARROW_BLOCKS])
+def test_a_checkpoint_is_narrow_only_if_all_servers_can_read_it(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, log_format: int
+) -> None:
+    monkeypatch.setattr(roots, "_NARROW_RELATIONSHIPS_MIN", 0)
+    load = Load(tmp_path)
+    load.add_batch()
+    meta = SnapshotMeta(1, 1, "", "", log_format=log_format)
+    written = load.store.write(meta, {0: load.root.fork()})
+    version = roots.version_of(written.graphs[0].top, written.checkpoint)
+    assert bool(version & roots.WITH_NARROW) is (log_format >= formats.NARROW_BLOCKS)
