@@ -6,7 +6,8 @@ decides how much of it stays in memory. It is a hash table with open addressing.
 import. Sequence numbers map to graph ids through runs of consecutive ids; a batch of new nodes
 forms one run.
 
-The fingerprint of a short id consists of the id's bytes. That of a longer id consists of two 64-bit
+The fingerprint of a non-negative integer is its value, whether it comes as a number or as text.
+That of another short id consists of the id's bytes. That of a longer id consists of two 64-bit
 hashes, so collisions are negligible. The hash functions are randomly seeded, so colliding ids
 cannot be crafted.
 """
@@ -33,7 +34,9 @@ _FIRST_SIZE: Final = 1 << 16
 _SHORT: Final = 15  # the most bytes of an id that is stored inline; byte 16 has the length
 _MASKS: Final = np.array([(1 << 8 * size) - 1 for size in range(8)] + [-1], np.int64)
 _FACTORS: Final = np.array([secrets.randbits(64) | 1 for _ in range(2)], np.uint64)
-_TENS: Final = 10 ** np.arange(1, 19)
+_NUMBER: Final = _SHORT + 1 << 56  # the second half of an integer's fingerprint; no text has it
+_DIGITS_MAX: Final = 19  # the longest numbers that always fit in 64 bits
+_SPAN_BITS: Final = 9  # a directory has the run of every 512th node
 # Marks a free slot, since a new file is filled with zeros. Node numbers are therefore stored plus
 # one.
 _FREE: Final = 0
@@ -49,6 +52,7 @@ class IdTable:
         self._count = 0  # the number of keys
         # For each run of consecutive ids: the number of its first node, and that node's id.
         self._runs = np.empty((0, 2), np.int64)
+        self._directory: IntArray | None = None  # made by the first lookup after a change of runs
         self.known = 0  # the number of nodes whose graph ids are recorded
 
     def __enter__(self) -> IdTable:
@@ -79,15 +83,16 @@ class IdTable:
         names = _names(keys)
         mask = len(self._rows) - 1
         places = _places(names, len(self._rows))
-        numbers = np.full(len(names), -1, np.int64)
+        numbers = np.empty(len(names), np.int64)
         left = np.arange(len(names))
         while len(left):
             held = self._rows.take(places, axis=0)
-            same = _equal(held, names)
-            numbers[left[same]] = held[same, 2] - 1
-            more = np.flatnonzero(~same & (held[:, 2] != _FREE))
-            left, names, places = left[more], names[more], (places[more] + 1) & mask
-        return self._ids(numbers)
+            numbers[left] = held[:, 2]  # a later probe replaces the number of another id
+            more = np.flatnonzero(~_equal(held, names) & (held[:, 2] != _FREE))
+            left = left.take(more)
+            names = names.take(more, axis=0)
+            places = (places.take(more) + 1) & mask
+        return self._ids(numbers - 1)
 
     def add_graph_ids(self, ids: IntArray) -> None:
         """Record the graph's ids for the next nodes; ``NOWHERE`` for those that were refused."""
@@ -95,13 +100,21 @@ class IdTable:
         starts = np.flatnonzero((steps != 1) | (ids == 0))
         runs = np.column_stack((starts + self.known, ids[starts]))
         self._runs = np.concatenate((self._runs, runs))
+        self._directory = None
         self.known += len(ids)
 
     def _ids(self, numbers: IntArray) -> IntArray:
         if not len(self._runs):
             return np.full(len(numbers), NOWHERE, np.int64)
         starts, firsts = self._runs.T
-        runs = np.searchsorted(starts, numbers, "right") - 1
+        if self._directory is None:
+            spans = np.arange((self.known >> _SPAN_BITS) + 2) << _SPAN_BITS
+            self._directory = starts.searchsorted(spans, "right") - 1
+        # A binary search is slow for unsorted numbers. It is needed only in a span with two runs.
+        spans = numbers >> _SPAN_BITS
+        runs = self._directory.take(spans, mode="clip")
+        rows = np.flatnonzero(runs != self._directory[1:].take(spans, mode="clip"))
+        runs[rows] = starts.searchsorted(numbers[rows], "right") - 1
         first = firsts[runs]
         found: IntArray = np.where(
             (numbers < 0) | (first == NOWHERE), NOWHERE, first + numbers - starts[runs]
@@ -148,8 +161,12 @@ def _equal(rows: npt.NDArray[np.int64], names: npt.NDArray[np.int64]) -> BoolArr
 
 def _places(names: npt.NDArray[np.int64], size: int) -> IntArray:
     """The first slot to probe for each id, in a table of ``size`` slots."""
-    mixed = (names.astype(np.uint64) * _FACTORS).sum(axis=1, dtype=np.uint64)
-    places: IntArray = (mixed >> np.uint64(65 - size.bit_length())).astype(np.int64)
+    halves = names.view(np.uint64)
+    mixed = halves[:, 0] * _FACTORS[0] + halves[:, 1] * _FACTORS[1]
+    # A product alone would put evenly spaced ids into long clusters, for some of the factors.
+    mixed ^= mixed >> np.uint64(32)
+    mixed *= _FACTORS[0]
+    places: IntArray = (mixed >> np.uint64(65 - size.bit_length())).view(np.int64)
     return places
 
 
@@ -164,38 +181,57 @@ def _in_utf8(texts: Sequence[str]) -> tuple[bytes, IntArray, IntArray]:
     return data, ends - lengths, lengths
 
 
-def _in_digits(numbers: IntArray) -> tuple[bytes, IntArray, IntArray]:
-    """Format non-negative integers in decimal.
-
-    Returns (data, starts, lengths), like ``_in_utf8``.
-    """
-    lengths = _TENS.searchsorted(numbers, "right") + 1
-    width = int(lengths.max())
-    digits = np.empty((len(numbers), width), np.uint8)
-    for place in reversed(range(width)):
-        tens = numbers // 10
-        digits[:, place], numbers = numbers - 10 * tens + ord("0"), tens
-    return digits.tobytes(), width * np.arange(1, len(digits) + 1) - lengths, lengths
-
-
 def _names(keys: Keys) -> npt.NDArray[np.int64]:
     """The 128-bit fingerprint of each id, by which the table stores it."""
     if keys.is_joined:
         keys = Keys(keys.space, [text.replace(KEY_SEPARATOR, "") for text in keys.texts()])
     values = keys.values
-    if isinstance(values, np.ndarray) and len(values) and values.min() >= 0:
-        data, starts, lengths = _in_digits(values)
-    else:
-        data, starts, lengths = _in_utf8(keys.texts())
-    # An overlapping view of the data, in which ``words[i]`` is the eight bytes at offset i.
-    words = np.ndarray(len(data) + 9, "<i8", data + bytes(16), strides=(1,))
     found = np.empty((len(values), 2), np.int64)
+    if isinstance(values, np.ndarray) and len(values) and values.min() >= 0:
+        found[:, 0] = values
+        found[:, 1] = _NUMBER
+    else:
+        _name_texts(keys, found)
+    for half in range(2):
+        found[:, half] ^= hash((keys.space, half))
+    return found
+
+
+def _name_texts(keys: Keys, found: npt.NDArray[np.int64]) -> None:
+    """Fill ``found`` with the fingerprints of the ids' texts."""
+    data, starts, lengths = _in_utf8(keys.texts())
+    data += bytes(_DIGITS_MAX)
+    # An overlapping view of the data, in which ``words[i]`` is the eight bytes at offset i.
+    words = np.ndarray(len(data) - 7, "<i8", data, strides=(1,))
     for half in range(2):
         own = np.clip(lengths - 8 * half, 0, 8)
-        found[:, half] = words.take(starts + 8 * half) & _MASKS[own]
+        found[:, half] = words[starts + 8 * half] & _MASKS[own]
     found[:, 1] |= lengths << 56
-    for row in np.flatnonzero(lengths > _SHORT).tolist():
+    is_long = lengths > _SHORT
+    rows, numbers = _numbers(np.frombuffer(data, np.uint8), starts, lengths)
+    found[rows, 0] = numbers
+    found[rows, 1] = _NUMBER
+    is_long[rows] = False
+    for row in np.flatnonzero(is_long).tolist():
         text = keys.text(row)
         found[row] = hash(text), hash(f"{text}\0")
-    space: IntArray = np.array([hash((keys.space, half)) for half in range(2)], np.int64)
-    return found ^ space
+
+
+def _numbers(
+    data: npt.NDArray[np.uint8], starts: IntArray, lengths: IntArray
+) -> tuple[IntArray, IntArray]:
+    """Find the texts that spell a non-negative integer as ``str`` does. Returns rows and values."""
+    firsts = data.take(starts) - np.uint8(ord("0"))
+    rows = np.flatnonzero(
+        (firsts <= 9) & (lengths <= _DIGITS_MAX) & ((firsts > 0) | (lengths == 1))
+    )
+    starts = starts[rows]
+    lengths = lengths[rows]
+    numbers = np.zeros(len(rows), np.uint64)
+    are_numbers = np.ones(len(rows), np.bool_)
+    for place in range(lengths.max(initial=0)):
+        digits = data[place:].take(starts) - np.uint8(ord("0"))
+        has_digit = lengths > place
+        are_numbers &= (digits <= 9) | ~has_digit
+        np.copyto(numbers, numbers * np.uint64(10) + digits, where=has_digit)
+    return rows[are_numbers], numbers[are_numbers].view(np.int64)

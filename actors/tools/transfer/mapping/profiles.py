@@ -32,7 +32,7 @@ from rayft.actors.tools.transfer.tables.type_guess import NULL_MARKS, Guessed, T
 from rayft.actors.tools.transfer.typed_text import type_of
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.nested.float_lists import FloatLists
-from rayft.graph.values.vector import IntArray
+from rayft.graph.values.vector import IntArray, Kind
 
 __all__ = ["TableProfile"]
 
@@ -382,7 +382,9 @@ class TableProfile:
         text = joined(cells)
         if text is None and type(cells) is list and list in map(type, cells):
             self._hash_members(name, cells, nulls)
-        if text is None or ".0" in text or not nulls.isdisjoint(cells):
+        if isinstance(cells, TypedCells) and cells.vector.kind is Kind.INT and None not in cells:
+            cells = list(map(str, cells))
+        elif text is None or ".0" in text or not nulls.isdisjoint(cells):
             cells = [_comparable(cell, nulls) for cell in cells]
         self._pieces[name].append(np.fromiter(map(hash, cells), np.int64, len(cells)))
         if not self.samples[name]:

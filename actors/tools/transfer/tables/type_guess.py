@@ -16,8 +16,10 @@ from dataclasses import dataclass, replace
 from decimal import Decimal
 from typing import Any, Final
 
+import numpy as np
 from neo4j.time import Date, DateTime
 
+from rayft.actors.tools.data_frames.typed_cells import TypedCells
 from rayft.actors.tools.transfer.tables.cell_forms import PATTERNS, TEXT_NAMES, Form
 from rayft.actors.tools.transfer.tables.csv_columns import NATIVE, ImportColumn
 from rayft.actors.tools.transfer.tables.native_values import PLAIN_TYPES, native_value
@@ -99,9 +101,14 @@ class TypeGuess:
 
     def see(self, lines: IntArray, cells: Sequence[Any]) -> None:
         """Update the guess with the next block of the column's cells."""
+        texts: dict[Any, None]
         if self._first is None:
             self._first = next((cell for cell in cells if cell is not None), None)
-        if self._table.is_text:
+        if isinstance(cells, TypedCells) and cells.vector.typed and not self._table.is_text:
+            texts = {}
+            filled = np.flatnonzero(~cells.vector.null_mask())
+            self._natives.update(type(cells[row]) for row in filled[:1].tolist())
+        elif self._table.is_text:
             texts = dict.fromkeys(cells)
             texts.pop(None, None)
         else:

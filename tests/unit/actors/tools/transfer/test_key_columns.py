@@ -64,6 +64,17 @@ def test_an_integer_is_the_id_that_its_text_is(least: int) -> None:
     assert found.tolist() == [*range(len(numbers)), NOWHERE]
 
 
+def test_a_text_that_only_resembles_a_number_is_another_id() -> None:
+    texts = ["7", "07", "7 ", "+7", "7.0", "7a", "6:", "70", "0", "00", "", "\x07", "\u0667"]
+    texts += [str(number) for number in (2**63 + 7, 2**64 + 7, 10**19 - 1, 10**19 + 7)]
+    with IdTable() as table:
+        assert table.add(Keys("", texts), 0).all()
+        ids = np.arange(len(texts)) * 2
+        table.add_graph_ids(ids)
+        assert table.find(Keys("", texts[::-1])).tolist() == ids[::-1].tolist()
+        assert table.find(Keys("", np.array([70, 0, 7, 8]))).tolist() == [14, 16, 0, NOWHERE]
+
+
 class Watched(Graph):
     def __init__(self) -> None:
         super().__init__()
