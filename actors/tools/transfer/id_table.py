@@ -1,10 +1,10 @@
 """Maps the ids in an import's files to the ids of nodes in the graph.
 
-The number of ids is unbounded, so the table is a memory-mapped file, and the operating system
-decides how much of it stays in memory. It is a hash table with open addressing. A slot has three
-64-bit integers: two for the id's 128-bit fingerprint, and one for the node's sequence number in the
-import. Sequence numbers map to graph ids through runs of consecutive ids; a batch of new nodes
-forms one run.
+The number of ids is unbounded, so a table that outgrows its share of the memory becomes a mapped
+file. A smaller one does not, because the system would write its scattered changes to the disk again
+and again. It is a hash table with open addressing. A slot has three 64-bit integers: two for the
+id's 128-bit fingerprint, and one for the node's sequence number in the import. Sequence numbers map
+to graph ids through runs of consecutive ids; a batch of new nodes forms one run.
 
 The fingerprint of a non-negative integer is its value, whether it comes as a number or as text.
 That of another short id consists of the id's bytes. That of a longer id consists of two 64-bit
@@ -14,15 +14,16 @@ cannot be crafted.
 
 from __future__ import annotations
 
+import resource
 import secrets
 import tempfile
 from collections.abc import Sequence
-from pathlib import Path
 from typing import Any, Final
 
 import numpy as np
 import numpy.typing as npt
 
+from rayft.actors.platform.process_memory import machine_bytes
 from rayft.actors.tools.transfer.entity_batches import KEY_SEPARATOR, Keys
 from rayft.graph.values.vector import BoolArray, IntArray
 
@@ -31,24 +32,24 @@ __all__ = ["NOWHERE", "IdTable"]
 # The placeholder for the id of a node that does not exist, or was rejected.
 NOWHERE: Final = -1
 _FIRST_SIZE: Final = 1 << 16
+_SLOT_BYTES: Final = 24
+_MEMORY_PARTS: Final = 16  # the table may take the available memory divided by this
 _SHORT: Final = 15  # the most bytes of an id that is stored inline; byte 16 has the length
 _MASKS: Final = np.array([(1 << 8 * size) - 1 for size in range(8)] + [-1], np.int64)
 _FACTORS: Final = np.array([secrets.randbits(64) | 1 for _ in range(2)], np.uint64)
 _NUMBER: Final = _SHORT + 1 << 56  # the second half of an integer's fingerprint; no text has it
 _DIGITS_MAX: Final = 19  # the longest numbers that always fit in 64 bits
 _SPAN_BITS: Final = 9  # a directory has the run of every 512th node
-# Marks a free slot, since a new file is filled with zeros. Node numbers are therefore stored plus
+# Marks a free slot, since a new table is filled with zeros. Node numbers are therefore stored plus
 # one.
 _FREE: Final = 0
 
 
 class IdTable:
-    """A hash table on disk from file ids to node ids. Leaving its ``with`` block deletes it."""
+    """A hash table from file ids to node ids. Leaving its ``with`` block deletes it."""
 
     def __init__(self) -> None:
-        self._folder = tempfile.TemporaryDirectory(prefix="rayft-import-")
-        self._files = 0
-        self._rows = self._new_file(_FIRST_SIZE)
+        self._rows = _empty_slots(_FIRST_SIZE)
         self._count = 0  # the number of keys
         # For each run of consecutive ids: the number of its first node, and that node's id.
         self._runs = np.empty((0, 2), np.int64)
@@ -60,12 +61,6 @@ class IdTable:
 
     def __exit__(self, *_: object) -> None:
         del self._rows
-        self._folder.cleanup()
-
-    def _new_file(self, size: int) -> npt.NDArray[np.int64]:
-        self._files += 1
-        path = Path(self._folder.name) / str(self._files)
-        return np.asarray(np.memmap(path, np.int64, "w+", shape=(size, 3)))
 
     def add(self, keys: Keys, first: int) -> BoolArray:
         """Insert file ids, numbering new ones from ``first``. Returns a mask of the new ones."""
@@ -145,13 +140,23 @@ class IdTable:
             size *= 2
         if size == len(self._rows):
             return
-        old, self._rows = self._rows, self._new_file(size)
+        old = self._rows
+        self._rows = _empty_slots(size)
         for start in range(0, len(old), _FIRST_SIZE):
             some: Any = old[start : start + _FIRST_SIZE]
             some = some[some[:, 2] != _FREE]
             places, _ = self._enter(some[:, :2])
             self._rows[places, 2] = some[:, 2]
-        Path(self._folder.name, str(self._files - 1)).unlink()
+
+
+def _empty_slots(size: int) -> npt.NDArray[np.int64]:
+    """Allocate a table in memory if it is small enough, and else in a file without a name."""
+    limit = resource.getrlimit(resource.RLIMIT_DATA)[0]
+    available = machine_bytes() if limit == resource.RLIM_INFINITY else min(machine_bytes(), limit)
+    if size * _SLOT_BYTES <= available // _MEMORY_PARTS:
+        return np.zeros((size, 3), np.int64)
+    with tempfile.TemporaryFile(prefix="rayft-import-") as file:
+        return np.asarray(np.memmap(file, np.int64, "w+", shape=(size, 3)))
 
 
 def _equal(rows: npt.NDArray[np.int64], names: npt.NDArray[np.int64]) -> BoolArray:

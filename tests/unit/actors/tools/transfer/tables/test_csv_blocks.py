@@ -9,6 +9,7 @@ from random import Random
 import numpy as np
 import pytest
 
+from rayft.actors.tools.transfer import id_table
 from rayft.actors.tools.transfer.entity_batches import Keys
 from rayft.actors.tools.transfer.id_table import NOWHERE, IdTable
 from rayft.actors.tools.transfer.tables import csv_blocks
@@ -32,7 +33,9 @@ def written(number: int) -> str:
     return f"{number}{('', chr(0), 'ü', ' of fifteen', ' of many characters')[number % 5]}"
 
 
-def test_ids_are_found_again() -> None:
+@pytest.mark.parametrize("memory_bytes", [2**20, 2**30])
+def test_ids_are_found_again(monkeypatch: pytest.MonkeyPatch, memory_bytes: int) -> None:
+    monkeypatch.setattr(id_table, "machine_bytes", lambda: memory_bytes)
     random, model = Random(2), {}
     with IdTable() as table:
         for batch in range(20):
@@ -55,3 +58,4 @@ def test_ids_are_found_again() -> None:
                 number = model.get((space, text), -1)
                 assert (found == NOWHERE) is (number < 0 or number in refused)
                 assert found == NOWHERE or 0 <= found - number <= 7 * 20
+        assert isinstance(table._rows.base, np.memmap) is (memory_bytes < 2**30)
