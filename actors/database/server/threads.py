@@ -612,6 +612,7 @@ class MachineThread:
             self._snapshots.lent(),
             archived,
             frees_space=self._snapshots.blocks.frees_space or not self.may_have_followers,
+            is_archiving=not (archiving.has_stopped or self._snapshots.blocks.frees_space),
         )
         if self._compaction.unarchived != archiving.lost:
             archiving.lost = self._compaction.unarchived

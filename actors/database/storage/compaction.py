@@ -32,7 +32,8 @@ snapshot are kept as well, at most ``limits.LOG_BYTES_MAX``: it will need them n
 them it would be sent one snapshot after another for ever.
 
 Entries that the log archive lacks are kept as well, up to ``limits.LOG_UNARCHIVED_BYTES_MAX``.
-Beyond that they are dropped, and nothing more is kept for the archive until it has advanced.
+Beyond that, a running archive keeps the newest of them, since it is well ahead of its position in
+the log. For a stopped one, all are dropped, and nothing more is kept until it has advanced.
 """
 
 from __future__ import annotations
@@ -196,13 +197,20 @@ class Compaction:
             self._runs.clear()
 
     def keep_from(
-        self, index: int, sending: int | None, archived: int = 0, *, frees_space: bool = False
+        self,
+        index: int,
+        sending: int | None,
+        archived: int = 0,
+        *,
+        frees_space: bool = False,
+        is_archiving: bool = False,
     ) -> int:
         """The index of the first log entry to keep, once there is a snapshot at ``index``.
 
         ``sending`` is the index of an older snapshot that a follower is being sent, if any;
-        ``archived`` the last entry that an archive of the log has, if there is one. A snapshot that
-        ``frees_space`` keeps nothing for followers that lag.
+        ``archived`` the last entry that an archive of the log has, if there is one, and
+        ``is_archiving`` whether that archive runs. A snapshot that ``frees_space`` keeps nothing
+        for followers that lag.
         """
         if self._threshold < 0:
             return 1
@@ -215,10 +223,11 @@ class Compaction:
             )
             first = min(first, max(sending + 1, self._first_within(sent_bytes)))
         if archived and archived != self.unarchived:
-            if archived + 1 < min(first, self._first_within(limits.LOG_UNARCHIVED_BYTES_MAX)):
+            fitting = self._first_within(limits.LOG_UNARCHIVED_BYTES_MAX)
+            if archived + 1 < min(first, fitting) and not is_archiving:
                 self.unarchived = archived
             else:
-                first = min(first, archived + 1)
+                first = min(first, max(archived + 1, fitting))
         first = max(1, min(first, index + 1))
         while self._runs and self._runs[0][0] < first:
             self._runs.popleft()

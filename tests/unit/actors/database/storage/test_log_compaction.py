@@ -67,6 +67,18 @@ def test_what_is_not_archived_is_kept_within_a_limit(monkeypatch: pytest.MonkeyP
     assert compaction.keep_from(250, None, 245) == 241
 
 
+def test_a_running_archive_keeps_the_newest_entries(monkeypatch: pytest.MonkeyPatch) -> None:
+    """In a bulk load, its position in the log is further behind than the limit, but it is not."""
+    monkeypatch.setattr(limits, "LOG_UNARCHIVED_BYTES_MAX", 6_000)
+    compaction = Compaction(100, 0)
+    for first in range(1, 200, 10):
+        apply(compaction, first, first + 9, 50)
+    assert compaction.keep_from(200, None, 40, is_archiving=True) == 81
+    assert not compaction.unarchived
+    apply(compaction, 201, 210, 50)
+    assert compaction.keep_from(210, None, 40) == 201 and compaction.unarchived == 40
+
+
 def test_the_log_that_a_start_replays_is_limited(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "LOG_REPLAYED_BYTES", due := 1_000)
     for snapshot_bytes in (0, 50_000):
