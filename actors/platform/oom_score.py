@@ -1,4 +1,4 @@
-"""Lowers a server's rank for Linux's out-of-memory killer (proc(5), ``oom_score_adj``).
+"""Sets a process's rank for Linux's out-of-memory killer (proc(5), ``oom_score_adj``).
 
 Ray gives each of its workers the value 1000: end this before anything else. That suits a task that
 can be retried, but not a database. So servers and gateways restore the value of the command that
@@ -11,11 +11,12 @@ process has set for it. Only going below that needs CAP_SYS_RESOURCE.
 from __future__ import annotations
 
 import os
+from contextlib import suppress
 from pathlib import Path
 
 from rayft.actors.base.logs import log
 
-__all__ = ["take_oom_score_of_parent"]
+__all__ = ["be_killed_first", "take_oom_score_of_parent"]
 
 
 _PROC = Path("/proc")
@@ -35,3 +36,9 @@ def take_oom_score_of_parent() -> None:
         log.warning(
             "this process is ended before others when memory runs out", reason=error.strerror
         )
+
+
+def be_killed_first() -> None:
+    """Give this process the highest OOM score, where the system allows it."""
+    with suppress(OSError):
+        (_PROC / "self" / "oom_score_adj").write_text("1000")

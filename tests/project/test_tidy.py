@@ -41,6 +41,8 @@ CODE_FROM_DATA: dict[str, str] = {
     "actors/database/execution/function_health.py:pickle": "their imports, with placeholders",
     "actors/database/execution/user_code.py:cloudpickle": "users' functions, if an operator allows",
     "actors/platform/pickled_names.py:pickle": "users' functions, under the names of any release",
+    "actors/database/execution/algorithm_process.py:pickle": "the results of its own child",
+    "actors/database/execution/algorithm_worker.py:pickle": "the jobs of its parent",
     "actors/database/rpc/bridge.py:pickle": "introductions and plain values, nothing else",
 }
 
@@ -49,7 +51,6 @@ LAZY_EXPORTS = "rayft/__init__.py"
 
 # Ray stays behind few doors, so that all the rest is tested without it.
 RAY_FILES = {
-    "actors/database/execution/algorithms.py",  # heavy algorithms are tasks
     "actors/tools/client/embedded_registry.py",
     "actors/tools/client/ray_datasets.py",
     "actors/cli/launch_command.py",

@@ -22,13 +22,13 @@ CHAIN = (
     "WITH found[i] AS a, found[i + 1] AS b CREATE (a)-[:NEXT]->(b)",
 )
 FOR_EVER = "CALL algo.betweenness({labels: 'Link'}) YIELD score RETURN sum(score)"
-TASK = "ray::_run"
+TASK = "execution.algorithm_worker"
 
 
 def _tasks(cluster: Cluster) -> list[int]:
-    """Ids of processes that run an algorithm."""
+    """Ids of processes that run an algorithm, or wait for the next one."""
     found = cluster.place.processes().items()
-    return [process for process, words in found if words.startswith(TASK)]
+    return [process for process, words in found if words.rstrip().endswith(TASK)]
 
 
 def _kill_tasks(cluster: Cluster) -> list[int]:
@@ -38,6 +38,11 @@ def _kill_tasks(cluster: Cluster) -> list[int]:
         with suppress(ProcessLookupError):
             os.kill(process, signal.SIGKILL)
     return processes
+
+
+@pytest.fixture(autouse=True)
+def _without_tasks(cluster: Cluster) -> None:
+    eventually(lambda: not _kill_tasks(cluster), "no process is left from earlier tests")
 
 
 def _run_for_ever(session: neo4j.Session) -> None:

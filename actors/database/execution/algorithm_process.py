@@ -1,0 +1,124 @@
+"""A server's child processes for graph algorithms; ``algorithm_worker.py`` is their program.
+
+They are no Ray tasks, because a node whose head is lost starts no worker. A start takes half a
+second, so one process is kept for a while after its job.
+"""
+
+from __future__ import annotations
+
+import pickle
+import socket
+import subprocess
+import sys
+import threading
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor, wait
+from contextlib import contextmanager, suppress
+
+from rayft.actors.database.execution.algorithm_worker import Outcome, send
+from rayft.graph.algorithms.catalogue import Job
+from rayft.graph.cypher.runtime.budget import Budget
+
+__all__ = ["POLL_SECONDS", "AlgorithmProcesses", "ProcessLost"]
+
+# The interval at which a waiting statement checks its deadline.
+POLL_SECONDS = 0.05
+IDLE_SECONDS = 300.0
+_PROGRAM = (sys.executable, "-P", "-m", "rayft.actors.database.execution.algorithm_worker")
+
+
+class ProcessLost(Exception):
+    """The process did not start, has failed, or has ended without an outcome."""
+
+
+class _Process:
+    def __init__(self) -> None:
+        # Linux ends the process with the thread that has started it, so it has a thread of its own.
+        self._thread = ThreadPoolExecutor(1, thread_name_prefix="algorithm")
+        ours, theirs = socket.socketpair()
+        with ours, theirs:
+            starting = self._thread.submit(subprocess.Popen, _PROGRAM, stdin=theirs.fileno())
+            self._child = starting.result()
+            self._stream = ours.makefile("rwb")
+
+    @property
+    def is_alive(self) -> bool:
+        return self._child.poll() is None
+
+    def run(self, job: Job, budget: Budget) -> Outcome:
+        exchange = self._thread.submit(self._exchange, job, budget)
+        while wait([exchange], POLL_SECONDS).not_done:
+            budget.check()
+        return exchange.result()
+
+    def _exchange(self, job: Job, budget: Budget) -> Outcome:
+        send(self._stream, (job, budget.left_bytes))
+        while True:
+            message: float | str | Outcome = pickle.load(self._stream)  # noqa: S301  # our child's
+            if isinstance(message, str):
+                raise ProcessLost(message)
+            if not isinstance(message, float):
+                return message
+            budget.progress = message
+
+    def end(self) -> None:
+        self._child.kill()
+        self._child.wait()
+        self._thread.shutdown()
+        with suppress(OSError):  # it may hold a part of a job
+            self._stream.close()
+
+
+class AlgorithmProcesses:
+    """Gives each job a process. Thread-safe."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._idle: tuple[_Process, threading.Timer] | None = None
+
+    def run(self, job: Job, budget: Budget) -> Outcome:
+        """Run a job, and show its progress in the budget.
+
+        Raises:
+            GraphError: the statement was stopped, and the process killed.
+            ProcessLost: the process did not start, has failed, or has ended.
+        """
+        try:
+            with self._process() as process:
+                return process.run(job, budget)
+        except (OSError, EOFError, pickle.UnpicklingError) as error:
+            raise ProcessLost(repr(error)) from error
+
+    def end_idle(self) -> None:
+        if process := self._exchange_idle(None):
+            process.end()
+
+    @contextmanager
+    def _process(self) -> Iterator[_Process]:
+        process = self._exchange_idle(None)
+        if process and not process.is_alive:
+            process.end()
+            process = None
+        process = process or _Process()
+        try:
+            yield process
+        except BaseException:
+            process.end()  # nothing else interrupts a C loop
+            raise
+        if surplus := self._exchange_idle(process):
+            surplus.end()
+
+    def _exchange_idle(self, process: _Process | None) -> _Process | None:
+        """Make ``process`` the idle one, and return the former."""
+        with self._lock:
+            former = self._idle
+            self._idle = None
+            if process is not None:
+                timer = threading.Timer(IDLE_SECONDS, self.end_idle)
+                timer.daemon = True
+                timer.start()
+                self._idle = process, timer
+        if former is None:
+            return None
+        former[1].cancel()
+        return former[0]
