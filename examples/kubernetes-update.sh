@@ -23,7 +23,8 @@ END
 
     outdated=$(kubectl "$@" get pods --selector "controller-revision-hash!=$revision" \
       --output jsonpath="{range .items[?(@.metadata.generateName=='$statefulset-')]}{.metadata.name}:{.metadata.uid}{'\n'}{end}")
-    for pod in $(echo "$outdated" | sort -r); do
+    # The first pod comes first, because the others join its Ray cluster when they start.
+    for pod in $outdated; do
       name=${pod%:*}
       answer=$(kubectl "$@" create --raw "/api/v1/namespaces/$namespace/pods/$name/eviction" --filename - 2>&1 <<END
 {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "$name"},

@@ -38,6 +38,7 @@ ADA = ("ada", "a password")
 PODS = ("rayft-1", "rayft-2", "rayft-3")
 ANSWERS = {r"Password of [^\n]*: ": "a password", r"cluster's id \((\S+)\)[^\n]*: ": r"\1"}
 STATUS = "kubectl exec -it rayft-1 -- rayft status --username ada"
+APART = "Apart from the common Ray cluster"
 
 
 def blocks(kind: str) -> list[str]:
@@ -74,6 +75,12 @@ def voters(writer: Writer) -> set[int]:
     return {number for number, _ in rows}
 
 
+def logs(kubernetes: Cluster) -> list[dict]:
+    """What the pods have printed so far. A server's lines follow their event after a moment."""
+    printed = kubernetes.type("for pod in 1 2 3; do kubectl logs rayft-$pod; done")
+    return [json.loads(line) for line in printed.splitlines()]
+
+
 def lose_a_volume(kubernetes: Cluster, writer: Writer) -> None:
     with writer.step("lose a volume"):
         follow(kubernetes, "volume")
@@ -89,9 +96,10 @@ def test_installation_and_a_lost_volume(kubernetes: Cluster) -> None:
     with Writer(kubernetes.kubelet, ADA) as writer:
         lose_a_volume(kubernetes, writer)
         writer.query("CREATE USER grace SET PASSWORD 'her password' CHANGE NOT REQUIRED", "system")
-    logs = kubernetes.type("for pod in 1 2 3; do kubectl logs rayft-$pod; done").splitlines()
-    records = [json.loads(line) for line in logs]
-    assert any("grace" in str(record) for record in records), "the audit log is there"
+    eventually(
+        lambda: any(one["log"] == "audit" and "grace" in str(one) for one in logs(kubernetes)),
+        "the audit log reaches kubectl logs",
+    )
     assert [pod.name for pod in kubernetes.kubelet.pods if pod.restarts] == []
 
 
@@ -129,6 +137,11 @@ def test_a_whole_life(kubernetes: Cluster) -> None:
             with writer.step("upgrade again"):
                 follow(kubernetes, "update")
                 wait_until_healthy(kubernetes)
+            assert APART not in kubernetes.type(STATUS, ANSWERS)
+            with writer.step("lose Ray's head"):  # algorithms must do without it
+                kubernetes.type("kubectl delete pod rayft-1")
+                wait_until_healthy(kubernetes)
+            eventually(lambda: APART in kubernetes.type(STATUS, ANSWERS), "the hosts are apart")
             with writer.step("meet the memory limit"):
                 meet_the_memory_limit(writer)
                 wait_until_healthy(kubernetes)
@@ -221,7 +234,7 @@ def meet_the_memory_limit(writer: Writer) -> None:
 
     outcomes = [embed_twice(dimension) for dimension in (16, 64, 128, 512)]
     print("pairs of growing algorithms that have run:", outcomes)
-    assert any(outcomes[0])
+    assert any(outcomes[1])  # the first size that needs a process of its own
     fill = "UNWIND range(1, 400) AS i CREATE (:Ballast {text: replace($s, '.', toString(rand()))})"
     assert not all(fits(fill.replace("$s", f"'{'.' * 5000}'")) for _ in range(100))
     embed_twice(64)

@@ -101,18 +101,18 @@ def test_an_update_never_takes_a_second_server_away(
     kubernetes.report("rayft-1", ready=True)
     kubernetes.wait_for("poddisruptionbudget", "disruptionsAllowed", 1)
     kubernetes.try_update()
-    assert kubernetes.replaced(before) == {"rayft-1", "rayft-3"}
+    assert kubernetes.replaced(before) == {"rayft-1", "rayft-2"}
 
     kubernetes.report("rayft-1", ready=False)  # a fault in the middle of the update
-    kubernetes.report("rayft-3", ready=True)
+    kubernetes.report("rayft-2", ready=True)
     kubernetes.try_update()
-    assert kubernetes.replaced(before) == {"rayft-1", "rayft-3"}
+    assert kubernetes.replaced(before) == {"rayft-1", "rayft-2"}
 
     with running(kubernetes.update, tmp_path / "update.log", kubernetes.environment) as update:
         kubernetes.report("rayft-1", ready=True)
         eventually(lambda: kubernetes.replaced(before) == set(PODS), "the last pod is replaced")
         assert update.poll() is None
-        kubernetes.report("rayft-2", ready=True)
+        kubernetes.report("rayft-3", ready=True)
         assert update.wait(60) == 0
     images = kubernetes.do("get", "pods", "--output=jsonpath={..containers[0].image}")
     assert images.split() == ["rayft:next"] * 3
