@@ -22,6 +22,7 @@ from rayft.graph.storage.base.value_codec import encode_value
 from rayft.graph.storage.cells.chunked import CellChunk, Chunked
 from rayft.graph.storage.cells.columns import STRING, Column, Heap
 from rayft.graph.storage.cells.packing import Packing
+from rayft.graph.storage.cells.patches import differing_offsets
 from rayft.graph.storage.cells.portions import peeked
 from rayft.graph.storage.cells.sparse_cells import SparseCells
 from rayft.graph.storage.cells.sparse_chunks import NO_ROWS, SparseChunk
@@ -178,9 +179,10 @@ def _are_known_equal(first: CellChunk, second: CellChunk, one_heap: bool) -> boo
 
 
 def _changed_offsets(first: CellChunk, second: CellChunk, diverged: int | None) -> IntArray:
-    (edits, arrays), (other_edits, other_arrays) = first.layers(), second.layers()
+    patch, arrays = first.layers()
+    other_patch, other_arrays = second.layers()
     if arrays is other_arrays and diverged is None:
-        return np.array(sorted(edits.keys() | other_edits.keys()), dtype=np.int64)
+        return differing_offsets(patch, other_patch)
     arrays, other_arrays = first.arrays, second.arrays
     differs = np.logical_or.reduce([a != b for a, b in zip(arrays, other_arrays, strict=True)])
     if diverged is not None:

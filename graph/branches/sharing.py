@@ -93,7 +93,7 @@ def _table_bytes(old: CellTable[Any], new: CellTable[Any]) -> int:
         return size
     listed, pairs = _own_parts(old.sparse.chunks, new.sparse.chunks)
     for other, chunk in pairs:
-        size += _PIECE_BYTES + _EDIT_BYTES * chunk.edit_count
+        size += _PIECE_BYTES + CELL_BYTES * chunk.edit_count
         if chunk.rows.extent is None and (other is None or other.rows is not chunk.rows):
             size += CELL_BYTES * chunk.rows.size
     return size + listed
@@ -106,8 +106,8 @@ def _array_bytes(old: Chunked | None, new: Chunked) -> int:
     for other, chunk in pairs:
         if not chunk.is_read:
             continue
-        edits, arrays = chunk.layers()
-        size += _PIECE_BYTES + _EDIT_BYTES * len(edits)
+        patch, arrays = chunk.layers()
+        size += _PIECE_BYTES + (0 if patch is None else patch.size_bytes)
         is_borrowed = other is not None and other.is_read and other.layers()[1] is arrays
         if chunk.extent is None and not is_borrowed:
             size += sum(array.nbytes for array in arrays if array.base is None or _is_copy(array))

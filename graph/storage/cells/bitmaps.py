@@ -67,11 +67,7 @@ class Bitmap(Chunked):
 
     def add(self, parts: list[Piece]) -> int:
         """Add distinct ids, and return how many of them are new."""
-        added = 0
-        for number, _, offsets, count in parts:
-            bits = self.own(number)[0]
-            added += count - int(np.count_nonzero(bits[offsets]))
-            bits[offsets] = True
+        added = self.put_pieces(parts, (True,)).count(0)
         self.count += added
         return added
 
@@ -96,19 +92,7 @@ class Bitmap(Chunked):
 
     def clear(self, parts: list[Piece]) -> int:
         """Remove distinct ids, and return how many of them were members."""
-        removed = 0
-        for number, _, offsets, _ in parts:
-            chunk = self.chunks.get(number)
-            if chunk is None:
-                continue
-            hits = int(np.count_nonzero(chunk.arrays[0][offsets]))
-            if not hits:
-                continue
-            bits = self.own(number)[0]
-            bits[offsets] = False
-            removed += hits
-            if not np.count_nonzero(bits):
-                self.drop(number)
+        removed = len(self.clear_pieces(parts))
         self.count -= removed
         return removed
 

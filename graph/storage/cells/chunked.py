@@ -8,16 +8,15 @@ costs nothing.
 table translate ids by their ``packing``. The arrays of a ``CellTable`` have no packs of their own,
 because the table gives them slots. A ``Piece`` always refers to slots.
 
-*Copy on write.* A chunked array and each of its chunks carry the epoch in which they were made.
-A root that owns the array's epoch calls :meth:`Chunked.own` before it writes: a chunk of the
-same epoch is written in place, an older one is copied first. Whoever shares the array through a
-fork has another epoch by then, and never sees the write.
+*Copy on write.* A chunked array and each of its chunks carry the epoch in which they were made. A
+chunk of the array's own epoch is written in place. Whoever shares the array through a fork has
+another epoch by then, and never sees the write.
 
-*Edits.* To copy a chunk takes longer than a whole small transaction, and the leader forks its root
-for each batch of them. So :meth:`Chunked.put_cells`, which writes one id, does not copy an older
-chunk at once: the new chunk borrows its arrays and keeps a few *edits* beside them. Reads of one id
-look at the edits first. The arrays are copied when the edits become many, or when somebody asks
-for ``CellChunk.arrays``.
+*Patches.* An older or a stored chunk is not copied for a write. The new chunk borrows its arrays,
+and keeps the changed cells beside them in a *patch* (``patches.py``), whether the write has one id
+(:meth:`Chunked.put_cells`) or many (:meth:`Chunked.put_pieces`). The arrays are copied only when
+the patch would exceed a fixed share of the chunk. So a write costs what it changes, however widely
+it is spread. A scan applies the patch of a chunk in memory for good (``CellChunk.arrays``).
 
 *Flat form.* A gather of ids that lie in many chunks costs some microseconds for each chunk. When an
 array has paid as much for such gathers as a rebuild costs, it lays its chunks end to end in one
@@ -27,7 +26,7 @@ the debt again, until the next rebuild pays it off. Like renting skis until the 
 price, this costs at most about twice what the best schedule would.
 
 *Stored chunks.* The arrays of a chunk may be read-only views of a block (``stored/chunks.py``).
-Such a chunk keeps its edits beside them for good. Once an array has been stored, its flat form is a
+Such a chunk keeps its patch beside them for good. Once an array has been stored, its flat form is a
 page table that points at the chunks where they lie (``cells/page_table.py``). Ids that lie close
 together are read from a copy of the few chunks that have them.
 
@@ -41,7 +40,7 @@ from __future__ import annotations
 
 import mmap
 import threading
-from collections.abc import Hashable
+from collections.abc import Hashable, Sequence
 from contextlib import suppress
 from functools import cache
 from itertools import pairwise
@@ -57,24 +56,34 @@ from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.cells.chunk_index import CHUNK_BITS, CHUNK_IDS, CHUNK_MASK, ChunkIndex
 from rayft.graph.storage.cells.packing import NO_PACKS
 from rayft.graph.storage.cells.page_table import PAGES_SPARSENESS_MAX, CellPages
+from rayft.graph.storage.cells.patches import (
+    Arrays,
+    Cells,
+    Layout,
+    Patch,
+    joined_patches,
+    row_format,
+)
 from rayft.graph.values.vector import IntArray
 
 __all__ = [
     "CHUNK_BITS",
     "CHUNK_IDS",
     "CHUNK_MASK",
+    "FIRST_FIELD",
     "NARROW_LAYOUT",
     "PATCH_CELLS_MAX",
     "ZEROS",
+    "ZEROS_PATCH_CELLS_MAX",
+    "Arrays",
     "CellChunk",
     "Chunked",
     "Epoch",
+    "Layout",
     "Piece",
     "StoredChunk",
     "base_chunk",
-    "encoded_patch",
     "is_scattered",
-    "patch_dtype",
     "pieces",
     "sorted_by_chunk",
     "worth_reading",
@@ -86,13 +95,20 @@ __all__ = [
 _FLAT_SPARSENESS_MAX = 8  # drawn: 1..4
 _FLAT_SPARE_CHUNKS = 64  # drawn: 0..4
 _DENSE_PART = 0.8
-# The maximum number of edits per chunk. The first write to a chunk after each fork copies them.
-_EDITS_MAX = 48  # drawn: 3..8
-# The maximum number of cells in a stored patch. A loaded patch becomes the edits of its chunk, so
-# this must stay below ``_EDITS_MAX`` to leave room for new edits.
-PATCH_CELLS_MAX = 32  # drawn: 1..2
+# The maximum number of cells in a stored patch. A checkpoint writes a new block beyond that.
+PATCH_CELLS_MAX = 256  # drawn: 1..2
+# The same for a patch over zeros. A small graph thus has plain arrays, which are faster to read.
+ZEROS_PATCH_CELLS_MAX = 32  # drawn: 1..2
+# The maximum number of cells in a patch in memory. It leaves room for writes after a checkpoint.
+_HELD_CELLS_MAX = 384  # drawn: 3..8
+# Up to this many cells of a chunk are written one by one, which is faster than by NumPy.
+_FEW_CELLS = 8  # drawn: 0..2
+# A write of more cells copies its chunks if they are at most this many, which is faster still.
+_COPIED_CHUNKS_MAX = 4  # drawn: 0..1
 # The maximum number of ids to handle one by one. No deadline is checked during that loop.
 _SCATTERED_MAX = 2_048  # drawn: 0..16
+# The same for reads of cells, which take far less time each.
+_SINGLE_READS_MAX = 131_072  # drawn: 0..16
 # Fewer ids are sorted by comparison, which has a lower fixed cost.
 _RADIX_ROWS_MIN = 256  # drawn: 1..16
 # The number of single reads that take as long as one gather from a chunk.
@@ -101,15 +117,12 @@ _READS_PER_PIECE = 8  # drawn: 1..4
 # chunk costs as much as this many gathers from a chunk.
 _PIECES_PER_COPY = 16  # drawn: 0..4
 
-Arrays = tuple[npt.NDArray[Any], ...]
-Layout = tuple[tuple[Any, Any], ...]
-Cells = tuple[int, ...]
 
-_NO_EDITS: dict[int, Cells] = {}  # never written to
 # The layout of a narrow block of the relationship table. ``CellChunk.views`` and ``layers`` show
 # its arrays as they are stored. All other arrays, and all writable ones, have the table's types.
 NARROW_LAYOUT: Layout = ((np.uint16, 0), (np.int32, 0), (np.int32, 0))
 _NARROW_TYPE = np.dtype(np.uint16)
+_WIDE_TYPES: tuple[Any, ...] = np.int32, np.int64, np.int64
 
 
 class Epoch:
@@ -140,6 +153,24 @@ class StoredChunk(NamedTuple):
     patch: bytes
     layout: Layout
     heap: Hashable = None
+
+    @property
+    def has_long_patch(self) -> bool:
+        """Whether the patch is so long that loading applies it to a copy of the arrays."""
+        cells_max = ZEROS_PATCH_CELLS_MAX if self.base is ZEROS else _HELD_CELLS_MAX
+        return len(self.patch) > cells_max * row_format(self.layout).size
+
+    def parsed_patch(self) -> Patch | None:
+        """Check and return the patch, if there is one. Raises ``CorruptionError``."""
+        if not self.patch:
+            return None
+        format = row_format(self.layout)
+        if len(self.patch) % format.size:
+            raise self.base.malformed()
+        offsets = np.frombuffer(self.patch, format.dtype)["offset"]
+        if offsets.item(-1) >= CHUNK_IDS or np.count_nonzero(offsets[1:] <= offsets[:-1]):
+            raise self.base.malformed()
+        return Patch.of_rows(format, self.patch)
 
 
 def pieces(ids: IntArray) -> list[Piece]:
@@ -189,9 +220,12 @@ def is_scattered(ids: IntArray, rows_max: int) -> bool:
 
     Such ids are faster to handle one by one than chunk by chunk.
     """
+    return len(ids) <= _SCATTERED_MAX and _is_thin(ids, rows_max)
+
+
+def _is_thin(ids: IntArray, rows_max: int) -> bool:
+    """Whether ``ids`` average at most ``rows_max`` per chunk that they touch."""
     count = len(ids)
-    if count > _SCATTERED_MAX:
-        return False
     if count <= rows_max:
         return True
     numbers = ids >> CHUNK_BITS
@@ -251,6 +285,7 @@ _NEAR_MIN = 64  # drawn: 2..16
 _SPAN_PER_ID = 8  # drawn: 1..4
 _BITMAP_SPAN_PER_ID = 32  # drawn: 1..4
 _ALL_FIELDS = slice(None)
+FIRST_FIELD = slice(0, 1)  # of a cell, which is zero if the cell is empty
 
 
 class CellChunk:
@@ -260,26 +295,28 @@ class CellChunk:
     are filled by ``digest.py``, ``value_codes.py``, ``procedures/chunk_counts.py`` and
     ``common_cell``, respectively.
 
-    A reader of one id takes its cells from ``edits``, by offset, or else from ``views``, which are
-    memoryviews of the arrays. It must look in this order, since another reader may merge the two.
-    Before that it must ``load`` a chunk of which ``is_read`` is false.
+    A reader of one id takes its cells from ``patch``, or else from ``views``, which are memoryviews
+    of the arrays. It must look in this order, since another reader may merge the two. Before that
+    it must ``load`` a chunk of which ``is_read`` is false.
 
     ``stored`` is the stored form of this chunk. ``origin`` is the stored form of this chunk or of
-    one that it was copied from. ``extent`` locates the arrays if they are views of a block.
+    one that it was copied from. ``extent`` locates the arrays if they are views of a block, and
+    ``base`` is that block then.
     """
 
     __slots__ = (
         "__weakref__",
         "_arrays",
+        "base",
         "codes",
         "common",
         "counts",
         "digest",
-        "edits",
         "epoch",
         "extent",
         "is_read",
         "origin",
+        "patch",
         "stored",
         "views",
     )
@@ -290,7 +327,8 @@ class CellChunk:
         self.epoch = epoch
         self._arrays = arrays
         self.views: tuple[Any, ...] = tuple([array.data for array in arrays])
-        self.edits = _NO_EDITS
+        self.patch: Patch | None = None
+        self.base: Block | None = None
         self.digest = digest
         self.codes = codes
         self.counts: Any = None
@@ -313,49 +351,72 @@ class CellChunk:
         stored = self.stored
         if self.is_read or stored is None:
             return
-        plain, dtype = base_chunk(stored.base, stored.layout), patch_dtype(stored.layout)
-        if len(stored.patch) % dtype.itemsize:
-            raise stored.base.malformed()
-        edits = {row[0]: row[1:] for row in np.frombuffer(stored.patch, dtype).tolist()}
-        if max(edits, default=0) >= CHUNK_IDS:
-            raise stored.base.malformed()
-        if len(edits) > PATCH_CELLS_MAX:
+        plain = base_chunk(stored.base, stored.layout)
+        patch = stored.parsed_patch()
+        if patch is not None and stored.has_long_patch:
             plain = CellChunk(None, plain.copied_arrays())
-            _enter(edits, plain.views)
-            edits.clear()
+            patch.write_to(plain._arrays)
+            patch = None
         with _loading:
             if not self.is_read:  # otherwise another thread has loaded the chunk first
                 self._arrays, self.views, self.extent = plain._arrays, plain.views, plain.extent
-                self.edits = edits or _NO_EDITS
+                self.base = stored.base
+                self.patch = patch
                 self.is_read = True
 
     @property
     def arrays(self) -> Arrays:
-        """The chunk's arrays, one for each field of its cells, with all edits applied."""
+        """The chunk's arrays, one for each field of its cells, with the patch applied."""
         if not self.is_read:
             self.load()
-        if edits := self.edits:
+        if (patch := self.patch) is not None:
             arrays = self.copied_arrays()
-            views = tuple([array.data for array in arrays])
-            _enter(edits, views)
+            patch.write_to(arrays)
             # A stored chunk caches the patched copy only if it is a bitmap, which is small.
             if self.extent is not None and len(arrays) > 1:
                 return arrays
-            self._arrays, self.views, self.extent = arrays, views, None
-            self.edits = _NO_EDITS
+            self._arrays = arrays
+            self.views = tuple([array.data for array in arrays])
+            self.extent = None
+            self.patch = None
         return _widened(self._arrays)
 
     @property
     def first_array(self) -> npt.NDArray[Any]:
         """The values of ``arrays[0]``. The other arrays of a stored chunk are not copied."""
-        edits, arrays = self.layers()
-        if not edits:
-            return arrays[0]
-        if self.extent is None or len(arrays) == 1:
+        patch, arrays = self.layers()
+        if patch is not None and (self.extent is None or len(arrays) == 1):
             return self.arrays[0]
+        return self.first_cells()
+
+    def first_cells(self) -> npt.NDArray[Any]:
+        """The same as ``first_array``, but the chunk keeps its patch."""
+        patch, arrays = self.layers()
+        if patch is None:
+            return arrays[0]
         first = np.frombuffer(bytearray(arrays[0].data), arrays[0].dtype)
-        _enter(edits, (first.data,))
+        patch.write_to((first,))
         return first
+
+    def first_cell(self, offset: int) -> int:
+        """Return the first field at ``offset``. The chunk must have been read."""
+        if (patch := self.patch) is not None and chr(offset) in patch.offsets:
+            return patch.cells(offset)[0]
+        first: int = self.views[0][offset]
+        return first
+
+    def take(self, offsets: IntArray | slice, fields: slice) -> Arrays:
+        """Return the ``fields`` of the cells at ``offsets``. A slice may give views."""
+        patch, arrays = self.layers()
+        if patch is not None:
+            rows_max = _NEAR_MIN if self.extent is None else _HELD_CELLS_MAX
+            if isinstance(offsets, slice) or len(offsets) > rows_max:
+                arrays = (self.first_array,) if fields == FIRST_FIELD else self.arrays
+            elif len(offsets) > _NEAR_MIN or patch.has_any(offsets.tolist()):
+                cells = _taken(arrays, offsets, fields)
+                patch.correct(offsets, cells, fields)
+                return cells
+        return _taken(arrays, offsets, fields)
 
     def common_cell(self) -> int:
         """Return the value that all ids share in the first field, or 0 if they differ.
@@ -368,33 +429,41 @@ class CellChunk:
             self.common = cells.item(0) if is_common else 0
         return self.common
 
-    def layers(self) -> tuple[dict[int, Cells], Arrays]:
-        """Return the chunk's pending edits, and its base arrays without those edits."""
+    def layers(self) -> tuple[Patch | None, Arrays]:
+        """Return the chunk's patch, and its arrays without that patch."""
         if not self.is_read:
             self.load()
-        return self.edits, self._arrays
+        return self.patch, self._arrays
+
+    @property
+    def patch_cells(self) -> int:
+        """The number of cells in the patch. No block is read."""
+        if not self.is_read and (stored := self.stored) is not None:
+            return len(stored.patch) // row_format(stored.layout).size
+        patch = self.patch
+        return 0 if patch is None else len(patch.offsets)
 
     def with_arrays(self, arrays: Arrays) -> CellChunk:
         """Return an equal chunk that uses ``arrays`` and that no epoch owns.
 
-        ``arrays`` must hold this chunk's cells with its edits applied.
+        ``arrays`` must hold this chunk's cells with its patch applied.
         """
         twin = CellChunk(None, arrays, self.digest, self.codes)
         twin.counts, twin.origin, twin.stored = self.counts, self.origin, self.stored
         return twin
 
     def copied_arrays(self) -> Arrays:
-        """Copy the arrays without the edits, and without releasing the interpreter lock."""
+        """Copy the arrays without the patch, and without releasing the interpreter lock."""
         arrays = self._arrays
         if arrays[0].dtype == _NARROW_TYPE:
             return _widened(arrays)
         return tuple([np.frombuffer(bytearray(array.data), array.dtype) for array in arrays])
 
-    def edited(self, epoch: Epoch, offset: int, cells: Cells) -> CellChunk:
-        """Return a copy with ``cells`` at ``offset``. It shares the arrays, and stores an edit."""
+    def patched(self, epoch: Epoch, patch: Patch) -> CellChunk:
+        """Return a chunk that shares the arrays, and has ``patch`` in place of this one's."""
         twin = CellChunk.__new__(CellChunk)
-        twin.edits = edits = self.edits.copy()
-        edits[offset] = cells
+        twin.patch = patch
+        twin.base = self.base
         twin.epoch, twin._arrays, twin.views = epoch, self._arrays, self.views
         twin.digest = twin.codes = twin.counts = twin.common = twin.stored = None
         twin.origin, twin.extent, twin.is_read = self.origin, self.extent, True
@@ -402,12 +471,9 @@ class CellChunk:
 
     def is_empty(self, offset: int) -> bool:
         """Whether the chunk has no id left, given that the one at ``offset`` was just cleared."""
-        edits, neighbour = self.edits, offset ^ 1
-        if neighbour not in edits and self.views[0][neighbour]:
+        if self.first_cell(offset ^ 1) or np.count_nonzero(self._arrays[0]) > self.patch_cells:
             return False
-        if np.count_nonzero(self._arrays[0]) > len(edits):
-            return False
-        return not np.count_nonzero(self.arrays[0])
+        return not np.count_nonzero(self.first_cells())
 
 
 _loading = threading.Lock()
@@ -426,22 +492,9 @@ class _Zeros:
 ZEROS = Block(b"", _Zeros())
 
 
-@cache
-def patch_dtype(layout: Layout) -> np.dtype[Any]:
-    return np.dtype([("", "<u2"), *[("", dtype) for dtype, _ in layout]])
-
-
-def encoded_patch(offsets: IntArray, cells: Arrays, layout: Layout) -> bytes:
-    """Encode a patch: the changed ``offsets`` of a chunk, and their values in each field."""
-    rows = np.empty(len(offsets), patch_dtype(layout))
-    for place, values in enumerate([offsets, *cells]):
-        rows[f"f{place}"] = values
-    return rows.tobytes()
-
-
 def _arrays_of(base: Block, data: memoryview, layout: Layout) -> Arrays:
     """Return views of a chunk's arrays within ``data``, the bytes of the block ``base``."""
-    size = CHUNK_IDS * (patch_dtype(layout).itemsize - 2)
+    size = CHUNK_IDS * row_format(layout).cell_bytes
     if len(layout) == len(NARROW_LAYOUT) and 2 * len(data) == size:
         layout = NARROW_LAYOUT
     elif len(data) != size and base is not ZEROS:
@@ -458,6 +511,14 @@ def _widened(arrays: Arrays) -> Arrays:
     if arrays[0].dtype != _NARROW_TYPE:
         return arrays
     return arrays[0].astype(np.int32), arrays[1].astype(np.int64), arrays[2].astype(np.int64)
+
+
+def _taken(arrays: Arrays, offsets: IntArray | slice, fields: slice) -> Arrays:
+    """Return some ``fields`` of a chunk's arrays at ``offsets``, in the types of its layout."""
+    if arrays[0].dtype != _NARROW_TYPE:
+        return tuple([array[offsets] for array in arrays[fields]])
+    typed = zip(arrays[fields], _WIDE_TYPES[fields], strict=True)
+    return tuple([array[offsets].astype(dtype) for array, dtype in typed])
 
 
 def base_chunk(base: Block, layout: Layout) -> CellChunk:
@@ -488,10 +549,18 @@ def _end_to_end(arrays: Arrays, dtype: Any) -> npt.NDArray[Any]:
     return joined.astype(dtype, copy=False)
 
 
-def _enter(edits: dict[int, Cells], views: tuple[Any, ...]) -> None:
-    for place, view in enumerate(views):
-        for offset, cells in edits.items():
-            view[offset] = cells[place]
+def _listed(offsets: IntArray | slice) -> Sequence[int]:
+    return range(offsets.start, offsets.stop) if isinstance(offsets, slice) else offsets.tolist()
+
+
+def _as_array(offsets: IntArray | slice) -> IntArray:
+    return np.arange(offsets.start, offsets.stop) if isinstance(offsets, slice) else offsets
+
+
+def _takes_patch(chunk: CellChunk, count: int, chunk_count: int) -> bool:
+    """Whether ``count`` cells go to a chunk's patch, in a write to ``chunk_count`` chunks."""
+    is_spread = count <= _FEW_CELLS or chunk_count > _COPIED_CHUNKS_MAX
+    return is_spread and chunk.patch_cells + count <= _HELD_CELLS_MAX
 
 
 class _Flat:
@@ -584,8 +653,10 @@ class Chunked:
             return False
         if not chunk.is_read:
             chunk.load()
-        offset, edits = owner & CHUNK_MASK, chunk.edits
-        return edits[offset][0] if offset in edits else chunk.views[0][offset]  # type: ignore[return-value]
+        offset = owner & CHUNK_MASK
+        if (patch := chunk.patch) is not None and chr(offset) in patch.offsets:
+            return patch.cells(offset)[0]  # type: ignore[return-value]
+        return chunk.views[0][offset]  # type: ignore[no-any-return]
 
     def own(self, number: int) -> Arrays:
         """Return a chunk's arrays for writing in place, creating or copying them if need be."""
@@ -596,12 +667,14 @@ class Chunked:
             chunk = self.chunks[number] = CellChunk(self.epoch, arrays)
             self._order = None
         elif chunk.epoch is not self.epoch or chunk.extent is not None:
-            edits, origin = chunk.layers()[0], chunk.origin
+            patch = chunk.layers()[0]
+            origin = chunk.origin
             chunk = self.chunks[number] = CellChunk(self.epoch, chunk.copied_arrays())
             chunk.origin = origin
             if self.is_stored and self._debt > -_PIECES_PER_COPY * len(self.chunks):
                 self._debt -= _PIECES_PER_COPY
-            _enter(edits, chunk.views)
+            if patch is not None:
+                patch.write_to(chunk.arrays)
         else:
             chunk.digest = chunk.codes = chunk.counts = chunk.common = None
         if self._flat is not None:
@@ -615,21 +688,30 @@ class Chunked:
         """
         if owner < self.packing.stop:
             owner = self.packing.slot(owner)
-        number, offset = owner >> CHUNK_BITS, owner & CHUNK_MASK
+        return self._put(owner >> CHUNK_BITS, owner & CHUNK_MASK, cells)
+
+    def _put(self, number: int, offset: int, cells: Cells) -> int:
         chunk = self.chunks.get(number)
         if chunk is not None and not chunk.is_read:
             chunk.load()
-        if chunk is None or len(chunk.edits) >= _EDITS_MAX:
+        patch = None if chunk is None else chunk.patch
+        if chunk is None or (patch is not None and len(patch.offsets) >= _HELD_CELLS_MAX):
             self.own(number)
             chunk = self.chunks[number]
-        edits, views = chunk.edits, chunk.views
-        old: int = edits[offset][0] if offset in edits else views[0][offset]
+            patch = None
+        views = chunk.views
+        old: int = views[0][offset]
+        if patch is not None:
+            if chr(offset) in patch.offsets:
+                old = patch.cells(offset)[0]
+            patch = patch.with_cells(offset, cells)
         if chunk.epoch is not self.epoch:
-            chunk = self.chunks[number] = chunk.edited(self.epoch, offset, cells)
+            patch = patch or Patch.of_one(row_format(self.layout), offset, cells)
+            chunk = self.chunks[number] = chunk.patched(self.epoch, patch)
         else:
             chunk.digest = chunk.codes = chunk.counts = chunk.common = None
-            if edits:
-                edits[offset] = cells
+            if patch is not None:
+                chunk.patch = patch
             elif len(views) == 1:
                 (views[0][offset],) = cells
             elif len(views) == 2:
@@ -641,6 +723,83 @@ class Chunked:
         if not cells[0] and chunk.is_empty(offset):
             self.drop(number)
         return old
+
+    def put_pieces(self, parts: list[Piece], cells: Sequence[Any]) -> bytes:
+        """Write the non-empty cells of distinct slots, and return their previous first fields.
+
+        ``cells`` has, for each field, one value or an array with a value for each row. The result
+        has the bytes of an array, in any order.
+        """
+        replaced: list[bytes] = []
+        singles: list[int] = []
+        for number, rows, offsets, count in parts:
+            some = [field[rows] if isinstance(field, np.ndarray) else field for field in cells]
+            if count > _FEW_CELLS:
+                replaced.append(self._put_many(number, offsets, count, some, len(parts)))
+                continue
+            fields = [f.tolist() if isinstance(f, np.ndarray) else [f] * count for f in some]
+            for offset, one in zip(_listed(offsets), zip(*fields, strict=True), strict=True):
+                singles.append(self._put(number, offset, one))
+        return b"".join([*replaced, np.array(singles, self.layout[0][0]).tobytes()])
+
+    def clear_pieces(self, parts: list[Piece]) -> bytes:
+        """Empty the cells of distinct slots, and drop the chunks that have no cell left.
+
+        Returns the first fields of the cells that were not empty, in the form of ``put_pieces``.
+        """
+        removed: list[bytes] = []
+        singles: list[int] = []
+        zeros = tuple([zero for _, zero in self.layout])
+        for number, _, offsets, count in parts:
+            if count <= _FEW_CELLS:
+                for offset in _listed(offsets):
+                    if (chunk := self.chunks.get(number)) is not None:
+                        chunk.load()
+                        if chunk.first_cell(offset):
+                            singles.append(self._put(number, offset, zeros))
+            elif (chunk := self.chunks.get(number)) is not None:
+                first = chunk.first_cells()
+                held = _as_array(offsets)[first[offsets] != 0]
+                removed.append(first.take(held).tobytes())
+                if len(held) == np.count_nonzero(first):
+                    self.drop(number)
+                elif len(held):
+                    self._put_many(number, held, len(held), zeros, len(parts))
+        return b"".join([*removed, np.array(singles, self.layout[0][0]).tobytes()])
+
+    def _put_many(
+        self, number: int, offsets: Any, count: int, cells: Sequence[Any], chunk_count: int
+    ) -> bytes:
+        """Write ``count`` cells of one of a write's chunks. Returns their previous first fields."""
+        chunk = self.chunks.get(number)
+        if chunk is None or self._is_own(chunk) or not _takes_patch(chunk, count, chunk_count):
+            arrays = self.own(number)
+            old: bytes = arrays[0][offsets].tobytes()
+            for array, values in zip(arrays, cells, strict=True):
+                array[offsets] = values
+            return old
+        offsets = _as_array(offsets)
+        replaced: bytes = chunk.first_cells().take(offsets).tobytes()
+        format = row_format(self.layout)
+        patch = Patch.merged(format, chunk.patch, format.encode(offsets, cells))
+        self.chunks[number] = chunk.patched(self.epoch, patch)
+        if self._flat is not None:
+            self._flat.mark(number)
+        return replaced
+
+    def _is_own(self, chunk: CellChunk) -> bool:
+        """Whether this array may write to the arrays of ``chunk``."""
+        return chunk.epoch is self.epoch and chunk.patch is None
+
+    def copied_chunks(self, parts: list[Piece]) -> list[CellChunk]:
+        """Return the chunks that a write to ``parts`` would copy if a fork shared them."""
+        return [
+            chunk
+            for number, _, _, count in parts
+            if (chunk := self.chunks.get(number)) is not None
+            and count < CHUNK_IDS
+            and not _takes_patch(chunk, count, len(parts))
+        ]
 
     def drop(self, number: int) -> None:
         """Forget a chunk whose cells are all empty."""
@@ -675,34 +834,30 @@ class Chunked:
             if near is not None:
                 return near
         if flat is None:
-            return self._gather_pieces(ids)[fields]
+            return self._gather_pieces(ids, fields)
         rows: Any = ()  # those whose chunks were written after the flat form was made
         if flat.dirty_any:
             numbers = ids.astype(np.int64, copy=False) >> CHUNK_BITS
             rows = flat.dirty.take(flat.index.rows(numbers), mode="clip").nonzero()[0]
             if len(rows) == len(ids):
-                return self._gather_pieces(ids)[fields]
+                return self._gather_pieces(ids, fields)
         if flat.pages is None:
             index = flat.index.positions(ids)
             out = tuple([array.take(index, mode="clip") for array in flat.arrays[fields]])
         else:
             out = flat.pages.gather(ids, fields)
         if len(rows):
-            for target, source in zip(out, self._gather_pieces(ids[rows])[fields], strict=True):
+            for target, source in zip(out, self._gather_pieces(ids[rows], fields), strict=True):
                 target[rows] = source
         return out
 
     def _gather_in_one_chunk(self, ids: IntArray, fields: slice) -> Arrays | None:
-        """Gather ids of one chunk without edits, as those of a batch often are; else None."""
+        """Gather ids of one chunk, as those of a batch often are; else None."""
         number = ids.item(0) >> CHUNK_BITS
         if ids.item(-1) >> CHUNK_BITS != number or (chunk := self.chunks.get(number)) is None:
             return None
-        edits, arrays = chunk.layers()
-        if edits or np.count_nonzero((offsets := ids - (number << CHUNK_BITS)) >> CHUNK_BITS):
-            return None
-        if arrays[0].dtype == _NARROW_TYPE:
-            return _widened(tuple([array.take(offsets) for array in arrays]))[fields]
-        return tuple([array.take(offsets) for array in arrays[fields]])
+        offsets = ids - (number << CHUNK_BITS)
+        return None if np.count_nonzero(offsets >> CHUNK_BITS) else chunk.take(offsets, fields)
 
     def span(self, ids: IntArray, fields: slice = _ALL_FIELDS) -> Arrays | None:
         """Return the cells at ``ids`` as views of the flat form, without copying them.
@@ -738,73 +893,67 @@ class Chunked:
 
     def _joined(self, first: int, stop: int, fields: slice) -> Arrays:
         """Copy the cells in ``range(first, stop)`` into one array for each field."""
-        parts, edited = [], []
+        parts = []
+        patches = {}
         for number in range(first >> CHUNK_BITS, ((stop - 1) >> CHUNK_BITS) + 1):
-            edits, arrays = (self.chunks.get(number) or _empty_chunk(self.layout)).layers()
+            patch, arrays = (self.chunks.get(number) or _empty_chunk(self.layout)).layers()
             start, arrays = number << CHUNK_BITS, arrays[fields]
             if not first <= start <= stop - CHUNK_IDS:
                 arrays = tuple([array[max(first - start, 0) : stop - start] for array in arrays])
             parts.append(arrays)
-            if edits:
-                edited += [(start + offset, cells) for offset, cells in edits.items()]
+            if patch is not None:
+                patches[number] = patch
         typed = zip(zip(*parts, strict=True), self.layout[fields], strict=True)
         out = tuple([_end_to_end(field, dtype) for field, (dtype, _) in typed])
-        if edited:
-            inside = {id - first: cells[fields] for id, cells in edited if first <= id < stop}
-            _enter(inside, tuple([array.data for array in out]))
+        if patches:
+            slots, cells = joined_patches(patches, CHUNK_BITS)
+            inside = slice(*slots.searchsorted((first, stop)).tolist())
+            rows = slots[inside] - first
+            for array, values in zip(out, cells[fields], strict=True):
+                array[rows] = values[inside]
         return out
 
-    def _gather_pieces(self, ids: IntArray) -> Arrays:
+    def _gather_pieces(self, ids: IntArray, fields: slice) -> Arrays:
         count = len(ids)
         if count == 0:
-            return tuple([np.empty(0, dtype) for dtype, _ in self.layout])
-        if is_scattered(ids, _READS_PER_PIECE):
+            return tuple([np.empty(0, dtype) for dtype, _ in self.layout[fields]])
+        if count <= _SINGLE_READS_MAX and _is_thin(ids, _READS_PER_PIECE):
             self._debt += 1 + count // _READS_PER_PIECE
-            out = self._gather_singly(ids)
+            out = self._gather_singly(ids, fields)
         else:
             parts = pieces(ids)
             self._debt += len(parts)
-            out = self._gather_chunks(parts, count)
+            out = self._gather_chunks(parts, count, fields)
         if self._debt > _FLAT_SPARE_CHUNKS + len(self.chunks):
             self._flatten()
         return out
 
-    def _gather_singly(self, ids: IntArray) -> Arrays:
-        chunks = list(map(self.chunks.get, (ids >> CHUNK_BITS).tolist()))
-        for chunk in chunks:
-            if chunk is not None and not chunk.is_read:
-                chunk.load()
+    def _gather_singly(self, ids: IntArray, fields: slice) -> Arrays:
+        get = self.chunks.get
+        empty = _empty_chunk(self.layout)
+        chunks = [get(number) or empty for number in (ids >> CHUNK_BITS).tolist()]
         offsets = (ids & CHUNK_MASK).tolist()
+        patched = []
+        for row, chunk in enumerate(chunks):
+            if not chunk.is_read:
+                chunk.load()
+            if (patch := chunk.patch) is not None and chr(offsets[row]) in patch.offsets:
+                patched.append((row, patch.cells(offsets[row])))
         out = []
-        for place, (dtype, fill) in enumerate(self.layout):
-            cells = [
-                fill
-                if chunk is None
-                else edits[offset][place]
-                if offset in (edits := chunk.edits)
-                else chunk.views[place][offset]
-                for chunk, offset in zip(chunks, offsets, strict=True)
-            ]
-            out.append(np.array(cells, dtype))
+        for place in range(len(self.layout))[fields]:
+            cells = [chunk.views[place][at] for chunk, at in zip(chunks, offsets, strict=True)]
+            for row, found in patched:
+                cells[row] = found[place]
+            out.append(np.array(cells, self.layout[place][0]))
         return tuple(out)
 
-    def _gather_chunks(self, parts: list[Piece], count: int) -> Arrays:
-        out = tuple([np.empty(count, dtype) for dtype, _ in self.layout])
+    def _gather_chunks(self, parts: list[Piece], count: int, fields: slice) -> Arrays:
+        out = tuple([np.empty(count, dtype) for dtype, _ in self.layout[fields]])
+        empty = _empty_chunk(self.layout)
         for number, rows, offsets, _ in parts:
-            chunk = self.chunks.get(number)
-            if chunk is None:
-                for target, (_, fill) in zip(out, self.layout, strict=True):
-                    target[rows] = fill
-                continue
-            edits, arrays = chunk.layers()
-            if edits and (
-                type(offsets) is slice
-                or len(offsets) > _NEAR_MIN
-                or not edits.keys().isdisjoint(offsets.tolist())
-            ):
-                arrays = chunk.arrays  # this access copies the arrays
-            for target, source in zip(out, arrays, strict=True):
-                target[rows] = source[offsets]
+            cells = (self.chunks.get(number) or empty).take(offsets, fields)
+            for target, source in zip(out, cells, strict=True):
+                target[rows] = source
         return out
 
     def _flatten(self) -> None:
@@ -872,7 +1021,7 @@ class Chunked:
         """Give each chunk arrays of its own, so that the flat form can be freed."""
         self._flat, self._debt = None, 0
         for number, chunk in list(self.chunks.items()):
-            if chunk.extent is None and (chunk.epoch is None or chunk.edits):
+            if chunk.extent is None and (chunk.epoch is None or chunk.patch is not None):
                 self.chunks[number] = chunk.with_arrays(tuple(map(np.copy, chunk.arrays)))
 
     def memory_bytes(self) -> int:
@@ -882,4 +1031,4 @@ class Chunked:
     @property
     def chunk_bytes(self) -> int:
         """The bytes of one chunk's arrays."""
-        return CHUNK_IDS * (patch_dtype(self.layout).itemsize - 2)
+        return CHUNK_IDS * row_format(self.layout).cell_bytes

@@ -93,8 +93,8 @@ class Column(Chunked, TaggedCells):
         if not chunk.is_read:
             chunk.load()
         offset = owner & CHUNK_MASK
-        if (edits := chunk.edits) and offset in edits:
-            return self.value_of(*edits[offset])
+        if (patch := chunk.patch) is not None and chr(offset) in patch.offsets:
+            return self.value_of(*patch.cells(offset))
         tags, cells = chunk.views
         tag = tags[offset]
         if tag == INTEGER:
@@ -224,23 +224,14 @@ class Column(Chunked, TaggedCells):
         return old != NULL
 
     def write(self, parts: list[Piece], vector: Vector, *, fresh: bool = False) -> int:
-        """Set the values of distinct ids (null removes), and return how many had one.
+        """Set distinct ids to values that are not null, and return how many had one.
 
         ``fresh`` guarantees that none of the ids has a value yet.
         """
         tags, cells = encode_vector(vector, self.heap)
         counts = np.bincount(tags, minlength=TAGS) if isinstance(tags, np.ndarray) else None
-        if counts is not None and fresh and counts.item(NULL) == len(vector):
-            return 0
-        before, replaced = 0, []
-        for number, rows, offsets, _ in parts:
-            own_tags, own_cells = self.own(number)
-            if not fresh:
-                replaced.append(own_tags[offsets].tobytes())
-            own_tags[offsets] = tags if counts is None else tags[rows]  # type: ignore[index]
-            own_cells[offsets] = cells[rows]
-        if not fresh:
-            before = self._count_removed(b"".join(replaced))
+        replaced = self.put_pieces(parts, (tags, cells))
+        before = 0 if fresh else self._count_removed(replaced)
         if counts is None:
             self.counts[tags] += len(vector)
         else:
@@ -251,18 +242,7 @@ class Column(Chunked, TaggedCells):
 
     def clear(self, parts: list[Piece]) -> int:
         """Remove the values of distinct ids, and return how many there were."""
-        removed = []
-        for number, _, offsets, _ in parts:
-            chunk = self.chunks.get(number)
-            if chunk is None or not np.count_nonzero(old := chunk.first_array[offsets]):
-                continue
-            removed.append(old.tobytes())
-            tags, cells = self.own(number)
-            tags[offsets] = NULL
-            cells[offsets] = 0
-            if not np.count_nonzero(tags):
-                self.drop(number)
-        return self._count_removed(b"".join(removed))
+        return self._count_removed(self.clear_pieces(parts))
 
     def _count_removed(self, tags: bytes) -> int:
         """Subtract cells with these tags from the counters, and return how many were not null."""

@@ -21,18 +21,20 @@ import numpy.typing as npt
 
 from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.cells.chunk_index import ChunkIndex
+from rayft.graph.storage.cells.patches import Patch, joined_patches
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["PAGES_SPARSENESS_MAX", "CellPages"]
 
 Array = npt.NDArray[Any]
-Layers = tuple[Mapping[int, tuple[int, ...]], Sequence[Array]]  # edits by offset, and arrays
+Layers = tuple[Patch | None, Sequence[Array]]  # of a chunk
 # For each field: an array, and a map from chunk number to the chunk's start in that array.
 _Window = list[tuple[Array, dict[int, int]]]
 
-# A table indexed by the low bits of an id quickly rules out ids that were not edited. It has at
-# least this many slots per edited id.
+# A table indexed by the low bits of an id quickly rules out ids that are in no patch. It has this
+# many slots for each patched id, or a quarter of them if it would exceed ``_FILTER_BYTES``.
 _FILTER_PLACES = 32  # drawn: 1..4
+_FILTER_BYTES = 1 << 22  # drawn: 1..64
 # Above this number, in-memory chunks are copied into one window if memory allows.
 _LOOSE_CHUNKS_MAX = 4  # drawn: 0..2
 # The ``sparseness_max`` of page tables. It is high because a missing chunk costs only a few bytes.
@@ -82,17 +84,19 @@ def _windows(chunks: Mapping[int, Layers], bits: int) -> list[_Window]:
 
 
 class _Exceptions:
-    """The sorted ids whose cells have pending edits, which override the values in their blocks."""
+    """The sorted ids whose cells are in patches, which override the values in their blocks."""
 
     __slots__ = ("_filter", "_ids")
 
     def __init__(self, ids: IntArray) -> None:
         self._ids = ids
-        self._filter = np.zeros(1 << (_FILTER_PLACES * len(ids)).bit_length(), dtype=np.bool_)
+        places = _FILTER_PLACES * len(ids)
+        places = max(min(places, _FILTER_BYTES), places // 4)
+        self._filter = np.zeros(1 << places.bit_length(), dtype=np.bool_)
         self._filter[ids & (len(self._filter) - 1)] = True
 
     def among(self, ids: IntArray) -> tuple[IntArray, IntArray] | None:
-        """Return the rows of ``ids`` that were edited, and their indexes among all edited ids."""
+        """Return the rows of ``ids`` that are patched, and their indexes among all patched ids."""
         if not len(self._ids):
             return None
         rows = self._filter.take(ids & (len(self._filter) - 1)).nonzero()[0]
@@ -107,7 +111,7 @@ class _Exceptions:
 class CellPages:
     """A page table for bulk reads of a chunked array. Each chunk has ``2 ** bits`` ids."""
 
-    __slots__ = ("_bits", "_edited", "_edits", "_fields", "_index", "_window_of")
+    __slots__ = ("_bits", "_fields", "_index", "_patched", "_patched_cells", "_window_of")
 
     def __init__(self, dtypes: Sequence[Any], chunks: Mapping[int, Layers], bits: int) -> None:
         self._bits = bits
@@ -123,16 +127,11 @@ class CellPages:
                 indexes = self._index.rows(np.array(list(positions)))
                 self._window_of[indexes], table[indexes] = place, list(positions.values())
             self._fields.append(([array for array, _ in field], table))
-        ids: list[int] = []
-        cells: list[tuple[int, ...]] = []
-        for number, (edits, _) in chunks.items():
-            if edits:
-                ids += [(number << bits) + offset for offset in edits]
-                cells += edits.values()
-        edited = np.array(ids, dtype=np.int64)
-        order = np.argsort(edited)
-        self._edited = _Exceptions(edited[order])
-        self._edits = np.array(cells, dtype=np.int64).reshape(-1, len(dtypes))[order].T
+        patches = {n: patch for n in sorted(chunks) if (patch := chunks[n][0]) is not None}
+        ids, self._patched_cells = (
+            joined_patches(patches, bits) if patches else (np.empty(0, np.int64), ())
+        )
+        self._patched = _Exceptions(ids)
 
     def gather(self, ids: IntArray, fields: slice = slice(None)) -> tuple[Array, ...]:
         """Read the cells at ``ids`` into one new array for each of ``fields``."""
@@ -159,8 +158,8 @@ class CellPages:
             if spans:
                 parts = [arrays[window].take(elsewhere[span]) for window, span in spans]
                 out[-1][others] = np.concatenate(parts)
-        if (edited := self._edited.among(ids)) is not None:
-            rows, places = edited
-            for target, cells in zip(out, self._edits[fields], strict=True):
+        if (patched := self._patched.among(ids)) is not None:
+            rows, places = patched
+            for target, cells in zip(out, self._patched_cells[fields], strict=True):
                 target[rows] = cells[places]
         return tuple(out)

@@ -10,6 +10,7 @@ from rayft.graph.storage.cells.chunked import (
     CHUNK_BITS,
     CHUNK_IDS,
     CHUNK_MASK,
+    FIRST_FIELD,
     Chunked,
     Epoch,
     Layout,
@@ -46,7 +47,7 @@ class RelationshipTable(Chunked):
         """Whether each of the relationships ``ids`` exists."""
         if len(ids) == 1:
             return np.array([ids.item(0) in self], dtype=np.bool_)
-        alive: BoolArray = self.gather(ids)[0] != DEAD
+        alive: BoolArray = self.gather(ids, FIRST_FIELD)[0] != DEAD
         return alive
 
     def get(self, relationship: int) -> tuple[int, int, int] | None:
@@ -58,9 +59,9 @@ class RelationshipTable(Chunked):
             return None
         if not chunk.is_read:
             chunk.load()
-        offset, edits = relationship & CHUNK_MASK, chunk.edits
-        if offset in edits:
-            type_cell, source, target = edits[offset]
+        offset = relationship & CHUNK_MASK
+        if (patch := chunk.patch) is not None and chr(offset) in patch.offsets:
+            type_cell, source, target = patch.cells(offset)
         else:
             types, sources, targets = chunk.views
             type_cell, source, target = types[offset], sources[offset], targets[offset]
@@ -79,12 +80,8 @@ class RelationshipTable(Chunked):
         self, parts: list[Piece], types: IntArray | int, sources: IntArray, targets: IntArray
     ) -> None:
         """Store new relationships. ``types`` is one type id for all, or one for each."""
-        for number, rows, offsets, count in parts:
-            own_types, own_sources, own_targets = self.own(number)
-            own_types[offsets] = (types if isinstance(types, int) else types[rows]) + 1
-            own_sources[offsets] = sources[rows]
-            own_targets[offsets] = targets[rows]
-            self.count += count
+        self.put_pieces(parts, (types + 1, sources, targets))
+        self.count += len(sources)
 
     def erase_one(self, relationship: int) -> None:
         """Remove a relationship that exists."""
@@ -93,14 +90,8 @@ class RelationshipTable(Chunked):
 
     def erase(self, parts: list[Piece]) -> None:
         """Remove relationships that exist."""
-        for number, _, offsets, count in parts:
-            types, sources, targets = self.own(number)
-            types[offsets] = DEAD
-            sources[offsets] = 0
-            targets[offsets] = 0
-            self.count -= count
-            if not types.any():
-                self.drop(number)
+        self.clear_pieces(parts)
+        self.count -= sum([part.length for part in parts])
 
     def sample(self, step_min: int, runs_max: int, run_slots: int) -> IntArray:
         """Sample relationships in runs of ``run_slots`` slots, evenly spaced over the chunks."""
@@ -113,7 +104,7 @@ class RelationshipTable(Chunked):
         positions = (starts[:, None] + np.arange(run_slots)).ravel()
         positions = positions[positions < end]
         slots = order[positions >> CHUNK_BITS] << CHUNK_BITS | positions & CHUNK_MASK
-        return self.packing.ids(slots[self._gather_pieces(slots)[0] != DEAD])
+        return self.packing.ids(slots[self._gather_pieces(slots, FIRST_FIELD)[0] != DEAD])
 
     def scan(
         self, start: int, limit: int, type_id: int | None = None

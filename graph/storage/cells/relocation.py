@@ -11,16 +11,16 @@ import numpy as np
 from rayft.graph.storage.cells.chunked import (
     CHUNK_IDS,
     CHUNK_MASK,
-    PATCH_CELLS_MAX,
     ZEROS,
+    ZEROS_PATCH_CELLS_MAX,
     Arrays,
     CellChunk,
     Chunked,
     StoredChunk,
-    encoded_patch,
     pieces,
 )
 from rayft.graph.storage.cells.packing import NO_PACKS, NO_SLOT, Packing
+from rayft.graph.storage.cells.patches import row_format
 from rayft.graph.storage.cells.sparse_cells import SparseCells
 from rayft.graph.storage.cells.sparse_chunks import CellArrays
 from rayft.graph.values.vector import IntArray
@@ -79,8 +79,8 @@ class Relocation(NamedTuple):
 
 
 def _new_chunk(array: Chunked, offsets: IntArray, cells: Arrays) -> CellChunk:
-    if len(offsets) <= PATCH_CELLS_MAX:  # a patch over the shared zeros needs no arrays
-        patch = encoded_patch(offsets, cells, array.layout)
+    if len(offsets) <= ZEROS_PATCH_CELLS_MAX:  # a patch over the shared zeros needs no arrays
+        patch = row_format(array.layout).encode(offsets, cells)
         return CellChunk.unread(StoredChunk(ZEROS, patch, array.layout))
     arrays = tuple([np.zeros(CHUNK_IDS, dtype) for dtype, _ in array.layout])
     for field, values in zip(arrays, cells, strict=True):

@@ -4,14 +4,15 @@ A *name* is the catalog number of a key or a label. A cell's *place* is its enti
 chunk and then its name, in one number. ``SparseRows`` has the places in ascending order, so the
 cells of one entity lie together and are found by bisection. A cell takes 13 bytes.
 
-``SparseRows`` never change. A ``SparseChunk`` keeps recent writes beside them in dictionaries, and
-folds those into new rows when they have become many.
+``SparseRows`` never change. A ``SparseChunk`` keeps recent writes beside them as *edits*, in the
+same form, and folds those into new rows when they have become many.
 """
 
 from __future__ import annotations
 
+from array import array
 from bisect import bisect_left
-from collections.abc import Hashable, Iterable
+from collections.abc import Hashable
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -39,6 +40,8 @@ _CELLS_PER_EDIT = 128
 
 Cell = tuple[int, int]  # (type tag, 64-bit payload)
 NO_CELL: Cell = (NULL, 0)
+# The fields of ``CellArrays``, in arrays that can grow.
+_Edits = tuple["array[int]", "array[int]", "array[int]"]
 
 
 class CellArrays(NamedTuple):
@@ -127,15 +130,6 @@ class CellArrays(NamedTuple):
         return self.take(kept)
 
 
-def _arrays_of(cells: list[tuple[int, int, int]]) -> CellArrays:
-    """Build sorted arrays from a list of (place, tag, cell value) tuples."""
-    places, tags, values = zip(*cells, strict=True) if cells else ((), (), ())
-    found = CellArrays(
-        np.array(places, np.uint32), np.array(tags, np.uint8), np.array(values, np.int64)
-    )
-    return found.take(found.places.argsort())
-
-
 class SparseRows:
     """The immutable part of a sparse chunk: ``size`` cells, held in memory or in ``block``.
 
@@ -175,7 +169,9 @@ class SparseRows:
             self.extent, self._loaded = block.extent, None
 
 
-NO_ROWS = SparseRows(_arrays_of([]))
+_NO_CELLS = CellArrays(np.empty(0, np.uint32), np.empty(0, np.uint8), np.empty(0, np.int64))
+NO_ROWS = SparseRows(_NO_CELLS)
+_NO_EDITS: _Edits = array("I"), array("B"), array("q")  # never written to
 
 
 class SparseChunk:
@@ -202,9 +198,7 @@ class SparseChunk:
 
     def __init__(self, epoch: Epoch | None, rows: SparseRows) -> None:
         self.epoch, self.rows, self.size = epoch, rows, rows.size
-        # Maps an entity offset, then a key or label id, to the edited cell. Copies of the chunk
-        # share the inner dictionaries, so a write replaces them instead of modifying them.
-        self._edits: dict[int, dict[int, Cell]] = {}
+        self._edits = _NO_EDITS
         self.edit_count = 0
         self.counts: Any = None
         self.digests: Any = None
@@ -215,14 +209,19 @@ class SparseChunk:
     def with_edits(rows: SparseRows, edits: CellArrays, size: int) -> SparseChunk:
         """Rebuild a chunk from its ``rows`` and the result of ``edits()``. Reads no block."""
         chunk = SparseChunk(None, rows)
-        for place, tag, cell in zip(*[field.tolist() for field in edits], strict=True):
-            chunk._edits.setdefault(place >> _NAME_BITS, {})[place & _NAME_MASK] = tag, cell
+        if edits.size:
+            places, tags, cells = [field.tobytes() for field in edits]
+            chunk._edits = array("I", places), array("B", tags), array("q", cells)
         chunk.size, chunk.edit_count = size, edits.size
         return chunk
 
     def copy(self, epoch: Epoch) -> SparseChunk:
         twin = SparseChunk(epoch, self.rows)
-        twin._edits, twin.edit_count, twin.size = self._edits.copy(), self.edit_count, self.size
+        if self.edit_count:
+            places, tags, cells = self._edits
+            twin._edits = places[:], tags[:], cells[:]
+        twin.edit_count = self.edit_count
+        twin.size = self.size
         twin.digests = self.digests
         return twin
 
@@ -233,62 +232,80 @@ class SparseChunk:
 
     def cell(self, offset: int, name: int) -> Cell:
         """Return an entity's cell for the key or label ``name``, or ``NO_CELL`` if it has none."""
-        edited = self._edits.get(offset)
-        if edited is not None and name in edited:
-            return edited[name]
-        places, tags, cells = self.rows.load()[1]
         place = offset << _NAME_BITS | name
+        if self.edit_count:
+            places, tags, cells = self._edits
+            at = bisect_left(places, place)
+            if at < len(places) and places[at] == place:
+                return tags[at], cells[at]
+        places, tags, cells = self.rows.load()[1]
         at = bisect_left(places, place)
         return (tags[at], cells[at]) if at < len(places) and places[at] == place else NO_CELL
 
     def row(self, offset: int) -> dict[int, Cell]:
         """Return one entity's cells, as an unordered map from key or label id to cell."""
-        places, tags, cells = self.rows.load()[1]
-        row: dict[int, Cell] = {}
-        for at in range(bisect_left(places, offset << _NAME_BITS), len(places)):
-            if (place := places[at]) >> _NAME_BITS != offset:
-                break
-            row[place & _NAME_MASK] = tags[at], cells[at]
-        if (edited := self._edits.get(offset)) is None:
+        row = _row_of(offset, *self.rows.load()[1])
+        if not self.edit_count or not (edited := _row_of(offset, *self._edits)):
             return row
         return {name: cell for name, cell in (row | edited).items() if cell[0]}
 
-    def edits(self, offsets: Iterable[int] | None = None) -> CellArrays:
-        """Return the pending edits at ``offsets`` (None: all). A null means a removed cell."""
-        edited = self._edits.keys() if offsets is None else self._edits.keys() & offsets
-        return _arrays_of(
-            [
-                (offset << _NAME_BITS | name, tag, cell)
-                for offset in edited
-                for name, (tag, cell) in self._edits[offset].items()
-            ]
+    def edits(self) -> CellArrays:
+        """Return the pending edits. A null means a removed cell."""
+        if not self.edit_count:
+            return _NO_CELLS
+        places, tags, cells = self._edits
+        return CellArrays(
+            np.frombuffer(places.tobytes(), np.uint32),
+            np.frombuffer(tags.tobytes(), np.uint8),
+            np.frombuffer(cells.tobytes(), np.int64),
         )
 
     def arrays(self) -> CellArrays:
         """All cells, with the edits applied."""
         arrays = self.rows.load()[0]
-        return arrays.changed(self.edits()) if self._edits else arrays
+        return arrays.changed(self.edits()) if self.edit_count else arrays
 
     def of_entities(self, offsets: IntArray) -> CellArrays:
         """Return all cells of the entities at the sorted, distinct ``offsets``."""
-        arrays, edits = self.rows.load()[0], self.edits(offsets.tolist())
+        arrays = self.rows.load()[0]
         found = arrays.take(arrays.spans(offsets)[0])
+        if not self.edit_count:
+            return found
+        edits = self.edits()
+        edits = edits.take(edits.spans(offsets)[0])
         return found.changed(edits) if edits.size else found
 
     def of_name(self, name: int) -> CellArrays:
         """Return all cells of the key or label ``name``, with the edits applied."""
         arrays = self.rows.load()[0]
         found = arrays.take((arrays.names == name).nonzero()[0])
-        edited = [
-            (offset << _NAME_BITS | name, *row[name])
-            for offset, row in self._edits.items()
-            if name in row
-        ]
-        return found.changed(_arrays_of(edited)) if edited else found
+        if not self.edit_count:
+            return found
+        edits = self.edits()
+        edits = edits.take((edits.names == name).nonzero()[0])
+        return found.changed(edits) if edits.size else found
 
     def put(self, offset: int, name: int, cell: Cell) -> None:
         """Write one cell. The caller must update ``size``."""
-        edited = self._edits.get(offset)
-        self._edits[offset] = {name: cell} if edited is None else {**edited, name: cell}
-        self.edit_count += edited is None or name not in edited
+        if not self.edit_count:
+            self._edits = array("I"), array("B"), array("q")
+        places, tags, cells = self._edits
+        place = offset << _NAME_BITS | name
+        at = bisect_left(places, place)
+        if at < len(places) and places[at] == place:
+            tags[at], cells[at] = cell
+        else:
+            cells.insert(at, cell[1])
+            tags.insert(at, cell[0])
+            places.insert(at, place)
+            self.edit_count += 1
         self.counts, self.is_hashed = None, False
+
+
+def _row_of(offset: int, places: Any, tags: Any, cells: Any) -> dict[int, Cell]:
+    row: dict[int, Cell] = {}
+    for at in range(bisect_left(places, offset << _NAME_BITS), len(places)):
+        if (place := places[at]) >> _NAME_BITS != offset:
+            break
+        row[place & _NAME_MASK] = tags[at], cells[at]
+    return row

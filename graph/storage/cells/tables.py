@@ -28,6 +28,7 @@ from rayft.graph.storage.cells.chunked import (
     CHUNK_BITS,
     CHUNK_IDS,
     CHUNK_MASK,
+    FIRST_FIELD,
     Epoch,
     Piece,
     pieces,
@@ -36,9 +37,9 @@ from rayft.graph.storage.cells.columns import Column
 from rayft.graph.storage.cells.packing import NO_PACKS
 from rayft.graph.storage.cells.relocation import Relocation
 from rayft.graph.storage.cells.sparse_cells import SparseCells
-from rayft.graph.storage.cells.sparse_chunks import CELL_BYTES, CellArrays
+from rayft.graph.storage.cells.sparse_chunks import CELL_BYTES, NO_CELL, CellArrays, SparseChunk
 from rayft.graph.storage.cells.tagged_cells import encode_vector
-from rayft.graph.values.vector import IntArray, Vector
+from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
 __all__ = ["DENSE_CELLS_MIN", "MANY_NAMES", "CellTable", "by_name", "by_row", "texts_of"]
 
@@ -60,7 +61,6 @@ _THIN_CELLS = DENSE_CELLS_MIN // 4  # drawn: 2..1
 _FEW_CELLS = 32  # drawn: 1..4
 
 _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
-_FIRST_FIELD = slice(0, 1)  # of a cell, which is zero if the cell is empty
 _OFFSETS = np.arange(CHUNK_IDS)
 _NO_CELLS = SparseCells(Epoch())  # no root has its epoch, so it is never written to
 
@@ -166,7 +166,7 @@ class CellTable(Generic[Dense]):
         for names, rows in self._dense_groups(ids):
             some = ids[rows]
             for name in names:
-                found = rows[self.arrays[name].gather(some, _FIRST_FIELD)[0] != 0]
+                found = rows[self.arrays[name].gather(some, FIRST_FIELD)[0] != 0]
                 parts.append((found, np.full(len(found), name)))
         all_rows, all_names = map(np.concatenate, zip(*parts, strict=True))
         return all_rows, all_names
@@ -177,7 +177,7 @@ class CellTable(Generic[Dense]):
         (names, _), *others = self._dense_groups(slots)
         if others or not len(ids) or next(self.sparse.rows(slots), None):
             return list(by_name(*self.held(ids)))
-        holders = [self.arrays[name].gather(slots, _FIRST_FIELD)[0].nonzero()[0] for name in names]
+        holders = [self.arrays[name].gather(slots, FIRST_FIELD)[0].nonzero()[0] for name in names]
         return [(name, rows) for name, rows in zip(names, holders, strict=True) if len(rows)]
 
     def as_array(self, name: int) -> Dense:
@@ -196,16 +196,31 @@ class CellTable(Generic[Dense]):
         dense = sum([array.memory_bytes() for array in self.arrays.values()])
         return dense + CELL_BYTES * self.sparse.count
 
-    def chunk_bytes(self, number: int) -> int:
-        """The size in bytes of one chunk's dense arrays and sparse cells."""
-        dense, chunk = self.dense_in(number), self.sparse.chunks.get(number)
-        size = len(dense) * self.arrays[dense[0]].chunk_bytes if dense else 0
-        return size + (0 if chunk is None else CELL_BYTES * chunk.size)
+    def copied_bytes(self, parts: list[Piece]) -> int:
+        """Estimate the bytes of the chunks that ``erase`` copies if a fork shares them."""
+        size = 0
+        for name, some in self._by_dense_name(parts).items():
+            size += len(self.arrays[name].copied_chunks(some)) * self.arrays[name].chunk_bytes
+        for number, _, _, count in parts if self.sparse.chunks else ():
+            if count < CHUNK_IDS and (chunk := self.sparse.chunks.get(number)) is not None:
+                cells = count * (chunk.size // CHUNK_IDS + 1)
+                if count > _FEW_CELLS or not self.sparse.takes_singly(number, cells):
+                    size += CELL_BYTES * chunk.size
+        return size
+
+    def _by_dense_name(self, parts: list[Piece]) -> dict[int, list[Piece]]:
+        """Map each key or label to those of ``parts`` in whose chunks it is dense."""
+        of_names: dict[int, list[Piece]] = {}
+        for part in parts if self.arrays else ():
+            for name in self.dense_in(part.chunk):
+                of_names.setdefault(name, []).append(part)
+        return of_names
 
     def idle_bytes(self, name: int | None, ids: IntArray) -> int:
         """Estimate the bytes that a write to ``ids`` allocates for other ids in their chunks.
 
-        The write allocates new chunks and copies stored ones. ``name`` is None for a new name.
+        The write allocates new chunks, and copies the stored ones whose patches overflow. ``name``
+        is None for a new name.
         """
         ids = self.packing.slots(ids)
         if len(ids) <= _FEW_CELLS or ids.item(-1) - ids.item(0) == len(ids) - 1:
@@ -213,11 +228,12 @@ class CellTable(Generic[Dense]):
         array = None if name is None else self.arrays.get(name)
         if array is None and len(ids) < DENSE_CELLS_MIN:
             return 0
-        array, numbers = array or self.new_array(self.epoch), distinct(ids >> CHUNK_BITS).tolist()
-        each = min(len(ids) // len(numbers), CHUNK_IDS)
-        is_frequent = each >= DENSE_CELLS_MIN or array.count > DENSE_CELLS_MIN * len(array.chunks)
-        chunks = map(array.chunks.get, numbers)
-        count = sum([is_frequent if one is None else one.extent is not None for one in chunks])
+        array = array or self.new_array(self.epoch)
+        parts = pieces(ids)
+        each = min(len(ids) // len(parts), CHUNK_IDS)
+        count = sum([chunk.extent is not None for chunk in array.copied_chunks(parts)])
+        if each >= DENSE_CELLS_MIN or array.count > DENSE_CELLS_MIN * len(array.chunks):
+            count += sum([part.chunk not in array.chunks for part in parts])
         return count * array.chunk_bytes * (CHUNK_IDS - each) // CHUNK_IDS
 
     # writes (by the root that owns this table's epoch)
@@ -303,23 +319,29 @@ class CellTable(Generic[Dense]):
                     sparse.append(part)
         had = 0
         if sparse:
-            is_dense = np.ones(len(ids), dtype=np.bool_)
-            for number, rows, _, _ in sparse:
-                had += self._write_sparse(name, number, ids[rows], values.take(rows))
-                is_dense[rows] = False
+            had = self._write_sparse(name, sparse, ids, values)
             if len(sparse) == len(parts):
                 return had
+            is_dense = ~_mask_of(sparse, len(ids))
             parts, values = pieces(ids[is_dense]), values.take(is_dense)
         return had + self.own_array(name).write(parts, values, fresh=fresh)
 
     def _put_each(self, name: int, ids: IntArray, values: Vector) -> int:
         return sum(map(self._put, [name] * len(ids), ids.tolist(), values.to_list()))
 
-    def _write_sparse(self, name: int, number: int, ids: IntArray, values: Vector) -> int:
-        if self.sparse.takes_singly(number, len(ids)):
-            return self._put_each(name, ids, values)
-        had = self._merge(name, number, ids, values)
-        self._promote(number)
+    def _write_sparse(self, name: int, parts: list[Piece], ids: IntArray, values: Vector) -> int:
+        """Write the rows ``parts`` of ``ids`` and ``values``, where ``name`` is sparse."""
+        had = 0
+        few = []
+        for part in parts:
+            if self.sparse.takes_singly(part.chunk, part.length):
+                few.append(part)
+            else:
+                had += self._merge(name, part.chunk, ids[part.rows], values.take(part.rows))
+                self._promote(part.chunk)
+        if few:
+            rows = _mask_of(few, len(ids))
+            had += self._put_each(name, ids[rows], values.take(rows))
         return had
 
     def _merge(self, name: int, number: int, ids: IntArray, values: Vector) -> int:
@@ -336,9 +358,9 @@ class CellTable(Generic[Dense]):
         removed = 0
         if self.sparse.total(name):
             held = ids[self.sparse.gather(name, ids)[0] != 0]
-            for number, rows, _, count in pieces(held) if len(held) else ():
-                nulls = Vector.constant(None, count)
-                removed += self._write_sparse(name, number, held[rows], nulls)
+            if len(held):
+                nulls = Vector.constant(None, len(held))
+                removed = self._write_sparse(name, pieces(held), held, nulls)
         return removed + (self._clear_array(name, pieces(ids)) if name in self.arrays else 0)
 
     def _clear_array(self, name: int, parts: list[Piece]) -> int:
@@ -361,16 +383,22 @@ class CellTable(Generic[Dense]):
 
     def erase(self, parts: list[Piece]) -> None:
         """Remove all cells of distinct entities."""
-        of_names: dict[int, list[Piece]] = {}
-        for part in parts:
-            for name in self.dense_in(part.chunk):
-                of_names.setdefault(name, []).append(part)
+        for part in parts if self.sparse.chunks else ():
             if (chunk := self.sparse.chunks.get(part.chunk)) is not None:
-                cells = chunk.of_entities(np.sort(_OFFSETS[part.offsets]))
-                if cells.size:
-                    self.own_sparse().remove(part.chunk, cells)
-        for name, some in of_names.items():
+                self._erase_sparse(chunk, part)
+        for name, some in self._by_dense_name(parts).items():
             self._clear_array(name, some)
+
+    def _erase_sparse(self, chunk: SparseChunk, part: Piece) -> None:
+        offsets = _OFFSETS[part.offsets]
+        if part.length <= _FEW_CELLS:
+            cells = [(offset, name) for offset in offsets.tolist() for name in chunk.row(offset)]
+            if self.sparse.takes_singly(part.chunk, len(cells)):
+                for offset, name in cells:
+                    self.own_sparse().put(name, part.chunk << CHUNK_BITS | offset, NO_CELL)
+                return
+        if (found := chunk.of_entities(np.sort(offsets))).size:
+            self.own_sparse().remove(part.chunk, found)
 
     def relocate(self, relocation: Relocation) -> None:
         """Move cells to their new slots.
@@ -527,6 +555,14 @@ class _DenseNames:
 
     def __init__(self, by_chunk: dict[int, tuple[int, ...]], count: int) -> None:
         self.by_chunk, self.count = by_chunk, count
+
+
+def _mask_of(parts: list[Piece], count: int) -> BoolArray:
+    """Return a mask of ``count`` rows, which is true for the rows of ``parts``."""
+    mask = np.zeros(count, dtype=np.bool_)
+    for part in parts:
+        mask[part.rows] = True
+    return mask
 
 
 def texts_of(names: IntArray, texts: Sequence[str]) -> Iterator[str]:

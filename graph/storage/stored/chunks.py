@@ -1,9 +1,9 @@
 """Stores bitmaps, columns and the relationship table as blocks.
 
 A chunk is stored as a *base* and a *patch*. The base is a block with the chunk's arrays,
-concatenated in their in-memory layout. The patch has the few cells that differ from the base, and
-is stored in the directory (``parts.py``). So scattered small writes add no block, and similar forks
-share their bases. A nearly empty chunk has an all-zero base, which is not stored.
+concatenated in their in-memory layout. The patch has the cells that differ from the base, up to a
+sixteenth of them, and is stored in the directory (``parts.py``). So scattered writes add no block,
+and similar forks share their bases. A nearly empty chunk has an all-zero base, which is not stored.
 
 A *narrow* base of the relationship table has 16 bits for a type and 32 for an end: half the bytes.
 """
@@ -33,16 +33,16 @@ from rayft.graph.storage.cells.chunked import (
     NARROW_LAYOUT,
     PATCH_CELLS_MAX,
     ZEROS,
+    ZEROS_PATCH_CELLS_MAX,
     Arrays,
     CellChunk,
     Chunked,
     Layout,
     StoredChunk,
     base_chunk,
-    encoded_patch,
-    patch_dtype,
 )
 from rayft.graph.storage.cells.packing import Packing
+from rayft.graph.storage.cells.patches import Patch, row_format
 from rayft.graph.storage.stored.parts import Blocks, StoredPart, Unopened, open_parts, write_parts
 
 __all__ = ["adopt_chunks", "open_chunks", "purge_chunks", "write_chunks"]
@@ -50,6 +50,8 @@ __all__ = ["adopt_chunks", "open_chunks", "purge_chunks", "write_chunks"]
 # The maximum patch size, in cells, of a one-chunk array that has no block yet. Such an array is
 # small enough to stay in memory.
 _LONE_CELLS_MAX = CHUNK_IDS // 2  # drawn: 2..4
+# The maximum number of cells in the patch of a new base block, whose contents forks may share.
+_SHARED_CELLS_MAX = 32  # drawn: 0..1
 
 
 def write_chunks(
@@ -78,22 +80,27 @@ def _base_and_patch(
     chunk: CellChunk, piece: Chunked, sink: Sink, narrows: bool
 ) -> tuple[Block, bytes]:
     """Reuse or write a base block for a chunk. Return it with a patch of the differing cells."""
-    edits, under = chunk.layers()
-    arrays, origin = chunk.arrays, chunk.origin
+    patch, under = chunk.layers()
+    origin = chunk.origin
+    if patch is not None and origin is not None and _is_over(under, origin.base, piece.layout):
+        rows = _changed_rows(patch, under)
+        if len(rows) <= _patch_cells_max(origin.base, piece) * patch.format.size:
+            _keep(origin.base, sink)
+            return origin.base, rows
+    arrays = chunk.arrays
     for base in (origin and origin.base, ZEROS):
         if base and base.extent is not None:
             offsets = _differences(arrays, base_chunk(base, piece.layout).arrays)
-            is_lone = base is ZEROS and len(piece.chunks) == 1
-            if len(offsets) <= (_LONE_CELLS_MAX if is_lone else PATCH_CELLS_MAX):
+            if len(offsets) <= _patch_cells_max(base, piece):
                 _keep(base, sink)
                 return base, _patch(arrays, offsets, piece.layout)
     # A new base block is needed. Prefer contents that other forks also have (the last stored state,
     # or the borrowed arrays), so that all of them write the same block.
-    if len(edits) > PATCH_CELLS_MAX:
+    if patch is not None and len(patch.offsets) > _SHARED_CELLS_MAX:
         under = arrays
     if origin is not None and origin.base.extent is not None:
         earlier = CellChunk.unread(origin).arrays
-        if len(_differences(arrays, earlier)) <= PATCH_CELLS_MAX // 2:
+        if len(_differences(arrays, earlier)) <= _SHARED_CELLS_MAX:
             under = earlier
     base = _put_base(under, piece.layout, sink, narrows)
     return base, _patch(arrays, _differences(arrays, under), piece.layout)
@@ -110,15 +117,35 @@ def _put_base(arrays: Arrays, layout: Layout, sink: Sink, narrows: bool) -> Bloc
     return Block(put(sink, data), is_narrow=is_narrow)
 
 
+def _patch_cells_max(base: Block, piece: Chunked) -> int:
+    if base is not ZEROS:
+        return PATCH_CELLS_MAX
+    return _LONE_CELLS_MAX if len(piece.chunks) == 1 else ZEROS_PATCH_CELLS_MAX
+
+
+def _is_over(arrays: Arrays, base: Block, layout: Layout) -> bool:
+    """Whether ``arrays`` are the views of the block ``base``."""
+    return base.extent is not None and arrays is base_chunk(base, layout).layers()[1]
+
+
+def _changed_rows(patch: Patch, under: Arrays) -> bytes:
+    """Return the rows of a patch that differ from the arrays ``under`` it."""
+    table = patch.table
+    offsets = table["offset"].astype(np.intp)
+    cells = tuple([table[field] for field in patch.format.fields])
+    rows = _differences(cells, tuple([array.take(offsets) for array in under]))
+    return patch.rows if len(rows) == len(table) else table.take(rows).tobytes()
+
+
 def _differences(arrays: Arrays, others: Arrays) -> Any:
     differs = arrays[0] != others[0]
     for array, other in zip(arrays[1:], others[1:], strict=True):
         differs |= array != other
-    return np.flatnonzero(differs)
+    return differs.nonzero()[0]
 
 
 def _patch(arrays: Arrays, offsets: Any, layout: Layout) -> bytes:
-    return encoded_patch(offsets, tuple([array[offsets] for array in arrays]), layout)
+    return row_format(layout).encode(offsets, [array[offsets] for array in arrays])
 
 
 class _ChunkForm(NamedTuple):
@@ -153,27 +180,33 @@ def adopt_chunks(piece: Chunked, source: BlockSource) -> None:
     if isinstance(chunks := piece.chunks, Unopened):
         chunks.locate(source)
         return
-    patch_bytes_max = PATCH_CELLS_MAX * patch_dtype(piece.layout).itemsize
     exchanged: dict[int, CellChunk] = {}
     for number, chunk in list(chunks.items()):
         if chunk.origin is not None:
             chunk.origin.base.locate(source)
         stored, extent = chunk.stored, chunk.extent
-        if stored is None and chunk.edits and extent is not None and extent.moved:
-            # The chunk has been edited since it was stored, and its block has moved. Copy its
-            # arrays into memory, because they would keep the old file open.
-            if SPARE_MEMORY.has_room(CHUNK_IDS * patch_dtype(piece.layout).itemsize):
+        patch = chunk.patch
+        if stored is None and patch is not None and extent is not None and extent.moved:
+            # The chunk has been written since it was stored, and its arrays keep an old file open.
+            base = chunk.base
+            if base is not None and base.locate(source) and not _has_moved(base):
+                exchanged[number] = CellChunk.unread(StoredChunk(base, patch.rows, piece.layout))
+            elif SPARE_MEMORY.has_room(piece.chunk_bytes):
                 exchanged[number] = chunk.with_arrays(chunk.arrays)
             continue
         if stored is None or stored.base.extent is None or chunk.extent is stored.base.extent:
             continue
-        is_copied_when_read = len(stored.patch) > (patch_bytes_max if len(piece.layout) > 1 else 0)
+        is_copied_when_read = stored.has_long_patch if len(piece.layout) > 1 else stored.patch
         if chunk.extent is None and chunk.epoch is None and is_copied_when_read:
             continue
         twin = exchanged[number] = CellChunk.unread(stored)
         twin.digest, twin.codes, twin.counts = chunk.digest, chunk.codes, chunk.counts
     if exchanged:
         piece.exchange(exchanged)
+
+
+def _has_moved(block: Block) -> bool:
+    return block.extent is None or block.extent.moved
 
 
 def purge_chunks(piece: Chunked, store: Store) -> Steps[None]:

@@ -22,7 +22,7 @@ T = TypeVar("T")
 
 # The maximum number of chunks or groups to sample from each array or adjacency.
 _SAMPLED_PARTS = 64
-# The overhead in bytes of the Python objects for one chunk or group, and for one edit.
+# The overhead in bytes of the Python objects for one chunk or group, and for a latest entry.
 _PART_BYTES, _EDIT_BYTES = 600, 120
 
 
@@ -50,12 +50,13 @@ def _sampled(parts: dict[int, T] | PartMap[T], part_bytes: Callable[[T], int]) -
 
 def _chunk_bytes(chunk: CellChunk) -> int:
     held = sum([view.nbytes for view in chunk.views]) if chunk.extent is None else 0
-    return held + _EDIT_BYTES * len(chunk.edits)
+    patch = chunk.patch
+    return held + (0 if patch is None else patch.size_bytes)
 
 
 def _sparse_bytes(chunk: SparseChunk) -> int:
     held = CELL_BYTES * chunk.rows.size if chunk.rows.extent is None else 0
-    return held + _EDIT_BYTES * chunk.edit_count
+    return held + CELL_BYTES * chunk.edit_count
 
 
 def _group_bytes(group: AdjacencyGroup) -> int:

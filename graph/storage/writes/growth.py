@@ -15,7 +15,7 @@ from neo4j.spatial import Point
 from neo4j.time import Date, DateTime, Duration, Time
 
 from rayft.graph.storage.base.nested_values import nested_bytes, top_keys_of
-from rayft.graph.storage.cells.chunked import CHUNK_IDS, pieces
+from rayft.graph.storage.cells.chunked import pieces
 from rayft.graph.storage.cells.columns import OBJECT, STRING
 from rayft.graph.storage.cells.tables import CellTable
 from rayft.graph.storage.entity_changes import (
@@ -150,24 +150,17 @@ def graph_bytes(root: RootState) -> int:
 def copied_bytes(root: RootState, nodes: IntArray, relationships: IntArray) -> int:
     """Estimate the bytes of the chunks copied to delete these entities, given as sorted ids.
 
-    Old chunks stay alive while other roots use them, which is costly for widely scattered ids.
+    Old chunks stay alive while other roots use them. A chunk that loses few entities is not copied.
     """
-    nodes = root.alive.packing.slots(nodes)
-    relationships = root.table.packing.slots(relationships)
-    size = _copied(nodes, root.node_columns, root.labels_members)
-    size += _copied(relationships, root.relationship_columns)
-    return size + len(_copied_chunks(relationships)) * root.table.chunk_bytes
-
-
-def _copied(ids: IntArray, *tables: CellTable[Any]) -> int:
-    return sum([table.chunk_bytes(number) for number in _copied_chunks(ids) for table in tables])
-
-
-def _copied_chunks(ids: IntArray) -> list[int]:
-    if len(ids) < _SAMPLE_ROWS:
-        return []
-    # Skip a chunk whose entities are all deleted, since its copy is dropped at once.
-    return [part.chunk for part in pieces(ids) if part.length < CHUNK_IDS]
+    size = 0
+    if len(nodes) >= _SAMPLE_ROWS:
+        parts = pieces(root.alive.packing.slots(nodes))
+        size += root.node_columns.copied_bytes(parts) + root.labels_members.copied_bytes(parts)
+    if len(relationships) >= _SAMPLE_ROWS:
+        parts = pieces(root.table.packing.slots(relationships))
+        size += root.relationship_columns.copied_bytes(parts)
+        size += len(root.table.copied_chunks(parts)) * root.table.chunk_bytes
+    return size
 
 
 def _step_bytes(root: RootState, step: Step) -> int:

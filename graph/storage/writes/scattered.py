@@ -1,8 +1,8 @@
-"""Operations whose few rows lie all over the graph are applied as changes of single entities.
+"""Operations with very few rows are applied as changes of single entities.
 
-A columnar operation pays for several NumPy calls and a copy in each chunk that it touches, and a
-deletion does so for each column. With one or two rows in a chunk, as when an application sends a
-short list of keys, the single changes cost a fraction of that. The result is the same.
+A columnar operation pays for dozens of NumPy calls, however few its rows are. With a short list of
+keys, as applications send them, the single changes cost a fraction of that. Both write to the same
+patches (``cells/patches.py``), so the result is the same.
 """
 
 from __future__ import annotations
@@ -36,6 +36,8 @@ __all__ = ["with_single_changes"]
 
 _Split = Callable[[Any, list[int]], Iterable[EntityChange]]
 
+# The maximum number of rows of an operation that is split.
+_ROWS_MAX = 48  # drawn: 0..16
 # For each operation type: the maximum rows per chunk at which single changes are faster, and the
 # function that splits the operation into them.
 _SPLITS: dict[type, tuple[int, _Split]] = {
@@ -57,7 +59,7 @@ def with_single_changes(write_set: WriteSet) -> WriteSet:
     given: list[Any] = write_set.steps
     for step in given:
         rows_max, split = _SPLITS.get(type(step), (0, None))
-        if split is not None and is_scattered(step.ids, rows_max):
+        if split is not None and len(step.ids) <= _ROWS_MAX and is_scattered(step.ids, rows_max):
             steps += split(step, step.ids.tolist())
         else:
             steps.append(step)

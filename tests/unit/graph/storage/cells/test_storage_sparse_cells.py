@@ -15,6 +15,7 @@ from neo4j.time import Date
 
 from rayft.graph.branches.diff import diff
 from rayft.graph.storage.cells.page_table import CellPages
+from rayft.graph.storage.cells.patches import Patch, row_format
 from rayft.graph.storage.cells.tables import CellTable
 from rayft.graph.storage.digest import digest, quick_digest
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
@@ -186,7 +187,9 @@ def test_a_page_table_reads_chunks_from_several_files_and_the_heap() -> None:
     files = [memoryview(bytes(8 * pad) + cells.tobytes())[8 * pad :] for pad in (1, 4)]
     chunks = {n: np.frombuffer(files[n % 2][128 * n :], np.int64, 16) for n in (0, 1, 2, 4, 5)}
     chunks |= {n: cells[16 * n : 16 * n + 16].copy() for n in range(6, 12)}
-    pages = CellPages([np.int64], {n: ({3: (-1,)}, [array]) for n, array in chunks.items()}, 4)
+    form = row_format(((np.int64, 0),))
+    patch = Patch.of_rows(form, form.pack(3, -1))
+    pages = CellPages([np.int64], {n: (patch, [array]) for n, array in chunks.items()}, 4)
     ids = np.array([*range(250, -20, -1), 2**47])
     expected = [0 if i >> 4 not in chunks else -1 if i % 16 == 3 else i + 1 for i in ids.tolist()]
     assert pages.gather(ids)[0].tolist() == expected

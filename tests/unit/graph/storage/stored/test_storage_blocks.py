@@ -277,7 +277,8 @@ def scattered_changes(root: Root, seed: int) -> Root:
 
 def with_long_tails_and_full_patches(store: BlockStore) -> Root:
     root, write_set = store.reopened(people()), WriteSet()
-    nodes, ends = np.arange(100, 3 * 4_096, 128), np.arange(0, NODES, 5)
+    nodes = np.arange(9, 3 * 4_096, 16)
+    ends = np.arange(0, NODES, 5)
     write_set.set_node_property(nodes, "age", Vector.from_values([50] * len(nodes)))
     write_set.create_relationships(ends // 5 + 10 * 4_096, "R", ends, ends, {})
     root.apply(write_set)
