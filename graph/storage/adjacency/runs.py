@@ -256,6 +256,7 @@ class AdjacencyRun:
     ``block`` is where the run was stored, and ``extent`` locates its arrays if they are mapped. If
     the run was stored merged with earlier runs, ``merged_into`` has weak references to those runs,
     the block's name, and whether it is narrow. So it keeps no file open.
+    ``is_reserved`` says that a running checkpoint stores the run, so writes should not replace it.
     """
 
     __slots__ = (
@@ -264,6 +265,7 @@ class AdjacencyRun:
         "_unsorted",
         "block",
         "extent",
+        "is_reserved",
         "merged_into",
         "size",
         "type_bits",
@@ -278,6 +280,7 @@ class AdjacencyRun:
         self.type_bits = -1
         self.block: Block | None = None
         self.extent: Extent | None = None
+        self.is_reserved = False
         self.merged_into: tuple[tuple[ReferenceType[AdjacencyRun], ...], bytes, bool] | None = None
 
     @staticmethod
@@ -321,6 +324,16 @@ class AdjacencyRun:
 
     def locate(self, source: BlockSource) -> None:
         """A hook for runs in an older format, which locate their blocks again after a move."""
+
+    @property
+    def is_settled(self) -> bool:
+        """Whether the run is stored or being stored, so that only checkpoints merge it."""
+        return self.extent is not None or self.is_reserved
+
+    @property
+    def is_open(self) -> bool:
+        """Whether entries can be added without work: the run is neither sorted nor reserved."""
+        return self._unsorted is not None and not self.is_reserved
 
     @property
     def is_read(self) -> bool:

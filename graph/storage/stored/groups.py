@@ -68,6 +68,7 @@ __all__ = [
     "open_groups",
     "prepare_deferred_merges",
     "purge_groups",
+    "reserve_runs",
     "write_groups",
 ]
 
@@ -176,6 +177,17 @@ def nodes_of(data: bytes, dead: int) -> int:
     if not 0 <= bits <= ALL_NODES or dead < 0 or bool(bits) != bool(dead):
         raise malformed_patch()
     return bits
+
+
+def reserve_runs(adjacency: Adjacency) -> None:
+    """Keep the writes of other forks from merging the runs that are about to be stored.
+
+    A load would replace them before their blocks are adopted, and they would be written again.
+    """
+    if not isinstance(adjacency.groups, Unopened):
+        for group in adjacency.groups.copy().values():
+            for run in group.runs:
+                run.is_reserved = True
 
 
 def write_groups(

@@ -44,7 +44,7 @@ from rayft.graph.storage.snapshot import described
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.cells import adopt_cells, arrays_of, open_cells, write_cells
 from rayft.graph.storage.stored.description import open_description, write_description
-from rayft.graph.storage.stored.groups import adopt_groups, open_groups, write_groups
+from rayft.graph.storage.stored.groups import adopt_groups, open_groups, reserve_runs, write_groups
 from rayft.graph.storage.stored.index_runs import adopt_entries, open_entries, write_entries
 from rayft.graph.storage.stored.packs import adopt_packs, open_packs, write_packs
 from rayft.graph.storage.stored.searches import StoredSearches, adopt_searches, write_searches
@@ -111,6 +111,8 @@ def write_root(
     # Stop readers from building flat copies, which would replace the chunks being written.
     for array in arrays_of(root):
         array.is_stored |= bool(array.chunks)
+    for side in root.topology.sides() if defers_merges() else ():
+        reserve_runs(side)
     top, version = DirectoryWriter(), VERSION
     if with_searches and (searches := (yield from write_searches(root, sink))):
         top.directories.append(searches)

@@ -54,13 +54,17 @@ class Load:
         write_set.create_relationships(ids, "R", sources, targets, {})
         self.root.apply(write_set)
 
-    def checkpoint(self, *, is_loading: bool) -> None:
+    def checkpoint(self, *, is_loading: bool, batch_count: int = 1) -> None:
         captured = self.root.fork()
-        if is_loading:
-            self.add_batch()
+        batches = [self.add_batch] * (batch_count if is_loading else 0)
+
+        def rest() -> None:
+            while batches:
+                batches.pop()()
+
         self._index += 1
         meta = SnapshotMeta(self._index, 1, "", "")
-        written = self.store.write(meta, {0: captured}, defers_merges=lambda: is_loading)
+        written = self.store.write(meta, {0: captured}, rest, lambda: is_loading)
         adopt(self.root, written.checkpoint)
         self.written_bytes += written.new_bytes + written.moved_bytes
         file_bytes = sum(file.size for file in written.checkpoint.files.values())
@@ -100,6 +104,18 @@ def test_a_load_writes_each_byte_a_few_times(
     assert load.runs_max <= 12
     assert load.heap_bytes_max <= 250 * BATCH
     assert max(map(len, load.runs())) <= 2  # one run and the tail
+    load.check_lists()
+
+
+def test_batches_that_arrive_during_a_checkpoint_leave_its_runs_alone(tmp_path: Path) -> None:
+    load = Load(tmp_path)
+    for _ in range(3):
+        load.checkpoint(is_loading=True, batch_count=3)
+    stored = sum(run.size for runs in load.runs() for run in runs if run.extent is not None)
+    assert stored == 2 * 6 * BATCH
+    # The last batches have sorted nothing, and each group has them in one run.
+    assert all(runs[-1].is_open and runs[-2].extent is not None for runs in load.runs())
+    load.checkpoint(is_loading=False)
     load.check_lists()
 
 
