@@ -19,9 +19,9 @@ from rayft._lazy_modules import LazyModule
 from rayft.graph.cypher.runtime.budget import WritePart
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.errors import ErrorText, LimitError
-from rayft.graph.storage.entity_changes import NewNode
+from rayft.graph.storage.entity_changes import NewNode, NodeDeleted
 from rayft.graph.storage.store import IdAllocator, Root
-from rayft.graph.storage.write_set import CreateNodes, WriteSet, is_blind_step
+from rayft.graph.storage.write_set import CreateNodes, DeleteNodes, WriteSet, is_blind_step
 from rayft.graph.storage.write_set_codec import encode
 
 if TYPE_CHECKING:
@@ -37,6 +37,7 @@ else:
 __all__ = [
     "check_size",
     "check_writable",
+    "deletes_nodes",
     "is_blind",
     "without_deleted_nodes",
     "write_node_properties",
@@ -170,6 +171,11 @@ def is_blind(write_set: WriteSet) -> bool:
     return any(map(is_blind_step, write_set.steps))
 
 
+def deletes_nodes(write_set: WriteSet) -> bool:
+    """Whether a write set deletes nodes, which blind writes must then leave out."""
+    return any(isinstance(step, DeleteNodes | NodeDeleted) for step in write_set.steps)
+
+
 def without_deleted_nodes(write_set: WriteSet, root: Root) -> WriteSet:
     """Remove concurrently deleted nodes from the blind writes of a write set.
 
@@ -181,9 +187,8 @@ def without_deleted_nodes(write_set: WriteSet, root: Root) -> WriteSet:
         return write_set
     steps, changed = [], False
     for step in write_set.steps:
-        if is_blind_step(step):
-            alive = root.nodes_alive(step.ids)
-            changed |= not alive.all()
+        if is_blind_step(step) and not (alive := root.nodes_alive(step.ids)).all():
+            changed = True
             if not alive.any():
                 continue
             step = replace(step, ids=step.ids[alive], values=step.values.take(alive))

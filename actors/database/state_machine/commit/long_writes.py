@@ -56,7 +56,7 @@ from rayft.actors.database.state_machine.commit.runs import (
 from rayft.actors.database.state_machine.commit.triggers import Supervision
 from rayft.actors.database.state_machine.commit.write import Write, WritePart
 from rayft.graph.errors import CorruptionError, GraphError
-from rayft.graph.gds.writing import is_blind, without_deleted_nodes
+from rayft.graph.gds.writing import deletes_nodes, is_blind, without_deleted_nodes
 from rayft.graph.storage.capture.change_capture import Extent
 from rayft.graph.storage.cdc.change_log import OFF
 from rayft.graph.storage.store import Root
@@ -93,6 +93,8 @@ class WriteAttempt(Struct, eq=False):
     missed: deque[WriteSet] | None = field(default_factory=deque)
     missed_bytes: int = 0
     missed_work: int = 0
+    # Whether no node was deleted since ``leave_out_deleted``, which each turn of the writer calls.
+    are_nodes_checked: bool = False
     finished: bool = False
     has_had_turn: bool = False  # whether the writer has considered the finished attempt
     error: Exception | None = None
@@ -124,10 +126,13 @@ class WriteAttempt(Struct, eq=False):
 
     def leave_out_deleted(self, head: Root) -> None:
         """Remove from an algorithm's write set the nodes that were deleted while it ran."""
+        if self.are_nodes_checked:
+            return
         part = self.part
         if (remaining := without_deleted_nodes(part.write_set, head)) is not part.write_set:
             part.write_set, part.encoded, self.fork = remaining, b"", None
             self.write.parts = () if remaining.empty else (part,)
+        self.are_nodes_checked = True
 
     def is_capture_changed_by(self, write_set: WriteSet, head: Root) -> bool:
         extent = self.extent if self.is_guarded else None
@@ -332,6 +337,8 @@ class LongWrites:
                 continue
             if attempt.is_capture_changed_by(write_set, database.head):  # this write cannot wait
                 attempt.drop_capture()
+            if attempt.are_nodes_checked and deletes_nodes(write_set):
+                attempt.are_nodes_checked = False
             attempt.missed_bytes += size
             attempt.missed_work += _work(write_set)
             if attempt.missed_bytes > limits.MISSED_BYTES_MAX:

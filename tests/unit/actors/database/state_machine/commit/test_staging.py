@@ -1,5 +1,7 @@
 """A large write set goes into the log in parts, and other writes are committed between them."""
 
+from unittest.mock import Mock
+
 import pytest
 
 from rayft.actors.base import limits
@@ -8,6 +10,7 @@ from rayft.actors.database.execution.failures import terminated
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import ChangeDatabases
 from rayft.actors.database.state_machine import log_commands
+from rayft.actors.database.state_machine.commit import long_writes
 from rayft.actors.database.state_machine.commit.staging import StagedBytes
 from rayft.actors.database.state_machine.committed_entries import whole_count
 from rayft.actors.database.state_machine.log_commands import StagedPart
@@ -74,6 +77,28 @@ def test_small_writes_are_committed_between_the_parts(bench):
     assert all(replica.capture() is not None for replica in replicas(bench))
     bench.finish()
     assert bench.contents() == Bench(*[SMALL["count"]] * PARTS, LARGE).contents()
+
+
+@pytest.mark.parametrize(
+    ("small", "checks"), [("CREATE ()", 1), ("MATCH (s:S {id: 7}) DELETE s", 2)]
+)
+def test_the_nodes_of_a_staged_result_are_checked_again_only_after_a_deletion(
+    bench, monkeypatch, small, checks
+):
+    bench.write("UNWIND range(1, 2000) AS i CREATE (:S {id: i})")
+    bench.finish()
+    bench.write("CALL gds.graph.project('g', 'S', '*')")
+    bench.finish()
+    large = bench.write("CALL gds.degree.write('g', {writeProperty: 'score'})" + LONG)
+    bench.run_readers()
+    check = Mock(wraps=long_writes.without_deleted_nodes)
+    monkeypatch.setattr(long_writes, "without_deleted_nodes", check)
+    one_round(bench)
+    one_round(bench)
+    assert staged(bench) and large.id not in bench.replies
+    bench.machines.write(small)
+    bench.finish()  # compares the leader's graph with the follower's
+    assert bench.status(large) is Status.DONE and check.call_count == checks
 
 
 def test_a_write_without_others_beside_it_is_not_staged(bench):
