@@ -25,9 +25,10 @@ from __future__ import annotations
 
 import struct
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import partial
 from itertools import pairwise
+from math import inf
 from typing import Any
 
 import numpy as np
@@ -359,7 +360,7 @@ def _stored_run(run: AdjacencyRun, source: BlockSource) -> AdjacencyRun:
 
 
 def purge_groups(adjacency: Adjacency, table: RelationshipTable, store: Store) -> Steps[None]:
-    """Erase deleted relationships: rewrite each group that has any as a single run.
+    """Erase deleted relationships: rewrite each group that has any, in as few runs as merges allow.
 
     ``adjacency`` must have been opened from blocks.
     """
@@ -367,9 +368,25 @@ def purge_groups(adjacency: Adjacency, table: RelationshipTable, store: Store) -
     for number in [number for number, group in groups.items() if group.dead]:
         group = groups.pop(number)
         narrows = any(run.block is not None and run.block.is_narrow for run in group.runs)
-        entries = group.entries(None, table)
-        if size := len(entries[0]):
-            block = _write_run(RunArrays.of(entries), store, narrows)
-            block.locate(store)
-            groups[number] = AdjacencyGroup(None, (_run_in(block, size),))
-        yield
+        runs = []
+        for share in _shares(group):
+            entries = share.entries(None, table)
+            if size := len(entries[0]):
+                block = _write_run(RunArrays.of(entries), store, narrows)
+                block.locate(store)
+                runs.append(_run_in(block, size))
+            yield
+        if runs:
+            groups[number] = AdjacencyGroup(None, tuple(runs))
+
+
+def _shares(group: AdjacencyGroup) -> Iterator[AdjacencyGroup]:
+    """Divide a group into groups for reading, whose runs one merge may take."""
+    sizes = [run.size for run in group.runs]
+    starts = _starts(sizes, 0, len(sizes), inf)[1:]
+    for start, stop in pairwise([0, *starts, len(sizes)]):
+        share = group.copy(None) if stop == len(sizes) else AdjacencyGroup(None)
+        share.runs = group.runs[start:stop]
+        share.dead = group.dead
+        share.nodes_with_dead = group.nodes_with_dead
+        yield share

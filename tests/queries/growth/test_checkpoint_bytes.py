@@ -15,6 +15,7 @@ from rayft.graph.storage.adjacency.runs import AdjacencyRun
 from rayft.graph.storage.projections import CatalogAction, CatalogChange
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored import groups, roots
+from rayft.graph.storage.stored.purging import purge_root
 from rayft.graph.storage.stored.roots import adopt
 from rayft.graph.storage.write_set import WriteSet
 from tests.support.block_store import BlockStore
@@ -128,6 +129,28 @@ def test_no_merge_takes_all_lists_of_hubs(tmp_path: Path, monkeypatch: pytest.Mo
     before = load.written_bytes
     load.checkpoint(is_loading=False)
     assert load.written_bytes - before < load.store.blocks.base.size // 100
+
+
+def test_no_erasure_takes_all_lists_of_hubs(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(groups, "_MERGED_MAX", 4 * BATCH)
+    root = Load(tmp_path, skew=8).run(8).root
+    write_set = WriteSet()
+    write_set.create_relationship(root.next_relationship_id, "R", 1, 0, {})
+    write_set.delete_relationships(np.arange(0, root.relationship_count, 9))
+    root.apply(write_set)
+    store = BlockStore()
+    steps = purge_root(store.write(root), store)
+    with pytest.raises(StopIteration) as end:
+        while True:
+            next(steps)
+    purged = roots.open_root(end.value.value, store)
+    for side in purged.topology.sides():
+        sizes = [run.size for group in side.groups.values() for run in group.runs]
+        assert max(sizes) <= 4 * BATCH and sum(sizes) == root.relationship_count
+    found = (one.expand(np.arange(NODES), "both") for one in (root, purged))
+    assert all(map(np.array_equal, *found))
 
 
 @pytest.mark.parametrize("size_bytes", [10**5, 10**6])
