@@ -5,28 +5,58 @@
     Create (b), (a)-[anon:WROTE]->(b)      Create (a:User), (b), (a)-[anon:WROTE]->(b)
     Create (a:User)
 
-The result is the same unless one clause reads what the other creates. Scripts that build a
-graph in one statement have hundreds of consecutive CREATE clauses.
+The result is the same unless one clause reads what the other creates. Scripts that build a graph in
+one statement have thousands of consecutive CREATE clauses. As separate steps, each would pass on
+the variables of all earlier ones, so the time would grow with the square of their number.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from itertools import groupby
+from typing import cast
+
 from rayft.graph.cypher.algebra.columns import bound_by
 from rayft.graph.cypher.algebra.effects import has_state, reads_structure
-from rayft.graph.cypher.plan import Create, Plan
+from rayft.graph.cypher.plan import Create, Plan, Step
+from rayft.graph.cypher.plan.walk import split_chain, stacked, with_children, with_inner_plans
 from rayft.graph.cypher.syntax.variables import free_variables
 
 __all__ = ["consecutive_creates"]
 
 
 def consecutive_creates(plan: Plan) -> Plan:
-    if isinstance(plan, Create) and isinstance(plan.input, Create):
-        below = plan.input
-        made = bound_by(below)
-        new = (*plan.nodes, *plan.relationships)
-        looks = reads_structure((new, below.nodes, below.relationships))
-        if not (made & free_variables(new) or looks or has_state(new)):
-            nodes = below.nodes + plan.nodes
-            relationships = below.relationships + plan.relationships
-            return Create(below.input, nodes, relationships, rows=plan.rows)
-    return plan
+    """Merge the runs of ``Create`` steps in a plan, and in its inner plans."""
+    first, chain = split_chain(plan)
+    steps: list[Step] = []
+    for is_create, run in groupby(chain, lambda step: isinstance(step, Create)):
+        if is_create:
+            steps += map(_merged, _independent_groups(cast("Iterator[Create]", run)))
+        else:
+            steps += [with_inner_plans(step, consecutive_creates) for step in run]
+    return stacked(steps, with_children(first, consecutive_creates))
+
+
+def _independent_groups(steps: Iterator[Create]) -> Iterator[list[Create]]:
+    """Split consecutive steps into groups in which no step can see what an earlier one creates."""
+    group: list[Create] = []
+    made: set[str] = set()
+    has_looked = False
+    for step in steps:
+        new = (*step.nodes, *step.relationships)
+        looks = reads_structure(new)
+        if group and (looks or has_looked or made & free_variables(new) or has_state(new)):
+            yield group
+            group = []
+            made = set()
+        group.append(step)
+        made |= bound_by(step)
+        has_looked = looks
+    yield group
+
+
+def _merged(group: Sequence[Create]) -> Create:
+    nodes = tuple(node for step in group for node in step.nodes)
+    relationships = tuple(each for step in group for each in step.relationships)
+    return replace(group[-1], nodes=nodes, relationships=relationships)

@@ -67,7 +67,7 @@ def _after_one_row(rule: Callable[[p.Plan], p.Plan], *kinds: type) -> _Rule:
 
 # The rules in the order in which they run. A test compares results with and without each rule.
 RULES: dict[str, _Rule] = {
-    "consecutive_creates": _at_each_node(consecutive_creates, p.Create),
+    "consecutive_creates": _with_any(lambda plan, _: consecutive_creates(plan), p.Create),
     "stages": lambda plan, _: in_stages(plan),  # bounds the depth, so later rules may recurse
     "semi_apply": _at_each_node(semi_apply, p.RollUp),
     "top": _at_each_node(top, p.Sort),

@@ -19,6 +19,7 @@ from rayft.graph.cypher.rules import ends, rewrite
 from rayft.graph.engine import Engine
 from rayft.graph.library.procedures.user_functions import describe_function, user_function
 from tests.queries.drawn.settings import always_counting, always_memoizing
+from tests.queries.growth.steps import cost_of
 from tests.unit.graph.engine_support import Graph, plain
 
 pytestmark = pytest.mark.extended(needs="generated cases")
@@ -188,6 +189,15 @@ def test_a_rule_changes_plans_and_no_answers(rule: str, monkeypatch: pytest.Monk
 @pytest.mark.parametrize("value", VALUES[1:])
 def test_each_path_gets_its_own_random_value(value: str) -> None:
     assert _outcome(f"{PATHS} WITH t, {value} AS u RETURN count(DISTINCT u)")[1] == ["[5]"]
+
+
+def test_the_work_of_a_script_of_creations_is_linear() -> None:
+    def lines(clauses: int) -> int:
+        text = " ".join(f"CREATE (n{i}:N {{i: {i}}})-[:R]->(n{i // 2})" for i in range(1, clauses))
+        return cost_of(lambda: Graph().run(f"CREATE (n0) {text}")).lines.total()
+
+    lines(10)  # loads the modules
+    assert lines(400) < 5 * lines(100)
 
 
 def test_exactly_the_steps_have_an_input() -> None:
