@@ -41,7 +41,6 @@ from rayft.graph.storage.base.value_codec import (
     write_float_lists,
     write_value,
 )
-from rayft.graph.storage.cells.heap_utf8 import stored_utf8
 from rayft.graph.storage.cells.temporal_cells import decoded_cells, encoded_cells
 from rayft.graph.storage.entity_changes import (
     ENTITY_CHANGES,
@@ -431,15 +430,10 @@ def _write_integers(out: bytearray, data: npt.NDArray[Any]) -> None:
 
 
 def _write_strings(out: bytearray, vector: Vector) -> None:
-    if (stored := stored_utf8(vector)) is not None:
-        nulls = bool(vector.null_mask().any())
-        data = stored[0]
-        lengths = stored[1].astype("<u4").tobytes()
-    else:
-        texts = vector.data.tolist()
-        nulls = not all(texts) and None in texts
-        data, sizes = _joined_utf8([text or "" for text in texts] if nulls else texts)
-        lengths = struct.pack(f"<{len(sizes)}I", *sizes)
+    texts = vector.data.tolist()
+    nulls = not all(texts) and None in texts
+    data, sizes = _joined_utf8([text or "" for text in texts] if nulls else texts)
+    lengths = struct.pack(f"<{len(sizes)}I", *sizes)
     out += _VECTOR.pack(Kind.STRING, _HAS_NULLS if nulls else 0)
     if nulls:
         out += np.packbits(vector.null_mask()).tobytes()

@@ -215,18 +215,6 @@ class ValuePage:
         offsets, _, data = self._views or self._read()
         return np.asarray(offsets).astype(np.int64), np.asarray(data)
 
-    def string_spans(self, numbers: IntArray) -> tuple[IntArray, IntArray] | None:
-        """Return where the UTF-8 of some values starts in ``value_bytes``, and its lengths.
-
-        Returns None unless all of them are strings.
-        """
-        offsets, kinds, _ = map(np.asarray, self._views or self._read())
-        places = numbers - self.first
-        if (kinds[places] != _STRING).any():
-            return None
-        starts = offsets[places].astype(np.int64)
-        return starts, offsets[places + 1] - starts - 1
-
     def records(self, numbers: IntArray, bytes_max: int) -> npt.NDArray[np.uint8] | None:
         """Return the encoded values with the heap ``numbers`` as zero-padded rows of bytes.
 

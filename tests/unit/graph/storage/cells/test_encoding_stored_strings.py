@@ -1,4 +1,4 @@
-"""Strings that are copied from a heap's pages have the same bytes as those that are objects."""
+"""Strings from a heap's pages are encoded to the same bytes as those that are objects."""
 
 from __future__ import annotations
 
@@ -7,7 +7,6 @@ from typing import Any
 import numpy as np
 import pytest
 
-from rayft.graph.storage.cells import heap_utf8
 from rayft.graph.storage.entity_changes import NodeValue
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored import heaps
@@ -30,10 +29,6 @@ ROWS = {
 @pytest.fixture(autouse=True)
 def small_pages(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(heaps, "PAGE_VALUES_MAX", 8)
-    monkeypatch.setattr(heap_utf8, "_STRINGS_MIN", 2)
-    monkeypatch.setattr(heap_utf8, "_STRINGS_PER_PAGE_MIN", 1)
-    monkeypatch.setattr(heap_utf8, "_STRING_BYTES_MAX", 128)
-    monkeypatch.setattr(heap_utf8, "_SLICE_ROWS", 24)
 
 
 def stored_column(changes: dict[int, Any], rows: Any) -> Vector:
@@ -52,21 +47,8 @@ def written(vector: Vector) -> bytes:
 
 @pytest.mark.parametrize("changes", [{}, {7: "nëw", 20: None, 39: "\udfff!"}], ids=["old", "new"])
 @pytest.mark.parametrize("rows", ROWS.values(), ids=ROWS)
-def test_stored_strings_are_written_without_objects(rows, changes) -> None:
+def test_stored_strings_are_written_like_objects(rows, changes) -> None:
     column = stored_column(changes, rows)
     expected = [changes.get(row, TEXTS[row]) for row in rows.tolist()]
     assert written(column) == written(Vector.objects(expected, Kind.STRING))
-    assert not column.is_decoded
     assert len(column.dictionary.heap.adopted.pages) > 3
-
-
-@pytest.mark.parametrize(
-    "changes",
-    [{7: "x" * 129}, {7: "é" * 65}, {node: f"new {node}" for node in range(30)}],
-    ids=["long", "long in bytes", "mostly in memory"],
-)
-def test_other_strings_are_written_as_objects(changes) -> None:
-    column = stored_column(changes, EVERY)
-    expected = [changes.get(row, text) for row, text in enumerate(TEXTS)]
-    assert written(column) == written(Vector.objects(expected, Kind.STRING))
-    assert column.is_decoded
