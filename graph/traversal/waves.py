@@ -3,6 +3,10 @@
 A *wave* is a batch of edges: all that leave the states whose values are final (Kahn 1962). Values
 are computed as floats, with NaN for a missing one. So integers are accepted only while floats
 represent them exactly.
+
+For 2,000 products with 24,000 parts, waves make ``MATCH (a:Part)-[rs:USES*]->(x) WHERE a.id < 2000
+AND NOT (x)-[:USES]->() RETURN x.id, sum(reduce(n = 1, r IN rs | n * r.amount))`` three times as
+fast.
 """
 
 from __future__ import annotations

@@ -16,6 +16,10 @@ count(DISTINCT g.id) AS n``::
 minima, maxima and averages from several runs of the subquery can be merged. Sums and DISTINCT
 aggregates require that all rows of a group get the same result from it, so the node at which the
 branch starts must be a grouping key.
+
+Without the rule, the time of ``MATCH (c:Customer)-[:LIVES_IN]->(t) OPTIONAL MATCH
+(t)<-[:LIVES_IN]-(o) WITH c, t, count(DISTINCT o.name) AS n RETURN max(n)`` grows with the square of
+the customers in a city.
 """
 
 from __future__ import annotations

@@ -12,6 +12,9 @@
 ``column_lifetimes.py`` then drops this ``BuildPath``. An expansion does not materialize its lists
 of relationships (``values/nested/``), so ``size(r)`` takes constant time. For a fixed-length path,
 ``nodes(p)`` and ``relationships(p)`` become lists of the pattern's variables.
+
+Without this rule, the first statement above builds a path to each node of a chain, so its time
+grows with the square of the length.
 """
 
 from __future__ import annotations

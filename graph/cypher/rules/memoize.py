@@ -21,6 +21,9 @@ not be a unique key of the input, or they would never repeat.
 A predicate that compares the branch's output with other input columns stays outside the cache. For
 an equality, the cached rows are hashed by the compared value, so that each input row meets only its
 matches.
+
+Without the cache, the time of ``MATCH (p:Person)-[:IN]->(c) CALL (c) { MATCH (c)<-[:IN]-(o) RETURN
+o ORDER BY o.id DESC LIMIT 1 } RETURN sum(o.id)`` grows with the square of the people in a city.
 """
 
 from __future__ import annotations

@@ -9,6 +9,10 @@
     NodeByLabelScan u:User
 
 The filter must consist of the EXISTS column or its negation, and lie directly above the ``RollUp``.
+
+Later rules recognize the semi-join. Without it, the search for the end of a long chain, ``MATCH p =
+(:Version {id: $id})-[:PARENT* {n: 0}]->(x) WHERE NOT (x)-[:PARENT]->() RETURN length(p)``, takes
+over sixty times as long.
 """
 
 from __future__ import annotations

@@ -9,6 +9,8 @@ After the last hop, the pairs with a witness are results. The other pairs are un
 walk that was not kept might have been a witness. There are few of them, usually none. They are
 decided by enumerating all trails, but only through pairs from which an undecided pair can still be
 reached.
+
+``rules/ends.py`` chooses this operator, and names the statement that needs it.
 """
 
 from __future__ import annotations

@@ -4,6 +4,10 @@ A search may stop at that cost only if no weight in the graph is negative, becau
 could bring a path back below the limit. ``graph/traversal`` builds a weighted subgraph of all steps
 only if no weight is negative or null, and caches it between statements. So if that subgraph exists,
 a local search is safe.
+
+Without this search, the time of ``MATCH p = (a)-[:ROAD*]->(b) RETURN reduce(s = 0, r IN
+relationships(p) | s + r.metres) AS total ORDER BY total LIMIT 1`` grows with the whole graph, even
+for two close junctions.
 """
 
 from __future__ import annotations
