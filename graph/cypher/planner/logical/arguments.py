@@ -2,6 +2,8 @@
 
 ``COUNT { (o:User) WHERE o.age = u.age }`` gets ``u.age`` as a column. There are far fewer ages than
 users, and ``rules/memoize.py`` runs the subquery once for each distinct age.
+
+Otherwise the time of that expression for all users would grow with the square of their number.
 """
 
 from __future__ import annotations
