@@ -53,7 +53,6 @@ from rayft.graph.storage.writes.index_upkeep import (
 from rayft.graph.storage.writes.joined import JoinedRelationships, unjoined, with_joined_creations
 from rayft.graph.storage.writes.regrouped import CHANGES_MIN, regrouped
 from rayft.graph.storage.writes.repacking import make_slots
-from rayft.graph.storage.writes.scattered import with_single_changes
 from rayft.graph.storage.writes.schema_changes import apply_schema
 from rayft.graph.storage.writes.validate import check_outcome, check_references, dangling
 from rayft.graph.values.nested.float_lists import FloatLists
@@ -99,7 +98,7 @@ def _valid_steps(root: IndexReads, write_set: WriteSet, partial: bool) -> list[A
     check_references(root, write_set.steps)  # on a follower, a failure means that it has diverged
     if not write_set.is_checked:
         check_outcome(root, write_set, partial)
-    return (with_single_changes(write_set) if write_set.entity_changes is None else write_set).steps
+    return write_set.steps
 
 
 def names_are_known(root: IndexReads, steps: list[Any]) -> bool:

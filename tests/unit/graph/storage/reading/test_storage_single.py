@@ -152,7 +152,7 @@ def test_each_fork_keeps_its_single_writes_whoever_asks_for_arrays() -> None:
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_scattered_rows_have_the_effect_of_their_columns(
+def test_scattered_nodes_are_read_alike_singly_and_by_chunk(
     seed: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     rng, root, first, second = Random(seed), Root.empty(), WriteSet(), WriteSet()

@@ -78,13 +78,14 @@ def test_transactions_together_do_what_they_do_one_by_one(
 ) -> None:
     rng, leader, follower = random.Random(seed), indexed_root(), indexed_root()
     operations: set[str] = set()
-    steps_of = apply.with_single_changes
+    valid_steps = apply._valid_steps
 
-    def noted(write_set: WriteSet) -> WriteSet:
-        operations.update(type(step).__name__ for step in write_set.steps)
-        return steps_of(write_set)
+    def noted(root: Root, write_set: WriteSet, partial: bool) -> list[object]:
+        steps = valid_steps(root, write_set, partial)
+        operations.update(type(step).__name__ for step in steps if root is follower)
+        return steps
 
-    monkeypatch.setattr(apply, "with_single_changes", noted)
+    monkeypatch.setattr(apply, "_valid_steps", noted)
     for keys in ("pq", "pqzyx", "pq"):  # the second round brings new names
         together = WriteSet(is_checked=True)
         for _ in range(700):
