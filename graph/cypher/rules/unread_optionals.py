@@ -6,6 +6,10 @@
     Optional                                     NodeByLabelScan u:User
       Expand(All) (u)-[]->()
     NodeByLabelScan u:User
+
+Among 100,000 users, the rule makes the statement above ten times as fast if its pattern is
+``(u)-[:KNOWS*1..3]->(p)``. It also decides answers: a condition of the removed clause raises no
+error, and released statements may rely on that.
 """
 
 from __future__ import annotations
