@@ -149,6 +149,6 @@ def engine_with_tasks() -> NewEngine:
     return lambda own, functions, load: Engine({**algorithms, **own}, functions, load)
 
 
-def _run(job: Job, memory_bytes_max: int, progress_path: str = "") -> Outcome:
+def _run(job: Job, memory_bytes_max: int, _progress_path: str = "") -> Outcome:
     """The Ray task that a running server of 0.10.0 or earlier gives to a worker of this version."""
     return outcome_of(job, Budget(QueryLimits(memory_bytes_max=max(memory_bytes_max, 1))))
