@@ -13,10 +13,12 @@ A statement reaches entities through its patterns:
 * Another pattern with a relationship sees the relationships of its types, and their end nodes.
 * Any other pattern sees the nodes with its label, or all nodes if it has none.
 * A batch of ``CALL { } IN TRANSACTIONS`` also sees the nodes and relationships in its rows.
+* A batch of an import that only creates sees the entities of its labels and types, and depends on
+  the existence and the labels of the nodes that it links.
 
 The statement reads those entities' labels, and the properties that it names. The read set may be
-too large, but never too small: a procedure, a user's function and any syntax that is not listed
-here read everything.
+too large, but never too small: another procedure, a user's function and any syntax that is not
+listed here read everything.
 
 The procedures of ``gds`` are the exception. They work on an earlier snapshot, so no concurrent
 write disturbs them. The same holds for a statement whose only writes are ``gds`` calls.
@@ -26,10 +28,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, fields
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from rayft._lazy_modules import LazyModule
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import read_by_function
 from rayft.graph.cypher.statements.anchor_values import AnchorFinder, comparable
@@ -42,6 +45,11 @@ from rayft.graph.storage import write_set as w
 from rayft.graph.storage.store import Root
 from rayft.graph.transactions.in_transactions import PieceShape
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
+
+if TYPE_CHECKING:
+    from rayft.graph.library.procedures import bulk_procedures
+else:
+    bulk_procedures = LazyModule("rayft.graph.library.procedures.bulk_procedures")
 
 __all__ = ["ReadSet", "read_set_of"]
 
@@ -114,6 +122,7 @@ _TRANSPARENT = frozenset(
 )
 # The procedures that do not look at the graph.
 _WITHOUT_READS = (LOAD_CSV, "apoc.util.sleep")
+_IMPORT_BATCHES = ("rayft.import.create", "rayft.import.merge")
 _SCALARS = frozenset({type(None), bool, int, float, str})
 # The maximum number of values (rows times columns) in a batch that are scanned for entities. The
 # scan blocks other writes.
@@ -176,6 +185,7 @@ class ReadSet:
     relationships: set[int] = field(default_factory=set)
     # A statement that deletes depends on all relationships of the nodes that it sees.
     deletes: bool = False
+    links_any: bool = False  # whether the statement may link any nodes, without a pattern
     mentioned: Names = field(default_factory=set)  # the labels and types in all patterns
 
     def resembles(self, other: ReadSet) -> bool:
@@ -205,6 +215,8 @@ class ReadSet:
 
     def _is_disturbed_by(self, step: w.Operation, start: Root) -> bool:
         if any(anchor.may_gain_by(step, start) for anchor in self.anchors):
+            return True
+        if self.links_any and isinstance(step, w.DeleteNodes | w.AddLabel | w.RemoveLabel):
             return True
         match step:
             case w.CreateNodes():
@@ -292,9 +304,27 @@ def read_set_of(prepared: Prepared, parameters: Mapping[str, Any] | None = None)
         elif isinstance(node, s.PathPattern):
             if id(node) not in noted:
                 _note_path(node, found)
+        elif isinstance(node, s.CallProcedure) and node.name in _IMPORT_BATCHES:
+            _note_import(node, parameters or {}, found)
         elif type(node) not in _TRANSPARENT:
             _note(node, found)
     return found
+
+
+def _note_import(call: s.CallProcedure, parameters: Mapping[str, Any], found: ReadSet) -> None:
+    """Record what a batch of an import reads, if its arguments are parameters."""
+    given = [one.name if isinstance(one, s.Parameter) else "" for one in call.arguments or ()]
+    names = None
+    if len(given) in (1, 2) and all(name and name in parameters for name in given):
+        names = bulk_procedures.batch_names(*[parameters[name] for name in given])
+    if names is None:
+        found.everything = True
+        return
+    labels, types = names
+    found.labels.update(labels)
+    found.types.update(types)
+    found.keys.add(_ANY)
+    found.links_any |= bool(types)
 
 
 def _note_anchored(

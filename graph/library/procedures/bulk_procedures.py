@@ -19,7 +19,7 @@ from typing import Any, Final
 import numpy as np
 
 from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures
-from rayft.graph.errors import CorruptionError, CypherArgumentError
+from rayft.graph.errors import CorruptionError, CypherArgumentError, GraphError
 from rayft.graph.library.procedures.key_checks import KeyCheck, outdated
 from rayft.graph.storage.entity_changes import NewNode, NewRelationship
 from rayft.graph.storage.index.ranges import RangeShape
@@ -43,6 +43,7 @@ __all__ = [
     "FIND_NODES",
     "MERGE_ROWS",
     "SEVERAL",
+    "batch_names",
     "decoded_column",
     "encode_column",
 ]
@@ -55,6 +56,8 @@ _NO_NODE: Final = -1
 SEVERAL: Final = -2
 # The number of keys that are looked up between two checks of the deadline.
 _FOUND_ROWS: Final = 65_536  # drawn: 1..16
+# The largest batch whose names are listed. That blocks other writes for some tens of milliseconds.
+_NAMED_BYTES_MAX: Final = 4 * 2**20
 
 _CREATIONS: Final = (CreateNodes, CreateRelationships, NewNode, NewRelationship)
 _UPDATES: Final = (SetNodeProperty, AddLabel, SetRelationshipProperty, DeleteRelationships)
@@ -105,6 +108,27 @@ def _check_lookups(call: Call, check: KeyCheck, given: WriteSet) -> None:
             continue
         if not alive.all():
             raise outdated()
+
+
+def batch_names(rows: Any, check: Any = None) -> tuple[set[str], set[str]] | None:
+    """The labels and the types that a batch creates or checks, given the procedure's arguments.
+
+    Returns None if the batch also updates entities, is not valid, or takes long to decode.
+    """
+    if not isinstance(rows, bytes) or len(rows) > _NAMED_BYTES_MAX:
+        return None
+    try:
+        steps = _decoded(MERGE_ROWS, rows, ()).steps
+        parsed = None if check is None else KeyCheck.parse(check)
+    except GraphError:
+        return None
+    labels = {
+        name for one in steps if isinstance(one, CreateNodes | NewNode) for name in one.labels
+    }
+    types = {one.type for one in steps if isinstance(one, CreateRelationships | NewRelationship)}
+    if parsed is not None:
+        (labels if parsed.of_nodes else types).update(rule.name for rule in parsed.rules)
+    return labels, types
 
 
 def _add_nodes(call: Call, given: WriteSet, step: WriteSet) -> int:

@@ -302,7 +302,8 @@ class LongWrites:
         restrictions = self._context_of(context.transaction).limits.restrictions
         if restrictions is None or not restrictions.conditional:
             return found
-        return found.joined(ReadSet(keys={each.key for _, each in restrictions.conditional}))
+        keys: set[str | None] = {each.key for _, each in restrictions.conditional}
+        return found.joined(ReadSet(keys=keys, given=found.links_any))
 
     def _remember(self, context: RequestContext, seconds: float) -> None:
         """Record whether a plan was slow, so that its next run starts as a long write."""

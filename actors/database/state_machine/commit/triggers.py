@@ -537,7 +537,9 @@ class Firer:
             running = [each for each in triggers.by_name.values() if each.name == context.trigger]
         elif context.prepared is not None and context.prepared.kind == "schema":
             running = []
-        knows_entities = bool(own.mentioned) and not (own.deletes or context.trigger)
+        knows_entities = bool(own.mentioned) and not (
+            own.deletes or own.links_any or context.trigger
+        )
         for trigger in running:
             with suppress(GraphError):  # a trigger that cannot be prepared reads nothing
                 prepared = engine.prepare(body_of(trigger.definition).text)

@@ -6,6 +6,7 @@ import gc
 import itertools
 from typing import Any
 
+import numpy as np
 import pytest
 from machines import GATEWAY, Machines
 
@@ -18,7 +19,10 @@ from rayft.actors.database.state_machine.call_in_transactions import BatchedRun
 from rayft.bolt import status as codes
 from rayft.graph.cypher.codegen import NEVER
 from rayft.graph.storage.digest import digest
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.storage.writes import repacking
+from rayft.graph.values.vector import Vector
 from tests.support.checkers.integrity import check_integrity
 from tests.support.make_request import Autocommit
 
@@ -48,8 +52,8 @@ class Bench:
             context.statement.query.endswith(LONG) or expects(context)
         )
 
-    def write(self, query: str) -> Request:
-        request = self.machines.write(query)
+    def write(self, query: str, **fields: Any) -> Request:
+        request = self.machines.write(query, **fields)
         self.machines.settle()
         return request
 
@@ -133,6 +137,65 @@ def test_only_writes_that_disturb_a_long_one_wait_and_the_outcome_is_serial(long
         in_log_order = (long, small) if name in held else (small, long)
         assert bench.contents() == Bench(*in_log_order).contents(), name
     assert held == HELD[long]
+
+
+def import_batch(kind: str) -> dict[str, Any]:
+    """The parameters of an import's batch. It refers to the node ``:E`` of ``GRAPH``."""
+    root = Bench().leader.database.view()
+    ends = root.scan_nodes("E", 0, 9)[0].repeat(2)
+    rows = WriteSet()
+    if kind == "relationships":
+        rows.create_relationships(np.arange(2), "L", ends, ends, {})
+    else:
+        rows.create_nodes(np.arange(2), ("P",), {"id": Vector.from_values([9, 10])})
+    if kind == "updates":
+        rows.set_node_property(ends[:1], "n", Vector.from_values([5]))
+    rules = [{"name": "C", "unseen_id": 2**40, "keys": ["id"]}] * (kind == "checked nodes")
+    return {"rows": encode(rows), "check": {"of_nodes": True, "rules": rules, "own_bounds": []}}
+
+
+OF_NODES = OF_P | {"set x", "set x of Q", "set other"}
+IMPORT_HOLDS = {
+    "nodes": OF_NODES,
+    "checked nodes": OF_NODES | {"create C", "count"},
+    "relationships": {"label", "unlabel", "delete E", "delete P", "count", "weigh L", "index"},
+    "updates": EVERY,
+}
+
+
+@pytest.mark.parametrize("kind", IMPORT_HOLDS)
+def test_a_batch_of_an_import_holds_up_only_the_writes_that_concern_it(kind: str) -> None:
+    text = "CALL rayft.import.merge($rows, $check) YIELD first CREATE (:Done) RETURN first"
+    parameters = import_batch(kind)
+    held = set()
+    for name, small in SMALL.items():
+        bench = Bench()
+        first = bench.write(text + LONG, parameters=parameters)
+        second = bench.write(small)
+        if bench.status(second) is None:
+            held.add(name)
+        bench.finish()
+        assert (bench.status(first), bench.status(second)) == (Status.DONE, Status.DONE), name
+        serial = Bench(*[small] * (name not in held))
+        serial.write(text, parameters=parameters)
+        serial.finish()
+        if name in held:
+            serial.write(small)
+            serial.finish()
+        assert bench.contents() == serial.contents(), name
+    assert held == IMPORT_HOLDS[kind]
+
+
+def test_a_trigger_of_an_import_may_change_the_nodes_that_it_links() -> None:
+    bench = Bench(
+        "CREATE TRIGGER t ON --> CREATE BEFORE COMMIT EXECUTE UNWIND createdEdges AS r "
+        "WITH DISTINCT endNode(r) AS e SET e.n = e.n + 10"
+    )
+    text = "CALL rayft.import.merge($rows, $check) YIELD first RETURN first" + LONG
+    bench.write(text, parameters=import_batch("relationships"))
+    assert bench.status(bench.write(SMALL["count E"])) is None
+    bench.finish()
+    assert "['E'] [('id', 1), ('n', 11)]" in bench.contents()
 
 
 @pytest.mark.parametrize(
