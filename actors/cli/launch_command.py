@@ -238,7 +238,7 @@ def launch(
             if not (server_id := wait_for_id(plan, shutdown.stopped, report)):
                 _give_up_start()
             plan = plan_with_id(server_id)
-        elif has_successor(plan):
+        elif has_successor(plan, shutdown.stopped, report):
             _refuse_directory(DirectoryRefused(_replaced_text(plan)))
     report("starting " + _how_many(plan) + " ...")
     # Discard Ray's output. It prints a paragraph for each process that dies, which the supervisor

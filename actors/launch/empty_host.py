@@ -91,17 +91,36 @@ def is_succeeded(member: Member, status: Status) -> bool:
     return member.server_id not in places and max(there, default=0) > member.server_id
 
 
-def has_successor(plan: LaunchPlan) -> bool:
+def has_successor(
+    plan: LaunchPlan, stopped: threading.Event, report: Callable[[str], None]
+) -> bool:
     """Whether a listed host says that this host's directory was replaced.
 
     A host with data asks before its server starts. Two directories that return together, after
     ``rayft recover``, would otherwise be a majority of their old cluster.
+
+    Raises:
+        RayftError: the host's address or certificates cannot be used.
     """
     own = plan.servers[0].member
+    if not _prepare_calls(own, stopped, report):
+        return False
     others = [one for one in plan.coordination.members if one != own]
     calls = [actor.status.remote().future() for one in others for actor in _actors(plan, one)]
     wait(calls, ANSWER_SECONDS_MAX)
     return any(is_succeeded(own, status) for status in map(_result, calls) if status)
+
+
+def _prepare_calls(own: Member, stopped: threading.Event, report: Callable[[str], None]) -> str:
+    """Return this host's address, once its name resolves to it; "" if the command is stopped.
+
+    The host's certificate then tells whether to check the others' for names or for addresses.
+    """
+    if not ray_node.wait_for_own_address(own, stopped, report):
+        return ""
+    address = ray_node.address_of(own.host)
+    check_certificate(address, own.host)
+    return address
 
 
 def _actors(plan: LaunchPlan, member: Member) -> list[RemoteActor]:
@@ -116,10 +135,8 @@ def wait_for_id(plan: LaunchPlan, stopped: threading.Event, report: Callable[[st
         RayftError: the host's address, port or certificates cannot be used.
     """
     server = plan.servers[0]
-    if not ray_node.wait_for_own_address(server.member, stopped, report):
+    if not (address := _prepare_calls(server.member, stopped, report)):
         return 0
-    address = ray_node.address_of(server.member.host)
-    check_certificate(address, server.member.host)
     report("this host has no data, and asks the others whether the cluster is new")
     try:
         vacancy = Vacancy(address, server.channel_port, member_address(server.member))

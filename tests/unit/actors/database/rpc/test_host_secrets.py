@@ -18,6 +18,7 @@ import trustme
 from polling import running_poller
 from prometheus_client import CollectorRegistry
 
+from rayft.actors.base.config import Member
 from rayft.actors.base.errors import RayftError
 from rayft.actors.cli.cluster_status import status_of
 from rayft.actors.database.gateway.cluster.server_channel import ServerChannel
@@ -34,7 +35,7 @@ from rayft.actors.database.rpc.host_secrets import (
 )
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.server.secrets_watch import SecretsWatch
-from rayft.actors.launch import ray_renewal
+from rayft.actors.launch import empty_host, ray_node, ray_renewal
 
 ADDRESS = "127.0.0.1"
 DAY = 86_400
@@ -275,6 +276,21 @@ def test_a_name_in_the_certificate_is_enough(data, monkeypatch, is_named):
     for name, is_accepted in (("db-1.db", True), ("db-2.db", False)):
         server.endpoints = (f"tcp:{name}:{port}",)
         assert connects(server) == is_accepted
+
+
+def test_a_starting_host_asks_the_others_by_their_names(data, monkeypatch):
+    """A first attempt with the address would make each of them warn of a bad certificate."""
+    issue(data, address="db-1.db")
+    monkeypatch.setattr(os, "environ", {"RAY_AUTH_TOKEN": "a"})
+    use_host_secrets(data)
+    monkeypatch.setattr(ray_node, "_own_addresses", {})
+    monkeypatch.setattr(ray_node, "_addresses", lambda host: [ADDRESS])
+    by_name = []
+    monkeypatch.setattr(empty_host, "_actors", lambda *_: by_name.append(goes_by_name()) or [])
+    members = [Member(number, f"db-{number}.db", 7001) for number in (1, 2)]
+    plan = Mock(servers=[Mock(member=members[0])], coordination=Mock(members=members))
+    assert not empty_host.has_successor(plan, threading.Event(), print)
+    assert by_name == [True]
 
 
 def test_the_authority_expires_too(data):
