@@ -57,6 +57,7 @@ from rayft.actors.database.gateway.connections.load_balancing import Sibling, me
 from rayft.actors.database.gateway.first_handle import FirstHandleEndpoint
 from rayft.actors.database.gateway.frontend import Frontend
 from rayft.actors.database.gateway.security.audit import AuditLog, AuditTrail, open_audit_log
+from rayft.actors.database.gateway.security.authentication import NOT_NEEDED
 from rayft.actors.database.gateway.security.handle_access import (
     HandleListener,
 )
@@ -440,7 +441,9 @@ class Gateway:
 
     async def _make_administrator(self) -> None:
         self.notice = await self._frontend.authenticator.make_administrator()
-        if self.notice:
+        if self.notice == NOT_NEEDED:  # as at each restart with the same flags
+            log.info("first administrator", notice=self.notice)
+        elif self.notice:
             log.warning("first administrator", notice=self.notice)
         elif self._audit is not None and (named := self._bolt.authentication.administrator):
             event = {"event": "first administrator", "outcome": "done", "user": named[0]}

@@ -186,6 +186,9 @@ def test_a_lost_password_and_a_restart(cluster: Cluster) -> None:
     cluster.start()
     told = cluster.command.output.partition("\nready: ")[0]
     assert "the one given to this command was ignored" in told
+    logs = "".join(path.read_text() for path in data.glob("server_*/log/gateway.log"))
+    notices = [json.loads(line) for line in logs.splitlines() if "was ignored" in line]
+    assert {notice["level"] for notice in notices} == {"info"}, "a restart is no cause for alarm"
     for password in (FIRST, LOST):
         with pytest.raises(AuthError), cluster.driver(3, auth=("ada", password)) as driver:
             driver.verify_connectivity()
