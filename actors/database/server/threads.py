@@ -605,14 +605,16 @@ class MachineThread:
         newest = self._snapshots.newest()
         self._compaction.at(meta.index, self._snapshots.size(newest) if newest is not None else 0)
         archiving, archived = self.machine.archiving, self.machine.replica.archived.index
+        fetched = archiving.archived_index if archiving.has_stopped else meta.index
         if self._snapshots.blocks.frees_space:
             archived = archiving.awaited_index
+            fetched = 0
         keep_from = self._compaction.keep_from(
             meta.index,
             self._snapshots.lent(),
             archived,
             frees_space=self._snapshots.blocks.frees_space or not self.may_have_followers,
-            is_archiving=not (archiving.has_stopped or self._snapshots.blocks.frees_space),
+            fetched=fetched,
         )
         if self._compaction.unarchived != archiving.lost:
             archiving.lost = self._compaction.unarchived

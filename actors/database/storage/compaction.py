@@ -32,8 +32,8 @@ snapshot are kept as well, at most ``limits.LOG_BYTES_MAX``: it will need them n
 them it would be sent one snapshot after another for ever.
 
 Entries that the log archive lacks are kept as well, up to ``limits.LOG_UNARCHIVED_BYTES_MAX``.
-Beyond that, a running archive keeps the newest of them, since it is well ahead of its position in
-the log. For a stopped one, all are dropped, and nothing more is kept until it has advanced.
+An archive is well ahead of its position in the log, so beyond that the newest of them stay. Once it
+needs older ones, all are dropped, and nothing more is kept for the archive until it has advanced.
 """
 
 from __future__ import annotations
@@ -203,14 +203,14 @@ class Compaction:
         archived: int = 0,
         *,
         frees_space: bool = False,
-        is_archiving: bool = False,
+        fetched: int = 0,
     ) -> int:
         """The index of the first log entry to keep, once there is a snapshot at ``index``.
 
         ``sending`` is the index of an older snapshot that a follower is being sent, if any;
         ``archived`` the last entry that an archive of the log has, if there is one, and
-        ``is_archiving`` whether that archive runs. A snapshot that ``frees_space`` keeps nothing
-        for followers that lag.
+        ``fetched`` a later entry that it may have reached. A snapshot that ``frees_space`` keeps
+        nothing for followers that lag.
         """
         if self._threshold < 0:
             return 1
@@ -224,7 +224,7 @@ class Compaction:
             first = min(first, max(sending + 1, self._first_within(sent_bytes)))
         if archived and archived != self.unarchived:
             fitting = self._first_within(limits.LOG_UNARCHIVED_BYTES_MAX)
-            if archived + 1 < min(first, fitting) and not is_archiving:
+            if max(archived, fetched) + 1 < min(first, fitting):
                 self.unarchived = archived
             else:
                 first = min(first, max(archived + 1, fitting))

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import secrets
 import time
 
 import pytest
 from little_cluster import LittleCluster
 
 from rayft.actors.base import limits
+from rayft.actors.database.rpc.replies import Status
+from rayft.actors.database.rpc.requests import BackupLog
 from rayft.actors.database.state_machine import committed_entries
 from rayft.actors.database.state_machine.log_commands import LogArchived
 from rayft.actors.raft.messages import Entry, EntryKind
@@ -50,6 +53,37 @@ def test_the_entries_outlive_restarts_until_they_are_archived() -> None:
     archive()
     write_and_checkpoint()
     assert not entries_after(archived)
+
+
+def test_the_limit_counts_from_the_last_report(monkeypatch: pytest.MonkeyPatch) -> None:
+    """In a bulk load, the archive's position in the log is far behind what it has reported."""
+    monkeypatch.setattr(limits, "LOG_UNARCHIVED_BYTES_MAX", 35_000)
+    cluster = LittleCluster(1, log_size_snapshot_threshold=10)
+    server = cluster.leader()
+    replica = server.machine.replica
+
+    def load(count: int) -> None:
+        for _ in range(count):
+            cluster.write(f"CREATE ({{text: '{secrets.token_hex(5_000)}'}})")
+            server.assembly.machine_thread.save_now(replica.applied_index)
+            cluster.settle()
+
+    def report(*, is_last: bool) -> int:
+        index = replica.applied_index
+        parameters = {"after": -1 if is_last else index, "archived": index}
+        parameters["archived_ms"] = 1000 * int(time.time())
+        assert cluster.ask(BackupLog, "BACKUP LOG", parameters=parameters).status is Status.DONE
+        return index
+
+    report(is_last=False)
+    load(6)
+    assert not server.machine.archiving.has_gap, "a running archive may be at the end of the log"
+    stopped_at = report(is_last=True)
+    load(2)
+    assert server.assembly.core.log.base_index <= stopped_at
+    assert not server.machine.archiving.has_gap
+    load(2)
+    assert server.machine.archiving.has_gap
 
 
 @pytest.mark.parametrize(

@@ -73,7 +73,7 @@ def test_a_running_archive_keeps_the_newest_entries(monkeypatch: pytest.MonkeyPa
     compaction = Compaction(100, 0)
     for first in range(1, 200, 10):
         apply(compaction, first, first + 9, 50)
-    assert compaction.keep_from(200, None, 40, is_archiving=True) == 81
+    assert compaction.keep_from(200, None, 40, fetched=200) == 81
     assert not compaction.unarchived
     apply(compaction, 201, 210, 50)
     assert compaction.keep_from(210, None, 40) == 201 and compaction.unarchived == 40
