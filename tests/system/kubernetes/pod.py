@@ -197,7 +197,8 @@ class Pod:
                 [*PODMAN, *run], stdin=subprocess.DEVNULL, stdout=log, stderr=log
             )
         self._watch(container, process, phase)
-        if process.poll() == 137:  # nobody but the kernel sends SIGKILL
+        # Before the pod's end, nobody but the kernel sends SIGKILL.
+        if process.poll() == 137 and not self.ending.is_set():
             self.memory_kills += 1
         grace = self._spec["terminationGracePeriodSeconds"]
         while process.poll() is None:  # it may not exist yet

@@ -77,8 +77,9 @@ def voters(writer: Writer) -> set[int]:
 
 def logs(kubernetes: Cluster) -> list[dict]:
     """What the pods have printed so far. A server's lines follow their event after a moment."""
-    printed = kubernetes.type("for pod in 1 2 3; do kubectl logs rayft-$pod; done")
-    return [json.loads(line) for line in printed.splitlines()]
+    outputs = [kubernetes.type(f"kubectl logs {pod}") for pod in PODS]
+    # A last line without its end is still being written.
+    return [json.loads(line) for output in outputs for line in output.split("\n")[:-1]]
 
 
 def lose_a_volume(kubernetes: Cluster, writer: Writer) -> None:
