@@ -7,9 +7,9 @@ again::
     top -> a directory for each 256 parts: their patches
              -> a listing for each 16 parts: their blocks
 
-Opened roots share equal listings. The objects for parts are created lazily (``Unopened``), or
-reused from another opened root. So an opened fork needs memory only for the changed parts that it
-uses.
+Opened roots share equal directories and listings. The objects for parts are created lazily
+(``Unopened``), or reused from another opened root. So an opened fork needs memory only for its own
+directories, and for the changed parts that it uses.
 """
 
 from __future__ import annotations
@@ -19,7 +19,9 @@ import weakref
 from collections.abc import Callable, Hashable, Iterable, Iterator, MutableMapping
 from functools import partial
 from itertools import chain, groupby
-from typing import Any, NamedTuple, Protocol, TypeVar
+from typing import Any, Protocol, TypeVar
+
+from msgspec import Struct
 
 from rayft.graph.limits import ID_MAX
 from rayft.graph.storage.base.blocks import (
@@ -93,7 +95,7 @@ class _Listed(dict[int, Blocks]):
             self._is_marked = True
 
 
-class _OpenedDirectory(NamedTuple):
+class _OpenedDirectory(Struct, frozen=True, weakref=True):
     """An opened directory of up to 256 chunks or groups, numbered from ``first`` on.
 
     ``places`` has one byte, ``number - first``, for each of them that has a patch.
@@ -170,7 +172,7 @@ class Unopened(MutableMapping[int, T]):
 
     @property
     def size_bytes(self) -> int:
-        """The size of the patches. Everything else here is shared with other roots."""
+        """The size of the patches, which is the most that other roots do not share."""
         return sum([len(directory.patches) for directory in self._opened.values()])
 
     def _open(self) -> dict[int, T]:
@@ -283,7 +285,10 @@ def open_parts(
     piece: Any, attribute: str, form: PartFactory[Any], top: DirectoryReader, packing: Packing
 ) -> None:
     """Lazily open the next chunks or groups in the directory ``top``, as ``piece.<attribute>``."""
-    opened = [_open_directory(top.next_directory()) for _ in range(top.number())]
+    opened = []
+    for _ in range(top.number()):
+        reader = top.next_directory()
+        opened.append(top.shared.part(("directory", reader.name), partial(_open_directory, reader)))
     if top.has_narrow:
         for listed in chain.from_iterable(directory.listings for directory in opened):
             listed.mark_narrow()

@@ -92,18 +92,23 @@ def stored(request: pytest.FixtureRequest) -> Stored:
     return Stored(store, root)
 
 
-def applied(root: Root, write_set: WriteSet) -> tuple[Root, int]:
-    """Apply a write to a fork. Returns the fork, and the memory that only it holds."""
-    root.fork().apply(write_set)  # this fills the caches that all states share
+def traced(make: Callable[[], Root]) -> tuple[Root, int]:
+    """Return a new state, and the memory that only it holds."""
+    make()  # this fills the caches that all states share
     gc.collect()
     tracemalloc.start()
     try:
-        fork = root.fork()
-        fork.apply(write_set)
+        root = make()
         gc.collect()
-        return fork, tracemalloc.get_traced_memory()[0]
+        return root, tracemalloc.get_traced_memory()[0]
     finally:
         tracemalloc.stop()
+
+
+def applied(root: Root, write_set: WriteSet) -> Root:
+    fork = root.fork()
+    fork.apply(write_set)
+    return fork
 
 
 @pytest.mark.parametrize("kind", WRITES)
@@ -111,7 +116,7 @@ def test_a_spread_write_costs_what_it_changes(stored: Stored, kind: str) -> None
     write, held_max, written_max = WRITES[kind]
     write_set = WriteSet()
     write(write_set, stored.spread(1))
-    branch, held = applied(stored.root, write_set)
+    branch, held = traced(lambda: applied(stored.root, write_set))
     top = stored.store.write(branch)
     assert held <= held_max * CHANGES
     assert own_bytes(stored.root, branch) <= held_max * CHANGES
@@ -124,6 +129,17 @@ def test_a_spread_write_costs_what_it_changes(stored: Stored, kind: str) -> None
 def test_a_spread_deletion_reserves_no_memory_for_copies(stored: Stored) -> None:
     ids = np.sort(stored.spread(1))
     assert copied_bytes(stored.root, ids[:0], ids) == 0
+
+
+def test_opened_branches_share_the_patches_of_their_parent(stored: Stored) -> None:
+    write_set = WriteSet()
+    write_set.delete_relationships(np.arange(0, stored.root.node_count, 20))
+    parent = stored.store.reopened(applied(stored.root, write_set))
+    write_set = WriteSet()
+    write_set.set_node_property([1], "number", Vector.constant(0, 1))
+    top = stored.store.write(applied(stored.store.reopened(parent), write_set))
+    _, held = traced(lambda: open_root(top, stored.store, stored.store.shared))
+    assert held < parent.table.chunks.size_bytes // 2
 
 
 def test_past_states_share_their_blocks(stored: Stored) -> None:
