@@ -339,9 +339,16 @@ class CellTable(Generic[Dense]):
             else:
                 had += self._merge(name, part.chunk, ids[part.rows], values.take(part.rows))
                 self._promote(part.chunk)
-        if few:
-            rows = _mask_of(few, len(ids))
-            had += self._put_each(name, ids[rows], values.take(rows))
+        rows = _mask_of(few, len(ids))
+        sparse = self.own_sparse()
+        folded = []
+        for owner, value in zip(ids[rows].tolist(), values.take(rows).to_list(), strict=True):
+            existed, has_folded = sparse.put(name, owner, sparse.cell_of(value))
+            had += existed
+            if has_folded:
+                folded.append(owner >> CHUNK_BITS)
+        for number in folded:  # not sooner, since the name may become dense
+            self._promote(number)
         return had
 
     def _merge(self, name: int, number: int, ids: IntArray, values: Vector) -> int:
