@@ -27,8 +27,9 @@ price, this costs at most about twice what the best schedule would.
 
 *Stored chunks.* The arrays of a chunk may be read-only views of a block (``stored/chunks.py``).
 Such a chunk keeps its patch beside them for good. Once an array has been stored, its flat form is a
-page table that points at the chunks where they lie (``cells/page_table.py``). Ids that lie close
-together are read from a copy of the few chunks that have them.
+page table that points at the chunks where they lie (``cells/page_table.py``). A write to a patch
+marks its ids there, and leaves the rest of their chunks readable. Ids that lie close together are
+read from a copy of the few chunks that have them.
 
 *Threads.* Only readers build a flat form, and a reader's root is not written to meanwhile. The
 build replaces chunks by views with equal contents and then publishes the flat form in one
@@ -42,8 +43,9 @@ import mmap
 import threading
 from collections.abc import Hashable, Sequence
 from contextlib import suppress
-from functools import cache
+from functools import cache, reduce
 from itertools import pairwise
+from operator import or_
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -570,7 +572,7 @@ class _Flat:
     table ``pages`` is used instead of ``arrays``.
     """
 
-    __slots__ = ("arrays", "chunks", "dirty", "dirty_any", "index", "pages")
+    __slots__ = ("arrays", "chunks", "dirty", "dirty_any", "has_marks", "index", "pages")
 
     def __init__(
         self,
@@ -587,15 +589,35 @@ class _Flat:
         self.chunks = chunks  # the number of chunks when the flat form was built
         self.dirty = dirty  # marks the rows of ``index`` whose chunk must be read directly
         self.dirty_any = dirty_any
+        self.has_marks = False  # whether the marks of ``pages`` concern this array
 
     def copy(self) -> _Flat:
-        return _Flat(
+        twin = _Flat(
             self.index, self.arrays, self.dirty.copy(), self.dirty_any, self.chunks, self.pages
         )
+        twin.has_marks = self.has_marks
+        return twin
 
     def mark(self, number: int) -> None:
         self.dirty[self.index.row(number)] = True
         self.dirty_any = True
+
+    def mark_patched(self, number: int, offsets: IntArray | int) -> None:
+        """Record a write to the patch of a chunk."""
+        if self.pages is None:
+            self.mark(number)
+        else:
+            self.pages.mark(offsets + (number << CHUNK_BITS))
+            self.has_marks = True
+
+    def outdated_rows(self, slots: IntArray) -> IntArray:
+        """Return the rows of ``slots`` that may have been written since the flat form was built."""
+        slots = slots.astype(np.int64, copy=False)
+        masks = [self.pages.marked(slots)] if self.pages is not None and self.has_marks else []
+        if self.dirty_any:
+            masks.append(self.dirty.take(self.index.rows(slots >> CHUNK_BITS), mode="clip"))
+        rows: IntArray = reduce(or_, masks).nonzero()[0]
+        return rows
 
 
 class Chunked:
@@ -719,7 +741,10 @@ class Chunked:
             else:
                 views[0][offset], views[1][offset], views[2][offset] = cells
         if self._flat is not None:
-            self._flat.mark(number)
+            if patch is None:
+                self._flat.mark(number)
+            else:
+                self._flat.mark_patched(number, offset)
         if not cells[0] and chunk.is_empty(offset):
             self.drop(number)
         return old
@@ -784,7 +809,7 @@ class Chunked:
         patch = Patch.merged(format, chunk.patch, format.encode(offsets, cells))
         self.chunks[number] = chunk.patched(self.epoch, patch)
         if self._flat is not None:
-            self._flat.mark(number)
+            self._flat.mark_patched(number, offsets)
         return replaced
 
     def _is_own(self, chunk: CellChunk) -> bool:
@@ -835,10 +860,10 @@ class Chunked:
                 return near
         if flat is None:
             return self._gather_pieces(ids, fields)
-        rows: Any = ()  # those whose chunks were written after the flat form was made
-        if flat.dirty_any:
-            numbers = ids.astype(np.int64, copy=False) >> CHUNK_BITS
-            rows = flat.dirty.take(flat.index.rows(numbers), mode="clip").nonzero()[0]
+        rows: Any = ()
+        if flat.dirty_any or flat.has_marks:
+            rows = flat.outdated_rows(ids)
+            self._debt += len(ids) // CHUNK_IDS  # a new flat form would save this check
             if len(rows) == len(ids):
                 return self._gather_pieces(ids, fields)
         if flat.pages is None:

@@ -22,7 +22,7 @@ import numpy.typing as npt
 from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.cells.chunk_index import ChunkIndex
 from rayft.graph.storage.cells.patches import Patch, joined_patches
-from rayft.graph.values.vector import IntArray
+from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["PAGES_SPARSENESS_MAX", "CellPages"]
 
@@ -35,6 +35,8 @@ _Window = list[tuple[Array, dict[int, int]]]
 # many slots for each patched id, or a quarter of them if it would exceed ``_FILTER_BYTES``.
 _FILTER_PLACES = 32  # drawn: 1..4
 _FILTER_BYTES = 1 << 22  # drawn: 1..64
+# The same kind of table has the ids that were patched later. It has this many slots for each chunk.
+_MARKS_PER_CHUNK = 256  # drawn: 1..8
 # Above this number, in-memory chunks are copied into one window if memory allows.
 _LOOSE_CHUNKS_MAX = 4  # drawn: 0..2
 # The ``sparseness_max`` of page tables. It is high because a missing chunk costs only a few bytes.
@@ -52,16 +54,25 @@ def _buffer_of(array: Array) -> Any:
     return view.obj if isinstance(view, memoryview) and view.readonly else None
 
 
-def _view_over(buffer: Any, arrays: dict[int, Array]) -> tuple[Array, dict[int, int]]:
-    """The shortest view of ``buffer`` that has all ``arrays``, and their positions in it."""
-    whole, one = np.frombuffer(buffer, np.uint8), next(iter(arrays.values()))
-    origin = whole.ctypes.data
-    starts = {number: array.ctypes.data - origin for number, array in arrays.items()}
-    low, high = min(starts.values()), max(starts.values()) + one.nbytes
-    assert 0 <= low < high <= len(whole), "the arrays lie in the buffer"
-    assert not any((start - low) % one.itemsize for start in starts.values()), "blocks are aligned"
-    positions = {number: (start - low) // one.itemsize for number, start in starts.items()}
-    return whole[low:high].view(one.dtype), positions
+def _window_over(buffer: Any, chunks: dict[int, Sequence[Array]]) -> _Window:
+    """For each field, the shortest view of ``buffer`` that has its arrays, and their positions.
+
+    The arrays of a chunk follow one another in its block.
+    """
+    whole = np.frombuffer(buffer, np.uint8)
+    starts = np.array([arrays[0].ctypes.data for arrays in chunks.values()]) - whole.ctypes.data
+    low = int(starts.min())
+    starts -= low
+    last = int(starts.max())
+    window = []
+    for one in next(iter(chunks.values())):
+        high = low + last + one.nbytes
+        assert 0 <= low < high <= len(whole), "the arrays lie in the buffer"
+        assert not (starts % one.itemsize).any(), "blocks are aligned"
+        positions = dict(zip(chunks, (starts // one.itemsize).tolist(), strict=True))
+        window.append((whole[low:high].view(one.dtype), positions))
+        low += one.nbytes
+    return window
 
 
 def _windows(chunks: Mapping[int, Layers], bits: int) -> list[_Window]:
@@ -74,7 +85,7 @@ def _windows(chunks: Mapping[int, Layers], bits: int) -> list[_Window]:
         fields = list(zip(*group.values(), strict=True))
         size_bytes = len(group) * sum([field[0].nbytes for field in fields])
         if (buffer := _buffer_of(fields[0][0])) is not None:
-            windows.append([_view_over(buffer, dict(zip(group, f, strict=True))) for f in fields])
+            windows.append(_window_over(buffer, group))
         elif len(group) > _LOOSE_CHUNKS_MAX and SPARE_MEMORY.has_room(size_bytes):
             positions = {number: place << bits for place, number in enumerate(group)}
             windows.append([(np.concatenate(field), positions) for field in fields])
@@ -111,7 +122,7 @@ class _Exceptions:
 class CellPages:
     """A page table for bulk reads of a chunked array. Each chunk has ``2 ** bits`` ids."""
 
-    __slots__ = ("_bits", "_fields", "_index", "_patched", "_patched_cells", "_window_of")
+    __slots__ = ("_bits", "_fields", "_index", "_marks", "_patched", "_patched_cells", "_window_of")
 
     def __init__(self, dtypes: Sequence[Any], chunks: Mapping[int, Layers], bits: int) -> None:
         self._bits = bits
@@ -132,6 +143,18 @@ class CellPages:
             joined_patches(patches, bits) if patches else (np.empty(0, np.int64), ())
         )
         self._patched = _Exceptions(ids)
+        self._marks = np.zeros(1 << (_MARKS_PER_CHUNK * len(chunks)).bit_length(), dtype=np.bool_)
+
+    def mark(self, ids: IntArray | int) -> None:
+        """Record that a root has patched ``ids`` since the table was built.
+
+        All roots that share the table share the marks, so none is ever removed.
+        """
+        self._marks[ids & (len(self._marks) - 1)] = True
+
+    def marked(self, ids: IntArray) -> BoolArray:
+        """Return a mask that includes the marked ones of ``ids``."""
+        return self._marks.take(ids & (len(self._marks) - 1))
 
     def gather(self, ids: IntArray, fields: slice = slice(None)) -> tuple[Array, ...]:
         """Read the cells at ``ids`` into one new array for each of ``fields``."""

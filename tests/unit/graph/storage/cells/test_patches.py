@@ -82,6 +82,24 @@ def test_each_state_keeps_its_cells(seed: int, monkeypatch: pytest.MonkeyPatch) 
         check(state, cells, IDS)
 
 
+def test_a_page_table_outlasts_the_patches_of_all_its_forks() -> None:
+    root = BlockStore().reopened(graph())
+    shuffled = np.random.default_rng(1).permutation(IDS)
+    check(root, IDS + SECRET, IDS)
+    root.table._flatten()
+    pages = root.table._flat.pages
+    forks = []
+    for ids in shuffled[:3], shuffled[3:200]:
+        write_set = WriteSet()
+        write_set.delete_relationships(ids)
+        fork = root.fork()
+        fork.apply(write_set)
+        forks.append((fork.fork(), ids))
+    for fork, ids in (*forks, (root, IDS[:0])):
+        check(fork, np.where(np.isin(IDS, ids), 0, IDS + SECRET), shuffled[:400])
+        assert fork.table._flat.pages is pages and not fork.table._flat.dirty_any
+
+
 def test_a_chunk_is_rewritten_when_its_patch_is_full() -> None:
     store = BlockStore()
     root = store.reopened(graph())
