@@ -244,7 +244,7 @@ class SparseChunk:
 
     def row(self, offset: int) -> dict[int, Cell]:
         """Return one entity's cells, as an unordered map from key or label id to cell."""
-        row = _row_of(offset, *self.rows.load()[1])
+        row = _row_of(offset, *self.rows.load()[1]) if self.rows.size else {}
         if not self.edit_count or not (edited := _row_of(offset, *self._edits)):
             return row
         return {name: cell for name, cell in (row | edited).items() if cell[0]}

@@ -11,11 +11,12 @@ import sys
 from collections.abc import Iterable, Sequence
 from typing import Any
 
+import numpy as np
 from neo4j.spatial import Point
 from neo4j.time import Date, DateTime, Duration, Time
 
 from rayft.graph.storage.base.nested_values import nested_bytes, top_keys_of
-from rayft.graph.storage.cells.chunked import pieces
+from rayft.graph.storage.cells.chunked import CHUNK_BITS, Piece, pieces
 from rayft.graph.storage.cells.columns import OBJECT, STRING
 from rayft.graph.storage.cells.tables import CellTable
 from rayft.graph.storage.entity_changes import (
@@ -154,13 +155,22 @@ def copied_bytes(root: RootState, nodes: IntArray, relationships: IntArray) -> i
     """
     size = 0
     if len(nodes) >= _SAMPLE_ROWS:
-        parts = pieces(root.alive.packing.slots(nodes))
-        size += root.node_columns.copied_bytes(parts) + root.labels_members.copied_bytes(parts)
+        parts, times = _sampled_pieces(root.alive.packing.slots(nodes))
+        size += times * root.node_columns.copied_bytes(parts)
+        size += times * root.labels_members.copied_bytes(parts)
     if len(relationships) >= _SAMPLE_ROWS:
-        parts = pieces(root.table.packing.slots(relationships))
-        size += root.relationship_columns.copied_bytes(parts)
-        size += len(root.table.copied_chunks(parts)) * root.table.chunk_bytes
+        parts, times = _sampled_pieces(root.table.packing.slots(relationships))
+        size += times * root.relationship_columns.copied_bytes(parts)
+        size += times * len(root.table.copied_chunks(parts)) * root.table.chunk_bytes
     return size
+
+
+def _sampled_pieces(slots: IntArray) -> tuple[list[Piece], int]:
+    """Return the pieces of every n-th chunk that the sorted ``slots`` touch, and that n."""
+    numbers = slots >> CHUNK_BITS
+    ranks = (np.diff(numbers, prepend=numbers[0]) != 0).cumsum()
+    step = ranks.item(-1) // _SAMPLE_ROWS + 1
+    return pieces(slots[ranks % step == 0]), step
 
 
 def _step_bytes(root: RootState, step: Step) -> int:

@@ -21,6 +21,7 @@ from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.roots import adopt, open_root
 from rayft.graph.storage.stored.warming import warm
 from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.writes import growth
 from rayft.graph.storage.writes.growth import copied_bytes, growth_bytes
 from rayft.graph.values.vector import IntArray, Vector
 from tests.support.block_store import BlockStore
@@ -129,6 +130,15 @@ def test_a_spread_write_costs_what_it_changes(stored: Stored, kind: str) -> None
 def test_a_spread_deletion_reserves_no_memory_for_copies(stored: Stored) -> None:
     ids = np.sort(stored.spread(1))
     assert copied_bytes(stored.root, ids[:0], ids) == 0
+
+
+def test_a_deletion_reserves_memory_for_the_chunks_that_overflow(
+    stored: Stored, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(growth, "_SAMPLE_ROWS", 12)
+    ids = np.arange(0, stored.root.node_count, 5)
+    table_bytes = stored.root.table.memory_bytes() + stored.root.relationship_columns.memory_bytes()
+    assert copied_bytes(stored.root, ids[:0], ids) == table_bytes
 
 
 def test_opened_branches_share_the_patches_of_their_parent(stored: Stored) -> None:
