@@ -111,6 +111,7 @@ class Compaction:
         self.is_in_burst = False
         self.cost_seconds = 0.0  # the duration of the last checkpoint, without its pauses
         self.unarchived = 0  # the entries after this index were dropped before they were archived
+        self._fitting = 0  # the entries before this index have exceeded the limit for an archive
 
     @property
     def is_enabled(self) -> bool:
@@ -223,7 +224,8 @@ class Compaction:
             )
             first = min(first, max(sending + 1, self._first_within(sent_bytes)))
         if archived and archived != self.unarchived:
-            fitting = self._first_within(limits.LOG_UNARCHIVED_BYTES_MAX)
+            fitting = max(self._fitting, self._first_within(limits.LOG_UNARCHIVED_BYTES_MAX))
+            self._fitting = fitting
             if max(archived, fetched) + 1 < min(first, fitting):
                 self.unarchived = archived
             else:

@@ -79,6 +79,17 @@ def test_a_running_archive_keeps_the_newest_entries(monkeypatch: pytest.MonkeyPa
     assert compaction.keep_from(210, None, 40) == 201 and compaction.unarchived == 40
 
 
+def test_a_gap_is_noticed_without_further_writes(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Otherwise an erasure would wait for an archive that cannot continue."""
+    monkeypatch.setattr(limits, "LOG_UNARCHIVED_BYTES_MAX", 6_000)
+    compaction = Compaction(100, 0)
+    for first in range(1, 200, 10):
+        apply(compaction, first, first + 9, 50)
+    assert compaction.keep_from(200, None, 40, fetched=200) == 81
+    assert compaction.keep_from(200, None, 40, frees_space=True) == 201
+    assert compaction.unarchived == 40
+
+
 def test_the_log_that_a_start_replays_is_limited(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "LOG_REPLAYED_BYTES", due := 1_000)
     for snapshot_bytes in (0, 50_000):
