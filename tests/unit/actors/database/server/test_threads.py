@@ -59,7 +59,7 @@ class FakeMachine:
         self.room = SimpleNamespace(disk_trouble="", memory_trouble="")
         self.runs: list[list[int]] = []
         self.puts_off = False
-        self.archiving = SimpleNamespace(lost=0)
+        self.archiving = SimpleNamespace(lost=0, has_stopped=True, archived_index=0)
         memory = SimpleNamespace(has_room_for_graph=lambda: True)
         self.executor = SimpleNamespace(memory=memory)
 
