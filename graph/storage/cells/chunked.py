@@ -101,8 +101,9 @@ _DENSE_PART = 0.8
 PATCH_CELLS_MAX = 256  # drawn: 1..2
 # The same for a patch over zeros. A small graph thus has plain arrays, which are faster to read.
 ZEROS_PATCH_CELLS_MAX = 32  # drawn: 1..2
-# The maximum number of cells in a patch in memory. It leaves room for writes after a checkpoint.
-_HELD_CELLS_MAX = 384  # drawn: 3..8
+# The maximum number of cells in a patch in memory. The margin lets a checkpoint rewrite a chunk
+# from its block, before a write has to copy it into the heap.
+_HELD_CELLS_MAX = 768  # drawn: 3..8
 # Up to this many cells of a chunk are written one by one, which is faster than by NumPy.
 _FEW_CELLS = 8  # drawn: 0..2
 # A write of more cells copies its chunks if they are at most this many, which is faster still.
@@ -290,6 +291,24 @@ _ALL_FIELDS = slice(None)
 FIRST_FIELD = slice(0, 1)  # of a cell, which is zero if the cell is empty
 
 
+class ChunkFamily:
+    """What the chunks that borrow the same arrays know of each other.
+
+    ``last_stored`` has the patch, the arrays and the stored form of the member that was stored
+    last. A member that was patched meanwhile can move to the same block (``stored/chunks.py``).
+    """
+
+    __slots__ = ("last_stored",)
+
+    def __init__(self) -> None:
+        self.last_stored: tuple[Patch | None, Arrays, StoredChunk] | None = None
+
+    def record(self, patch: Patch | None, arrays: Arrays, stored: StoredChunk) -> None:
+        """Set ``last_stored``, without the block's location, which would keep its file open."""
+        base = Block(stored.base.name, is_narrow=stored.base.is_narrow)
+        self.last_stored = patch, arrays, StoredChunk(base, stored.patch, stored.layout)
+
+
 class CellChunk:
     """The cells of 4,096 ids, and the epoch that may write them in place.
 
@@ -302,14 +321,13 @@ class CellChunk:
     it must ``load`` a chunk of which ``is_read`` is false.
 
     ``stored`` is the stored form of this chunk. ``origin`` is the stored form of this chunk or of
-    one that it was copied from. ``extent`` locates the arrays if they are views of a block, and
-    ``base`` is that block then.
+    one that it was copied from. ``extent`` locates the arrays if they are views of a block.
     """
 
     __slots__ = (
         "__weakref__",
         "_arrays",
-        "base",
+        "_family",
         "codes",
         "common",
         "counts",
@@ -330,7 +348,7 @@ class CellChunk:
         self._arrays = arrays
         self.views: tuple[Any, ...] = tuple([array.data for array in arrays])
         self.patch: Patch | None = None
-        self.base: Block | None = None
+        self._family: ChunkFamily | None = None
         self.digest = digest
         self.codes = codes
         self.counts: Any = None
@@ -362,7 +380,6 @@ class CellChunk:
         with _loading:
             if not self.is_read:  # otherwise another thread has loaded the chunk first
                 self._arrays, self.views, self.extent = plain._arrays, plain.views, plain.extent
-                self.base = stored.base
                 self.patch = patch
                 self.is_read = True
 
@@ -379,7 +396,7 @@ class CellChunk:
                 return arrays
             self._arrays = arrays
             self.views = tuple([array.data for array in arrays])
-            self.extent = None
+            self.extent = self._family = None
             self.patch = None
         return _widened(self._arrays)
 
@@ -465,11 +482,21 @@ class CellChunk:
         """Return a chunk that shares the arrays, and has ``patch`` in place of this one's."""
         twin = CellChunk.__new__(CellChunk)
         twin.patch = patch
-        twin.base = self.base
+        twin._family = self._family or self.family()
         twin.epoch, twin._arrays, twin.views = epoch, self._arrays, self.views
         twin.digest = twin.codes = twin.counts = twin.common = twin.stored = None
         twin.origin, twin.extent, twin.is_read = self.origin, self.extent, True
         return twin
+
+    def family(self) -> ChunkFamily:
+        """Return the family of the chunks that share this one's arrays. It must have been read."""
+        family = self._family
+        if family is None:
+            stored = self.stored
+            family = self._family = ChunkFamily()
+            if stored is not None:
+                family.record(*self.layers(), stored)
+        return family
 
     def is_empty(self, offset: int) -> bool:
         """Whether the chunk has no id left, given that the one at ``offset`` was just cleared."""

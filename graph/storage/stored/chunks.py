@@ -67,7 +67,10 @@ def write_chunks(
 def _write_chunk(piece: Chunked, sink: Sink, narrows: bool, chunk: CellChunk) -> StoredPart:
     stored = chunk.stored
     if stored is None or not _keep(stored.base, sink):
+        layers = chunk.layers()
+        family = chunk.family()
         stored = StoredChunk(*_base_and_patch(chunk, piece, sink, narrows), piece.layout)
+        family.record(*layers, stored)
         chunk.origin = chunk.stored = stored
     return () if stored.base is ZEROS else ((stored.base, CHUNK_IDS),), stored.patch
 
@@ -176,7 +179,7 @@ def open_chunks(
 
 
 def adopt_chunks(piece: Chunked, source: BlockSource) -> None:
-    """Replace the chunks that are unchanged since they were written by views of their blocks."""
+    """Replace chunks by views of their blocks. Changes since they were written become patches."""
     if isinstance(chunks := piece.chunks, Unopened):
         chunks.locate(source)
         return
@@ -185,13 +188,11 @@ def adopt_chunks(piece: Chunked, source: BlockSource) -> None:
         if chunk.origin is not None:
             chunk.origin.base.locate(source)
         stored, extent = chunk.stored, chunk.extent
-        patch = chunk.patch
-        if stored is None and patch is not None and extent is not None and extent.moved:
-            # The chunk has been written since it was stored, and its arrays keep an old file open.
-            base = chunk.base
-            if base is not None and base.locate(source) and not _has_moved(base):
-                exchanged[number] = CellChunk.unread(StoredChunk(base, patch.rows, piece.layout))
-            elif SPARE_MEMORY.has_room(piece.chunk_bytes):
+        if stored is None and chunk.patch is not None:
+            if (rebased := _rebased(chunk, source)) is not None:
+                exchanged[number] = CellChunk.unread(rebased)
+            elif extent is not None and extent.moved and SPARE_MEMORY.has_room(piece.chunk_bytes):
+                # Copy the arrays into memory, because they would keep the old file open.
                 exchanged[number] = chunk.with_arrays(chunk.arrays)
             continue
         if stored is None or stored.base.extent is None or chunk.extent is stored.base.extent:
@@ -205,8 +206,38 @@ def adopt_chunks(piece: Chunked, source: BlockSource) -> None:
         piece.exchange(exchanged)
 
 
-def _has_moved(block: Block) -> bool:
-    return block.extent is None or block.extent.moved
+def _rebased(chunk: CellChunk, source: BlockSource) -> StoredChunk | None:
+    """Describe a patched chunk as a patch of the block that its family was stored in last.
+
+    Otherwise a chunk that is written during each checkpoint would never leave the heap, or lose a
+    full patch. Returns None if that gains nothing, or ``source`` lacks the block.
+    """
+    last = chunk.family().last_stored
+    if last is None or len(chunk.views) == 1:  # a bitmap is copied when it is read
+        return None
+    patch, under, stored = last
+    is_mapped = chunk.extent is not None and not chunk.extent.moved
+    own = chunk.origin and chunk.origin.base
+    if is_mapped and own and own.extent is chunk.extent and own.name == stored.base.name:
+        return None
+    base = Block(stored.base.name, is_narrow=stored.base.is_narrow)
+    if not base.locate(source):
+        return None
+    arrays = _patched_copy(*chunk.layers(), stored.layout)
+    offsets = _differences(arrays, _patched_copy(patch, under, stored.layout))
+    rows = _patch(arrays, offsets, stored.layout)
+    if stored.patch:
+        rows = Patch.merged(row_format(stored.layout), stored.parsed_patch(), rows).rows
+    rebased = StoredChunk(base, rows, stored.layout)
+    is_longer = len(rows) >= chunk.patch_cells * row_format(stored.layout).size
+    return None if rebased.has_long_patch or (is_mapped and is_longer) else rebased
+
+
+def _patched_copy(patch: Patch | None, arrays: Arrays, layout: Layout) -> Arrays:
+    copies = tuple([array.astype(dtype) for array, (dtype, _) in zip(arrays, layout, strict=True)])
+    if patch is not None:
+        patch.write_to(copies)
+    return copies
 
 
 def purge_chunks(piece: Chunked, store: Store) -> Steps[None]:

@@ -136,7 +136,7 @@ def test_a_deletion_reserves_memory_for_the_chunks_that_overflow(
     stored: Stored, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(growth, "_SAMPLE_ROWS", 12)
-    ids = np.arange(0, stored.root.node_count, 5)
+    ids = np.arange(0, stored.root.node_count, 4)
     table_bytes = stored.root.table.memory_bytes() + stored.root.relationship_columns.memory_bytes()
     assert copied_bytes(stored.root, ids[:0], ids) == table_bytes
 

@@ -6,6 +6,7 @@ import numpy as np
 import pytest
 
 from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.cells import chunked
 from rayft.graph.storage.cells.chunked import PATCH_CELLS_MAX, ZEROS, CellChunk, StoredChunk
 from rayft.graph.storage.cells.patches import row_format
 from rayft.graph.storage.store import Root
@@ -47,6 +48,7 @@ def check(root: Root, model: IntArray, ids: IntArray) -> None:
 
 @pytest.mark.parametrize("seed", range(4))
 def test_each_state_keeps_its_cells(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(chunked, "_HELD_CELLS_MAX", 300)
     if seed % 2:
         monkeypatch.setattr(roots, "_NARROW_RELATIONSHIPS_MIN", 0)
     random = np.random.default_rng(seed)
@@ -123,6 +125,33 @@ def test_a_patch_follows_its_block_to_another_file() -> None:
     adopt(root, store)
     check(root, np.where(IDS % 50, IDS + SECRET, 0), IDS)
     assert all(chunk.extent and not chunk.extent.moved for chunk in root.table.chunks.values())
+
+
+@pytest.mark.parametrize("is_stored", [False, True])
+@pytest.mark.parametrize("is_late", [False, True], ids=["before storing", "before adopting"])
+def test_chunks_that_are_written_during_each_checkpoint_leave_the_heap(
+    is_stored: bool, is_late: bool
+) -> None:
+    """Together, the deletions fill the patches several times."""
+    store = BlockStore()
+    root = store.reopened(graph()) if is_stored else graph()
+    model = IDS + SECRET
+    written = 0
+    for ids in np.array_split(np.random.default_rng(1).permutation(IDS)[:6_000], 25):
+        captured = root.fork()
+        write_set = WriteSet()
+        write_set.delete_relationships(ids)
+        if not is_late:
+            root.apply(write_set)
+        store.write(captured)
+        if is_late:
+            root.apply(write_set)
+        model[ids] = 0
+        written += store.written
+        adopt(root, store)
+        assert all(chunk.extent is not None for chunk in root.table.chunks.values())
+        check(root, model, IDS)
+    assert written < 10 * root.table.memory_bytes()
 
 
 def test_an_erasure_reaches_the_values_under_long_patches() -> None:
