@@ -157,7 +157,7 @@ def project(
     root, budget = execution.context.root, execution.budget
     UserCatalog(execution.context).check_free(name)
     configuration = native_configuration(nodes, relationships, given)
-    _check_names(root, configuration)
+    budget.allow_for_graph(*counts_of(root, configuration))
     with running(execution, "Loading", configuration) as job:
         draft = _read_nodes(execution, configuration["nodeProjection"])
         positions = positions_by_id(draft.ids, budget)

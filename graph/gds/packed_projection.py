@@ -163,6 +163,7 @@ class PackedProjection:
         self.labels = self._parts(_LABEL)
         self.properties = self._parts(PROPERTY)
         self.types = self._parts(TYPE)
+        budget.allow_for_graph(self.node_count, self.relationship_count())
 
     def _part(self, name: str) -> ProjectionPart:
         return ProjectionPart(*[self.stored.parts[key] for key in self.stored.slice_names(name)])

@@ -14,7 +14,7 @@ from typing import Any, NoReturn
 from msgspec import Struct
 from msgspec.structs import replace
 
-from rayft.actors.base.limits import TRANSACTION_BYTES_MAX
+from rayft.actors.base.limits import QUERY_BYTES_MAX, TRANSACTION_BYTES_MAX
 from rayft.actors.database.auth.users import NOBODY
 from rayft.actors.database.databases.directory import SYSTEM, DatabaseRecord
 from rayft.actors.database.execution.runtime import Runtime
@@ -54,6 +54,8 @@ class StatementContext(Struct, frozen=True, eq=False):
             temporary_files=runtime.spill_files,
             disk_bytes_max=disk_bytes_max,
             write_bytes_max=TRANSACTION_BYTES_MAX,
+            # An operator who switches spilling off relies on large queries failing.
+            grows_with_graph=bytes_max == QUERY_BYTES_MAX and disk_bytes_max > 0,
         )
         return cls(-1, Request(login=NOBODY), SYSTEM, engine, runtime, limits)
 

@@ -56,6 +56,10 @@ _REPORT_CHECKS = 8
 # Rows are not spilled while they are below both 1 / ``_SPILLED_PARTS`` of the memory limit and
 # ``_SPILLED_BYTES``.
 _SPILLED_PARTS, _SPILLED_BYTES = 64, 4 << 20
+# What an algorithm may hold for each node and relationship of its graph, if the limit is no
+# operator's choice. It suffices for a packed projection, and for the algorithms that read in pages.
+_NODE_BYTES = 64
+_RELATIONSHIP_BYTES = 4
 
 
 class Loan(Protocol):
@@ -157,6 +161,8 @@ class QueryLimits(Struct, eq=False, frozen=True):
     write_bytes_max: int | None = None
     # Whether a procedure may leave a larger write to the caller, in parts (``split_writes.py``).
     may_split: bool = False
+    # Whether ``memory_bytes_max`` is only a default, which algorithms on a huge graph may exceed.
+    grows_with_graph: bool = False
 
     def validate(self) -> None:
         """Raises ValueError for limits that make no sense."""
@@ -185,6 +191,7 @@ class Budget:
         "_disk_bytes_max",
         "_files",
         "_freed_last",
+        "_grows_with_graph",
         "_max",
         "_memory",
         "_owner",
@@ -213,6 +220,7 @@ class Budget:
         self._before_rows = limits.before_rows
         self._before_long_step = limits.before_long_step
         self._max = limits.memory_bytes_max
+        self._grows_with_graph = limits.grows_with_graph
         self._memory = limits.memory
         self._owner = limits.owner
         self.nested_properties = limits.nested_properties
@@ -244,6 +252,14 @@ class Budget:
     def left_bytes(self) -> int:
         """The bytes that remain before the statement reaches its memory limit."""
         return self._max - self.used_bytes
+
+    def allow_for_graph(self, nodes: int, relationships: int) -> None:
+        """Raise a default limit in proportion to a graph, for work that cannot be divided.
+
+        The server's shared memory still bounds the statement.
+        """
+        if self._grows_with_graph and self._memory is not None:
+            self._max = max(self._max, _NODE_BYTES * nodes + _RELATIONSHIP_BYTES * relationships)
 
     def spare_bytes(self) -> int:
         """Like ``left_bytes``, but no more than the server can spare."""

@@ -19,6 +19,7 @@ from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import FreeMemory, Outcome, Statement
 from rayft.actors.database.state_machine.abandoned_drafts import AbandonedDrafts
+from rayft.graph.cypher.runtime import budget
 from rayft.graph.errors import GraphError
 from rayft.graph.gds import native_projection, projection_size, split_changes
 from rayft.graph.storage.digest import digest
@@ -241,6 +242,34 @@ def test_one_that_cannot_fit_is_refused_before_it_is_read(
     monkeypatch.setattr(native_projection, "_read_type", None)
     with pytest.raises(Neo4jError, match=r"grow by about 1 MiB.*statement of its own"):
         session.execute_write(lambda transaction: transaction.run(NATIVE).consume())
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "CALL gds.graph.project('h', {P: {properties: {v: {defaultValue: range(1, 99)}}}}, 'R')",
+        "CALL gds.fastRP.stats('g', {embeddingDimension: 128})",
+        "CALL algo.fastRP({embeddingDimension: 128}) YIELD node RETURN count(node)",
+    ],
+)
+@pytest.mark.parametrize(
+    ("bytes_max", "disk_bytes_max", "is_default"),
+    [(500_000, 2**30, True), (500_001, 2**30, False), (500_000, 0, False)],
+)
+def test_only_the_default_memory_limit_grows_with_the_graph(
+    monkeypatch: pytest.MonkeyPatch, text: str, bytes_max, disk_bytes_max, is_default
+) -> None:
+    monkeypatch.setattr(statement_context, "QUERY_BYTES_MAX", 500_000)
+    monkeypatch.setattr(budget, "_NODE_BYTES", 100_000)
+    cluster = LittleCluster(
+        1, queries=QuerySettings(bytes_max=bytes_max, disk_bytes_max=disk_bytes_max)
+    )
+    for _ in range(3):
+        assert cluster.write(NODES).status is Status.DONE
+    assert cluster.write("CREATE (:P)-[:R]->(:P)").status is Status.DONE
+    assert cluster.write("CALL gds.graph.project('g', 'P', 'R')").status is Status.DONE
+    reply = cluster.write(text)
+    assert (reply.status is Status.DONE) == is_default, reply
 
 
 def test_a_few_values_among_the_first_nodes_cause_no_refusal(
