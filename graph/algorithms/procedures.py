@@ -239,7 +239,7 @@ def _result(
     if algorithm.name == "knn":  # kNN compares only properties, so project no relationships
         options["types"] = ()
     graph = _graph(algorithm, call, options, "path" in wanted)
-    call.budget.allow_for_graph(graph.count, len(graph.sources))
+    call.budget.allow_for_graph(graph.count, 0)  # its relationships are in pages, or held already
     used = call.budget.used_bytes
     for option in algorithm.nodes:
         if options[option] is not None:
