@@ -14,7 +14,6 @@ cannot be crafted.
 
 from __future__ import annotations
 
-import resource
 import secrets
 import tempfile
 from collections.abc import Sequence
@@ -151,12 +150,20 @@ class IdTable:
 
 def _empty_slots(size: int) -> npt.NDArray[np.int64]:
     """Allocate a table in memory if it is small enough, and else in a file without a name."""
-    limit = resource.getrlimit(resource.RLIMIT_DATA)[0]
-    available = machine_bytes() if limit == resource.RLIM_INFINITY else min(machine_bytes(), limit)
-    if size * _SLOT_BYTES <= available // _MEMORY_PARTS:
+    if size * _SLOT_BYTES <= _available_bytes() // _MEMORY_PARTS:
         return np.zeros((size, 3), np.int64)
     with tempfile.TemporaryFile(prefix="rayft-import-") as file:
         return np.asarray(np.memmap(file, np.int64, "w+", shape=(size, 3)))
+
+
+def _available_bytes() -> int:
+    """The memory that this process may use; 0 on Windows, where only the client runs."""
+    try:
+        import resource
+    except ImportError:
+        return 0
+    limit = resource.getrlimit(resource.RLIMIT_DATA)[0]
+    return machine_bytes() if limit == resource.RLIM_INFINITY else min(machine_bytes(), limit)
 
 
 def _equal(rows: npt.NDArray[np.int64], names: npt.NDArray[np.int64]) -> BoolArray:
