@@ -248,6 +248,7 @@ OTHER_FIELDS = {
     "they choose a way": "workers before_rows before_long_step chunk_rows",
     "they hold or renew other fields": "limits owner version",
     "they only decide how a very large result is committed": "write_bytes_max may_split",
+    "it only raises a default, as test_large_projections.py shows": "grows_with_graph",
     "it only allows further values, as test_nested_properties.py shows": "nested_properties",
 }
 LEVELS = needs_no_majority_for_a_local_read, needs_a_majority_for_a_linearizable_read
@@ -384,6 +385,7 @@ ENTRANCES = {
 }
 NO_WAYS = {
     "executor._by_row": "finds the rows before the error of a read that has failed",
+    "algorithm_worker._answer": "an algorithm's process gets arrays, and runs no statement",
     "algorithms._run": "a Ray task gets arrays, and runs no statement",
     "user_queries._read": "a user's function reads within the budget of its statement",
 }

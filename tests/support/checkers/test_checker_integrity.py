@@ -11,6 +11,7 @@ import pytest
 from neo4j.time import DateTime
 
 from rayft.graph.engine import Engine, Transaction
+from rayft.graph.storage.cells.chunked import pieces
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.writes.index_upkeep import enter_new
 from tests.support.checkers.integrity import check_integrity
@@ -85,8 +86,7 @@ def test_a_fork_and_its_parent_pass() -> None:
 
 
 def _parts(*ids: int) -> Any:
-    offsets = np.array(ids, dtype=np.int64)
-    return [(0, np.arange(len(ids)), offsets, len(ids))]
+    return pieces(np.array(ids, dtype=np.int64))
 
 
 def _person(root: Root) -> int:
