@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import unquote
@@ -46,6 +47,7 @@ _UNREADABLE: Final = (GraphError, MissingPackageError, ValueError, OverflowError
 _INTEGER_COLUMN: Final = re.compile(rb"\x15\x04\x25[\x00\x02]\x18([\x01-\x7f])")
 _SERIAL, _INT_64 = b"\x25\x2c", b"\x25\x24"
 _FOOTER_BYTES_MAX: Final = 2**28
+_READ_BYTES: Final = 2**16  # at a time, for each column
 _NO_PARTITION: Final = ("__HIVE_DEFAULT_PARTITION__", "NULL")
 
 
@@ -95,15 +97,19 @@ class ParquetTable(Table):
             raise FileProblem(f"{path} cannot be read: {error}") from None
 
     def _file(self, path: Path, int96_unit: str) -> Any:
+        opened = partial(
+            self._parquet.ParquetFile,
+            path,
+            coerce_int96_timestamp_unit=int96_unit,
+            pre_buffer=False,  # Arrow would keep all bytes that it has read
+            buffer_size=_READ_BYTES,  # and it would read whole row groups
+        )
         try:
-            return self._parquet.ParquetFile(path, coerce_int96_timestamp_unit=int96_unit)
+            return opened()
         except (OSError, self._arrow.ArrowException):
             if (footer := _with_serials_as_integers(path)) is None:
                 raise
-        metadata = self._parquet.read_metadata(self._arrow.BufferReader(footer))
-        return self._parquet.ParquetFile(
-            path, metadata=metadata, coerce_int96_timestamp_unit=int96_unit
-        )
+        return opened(metadata=self._parquet.read_metadata(self._arrow.BufferReader(footer)))
 
     def _columns(self, batches: list[Any], schema: Any = None) -> Any:
         """Build an Arrow table from batches, flattening structs unless they are stored as maps."""
