@@ -59,18 +59,23 @@ def check_fits(
     if most < _SAMPLED_BYTES_MIN or not len(ids):
         return
     stored = held = 0.0
+    sorts = False
     for each in compress(projected, [size >= _SAMPLED_SHARE_MIN * most for size in sizes]):
         count, size = _sampled(root, budget, ids, positions, each)
+        unpacked = count * (4 + each.row_bytes)
         if each.is_merged:
-            held = max(held, count * (4 + each.row_bytes))
-        else:
-            stored += size
+            held = max(held, unpacked)
+            continue
+        stored += size
+        if not budget.may_spill:  # the relationships are then sorted in memory
+            held = max(held, stored + unpacked)
+            sorts = True
     estimate = int(stored)
     bytes_max = budget.write_bytes_max
     if budget.write_parts is None and bytes_max is not None and _SURE_SHARE * stored > bytes_max:
         raise needs_own_statement(estimate, bytes_max)
     if _SURE_SHARE * max(stored, held) > budget.left_bytes:
-        budget.check_estimate("The projection", int(max(stored, held)))
+        budget.check_estimate("The projection", int(max(stored, held)), sorts=sorts)
     budget.check_room(int(_SURE_SHARE * stored))
 
 

@@ -60,6 +60,7 @@ _SPILLED_PARTS, _SPILLED_BYTES = 64, 4 << 20
 # operator's choice. It suffices for a packed projection, and for the algorithms that read in pages.
 _NODE_BYTES = 64
 _RELATIONSHIP_BYTES = 4
+_MEMORY_ADVICE = "Return or collect less, split it into batches, or raise --query_memory_limit."
 
 
 class Loan(Protocol):
@@ -404,10 +405,13 @@ class Budget:
         if self._memory is not None:
             self._memory.admit(self._written + growth_bytes)
 
-    def check_estimate(self, what: str, size_bytes: int) -> None:
-        """Raise ``LimitError`` at once if the statement cannot hold so many more bytes."""
+    def check_estimate(self, what: str, size_bytes: int, *, sorts: bool = False) -> None:
+        """Raise ``LimitError`` at once if the statement cannot hold so many more bytes.
+
+        ``sorts`` says that a sort needs some of them, which temporary files would save.
+        """
         if size_bytes > self.left_bytes:
-            raise exceeds_budget(what, size_bytes, self.left_bytes)
+            raise exceeds_budget(what, size_bytes, self.left_bytes, sorts * self._spilling_advice)
 
     def require(self, right: Right, name: str, /) -> None:
         """Raises GraphError if the user lacks the right that the procedure ``name`` requires."""
@@ -474,14 +478,18 @@ class Budget:
     def _count(self, size_bytes: int) -> None:
         self.used_bytes += size_bytes
         if self.used_bytes > self._max:
-            is_off = self._disk is not None and not self.may_spill
             raise LimitError(
                 f"The query needs more than its memory budget of {self._max} bytes. "
-                + (self.advice or "Return or collect less, or split it into batches.")
-                + is_off * " With --query_disk_limit, sorts, groups and joins use temporary files."
+                + (self.advice or _MEMORY_ADVICE)
+                + self._spilling_advice
             )
         if self.used_bytes - self._reported > _REPORT_BYTES:
             self._report()
+
+    @property
+    def _spilling_advice(self) -> str:
+        is_off = self._disk is not None and not self.may_spill
+        return is_off * " With --query_disk_limit, sorts, groups and joins use temporary files."
 
     def savepoint(self) -> Callable[[], None]:
         """Return a function that releases all that is counted from now on."""
@@ -545,13 +553,13 @@ class _NestedMemory:
             self._reserved.enter_context(self.outer.reserving(size_bytes))
 
 
-def exceeds_budget(what: str, size_bytes: int, left_bytes: int) -> LimitError:
+def exceeds_budget(what: str, size_bytes: int, left_bytes: int, advice: str = "") -> LimitError:
     """The error for work that cannot be divided, and needs more memory than the statement has."""
     return LimitError(
         ErrorText(
             f"{what} needs about {-(-size_bytes >> 20)} MiB, but {max(left_bytes, 0) >> 20} MiB "
             "are left of the query's memory budget.",
-            "Raise --query_memory_limit, or choose fewer labels, types or properties.",
+            f"Raise --query_memory_limit, or choose fewer labels, types or properties.{advice}",
         )
     )
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -23,7 +24,9 @@ from rayft.graph.cypher.runtime import budget
 from rayft.graph.errors import GraphError
 from rayft.graph.gds import native_projection, projection_size, split_changes
 from rayft.graph.storage.digest import digest
+from tests.support.block_store import Files
 from tests.support.make_request import Autocommit
+from tests.unit.graph.engine_support import Graph
 
 pytestmark = pytest.mark.extended(needs="whole servers")
 
@@ -318,6 +321,31 @@ def test_too_little_memory_is_answered_with_an_estimate_and_the_flag(
         assert cluster.write(links.replace("STEP", str(step))).status is Status.DONE
     message = cluster.write(text).body.decode()
     assert message.startswith(f"{what} needs about") and "--query_memory_limit" in message
+
+
+def test_a_sort_in_memory_is_refused_at_once_but_only_if_it_would_fail(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    graph = Graph()
+    for text in (NODES, *[LINKS] * 15):
+        graph.run(text)
+
+    def error_at(bytes_max: int) -> str:
+        fork = graph.fork()
+        fork.limits = budget.QueryLimits(memory_bytes_max=bytes_max, temporary_files=Files())
+        try:
+            fork.run(NATIVE)
+        except GraphError as error:
+            return error.message
+        return ""
+
+    least = bisect_left(range(10**6), True, 1, key=lambda size: not error_at(size))
+    assert "--query_memory_limit" in error_at(least - 1)
+    monkeypatch.setattr(projection_size, "_SAMPLED_BYTES_MIN", 0)
+    assert not error_at(least)
+    monkeypatch.setattr(native_projection, "_read_type", None)
+    message = error_at(least * 2 // 3)
+    assert message.startswith("The projection needs about") and "--query_disk_limit" in message
 
 
 def test_a_restricted_reader_makes_one_in_a_read_only_database_within_its_quota() -> None:
