@@ -27,13 +27,13 @@ from rayft.actors.database.execution.algorithm_process import (
     AlgorithmProcesses,
     ProcessLost,
 )
-from rayft.actors.database.execution.algorithm_worker import Outcome, outcome_of
+from rayft.actors.database.execution.algorithm_worker import Outcome, budget_of, outcome_of
 from rayft.actors.database.execution.engine_factory import NewEngine
 from rayft.actors.database.execution.failures import no_room
 from rayft.actors.platform.process_memory import container_spare_bytes
 from rayft.graph.algorithms.catalogue import Job, run_here
 from rayft.graph.algorithms.procedures import algorithm_procedures
-from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
+from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.engine import Engine
 from rayft.graph.errors import ErrorText, GraphError, LimitError
 from rayft.graph.gds.procedures import gds_procedures
@@ -151,4 +151,4 @@ def engine_with_tasks() -> NewEngine:
 
 def _run(job: Job, memory_bytes_max: int, _progress_path: str = "") -> Outcome:
     """The Ray task that a running server of 0.10.0 or earlier gives to a worker of this version."""
-    return outcome_of(job, Budget(QueryLimits(memory_bytes_max=max(memory_bytes_max, 1))))
+    return outcome_of(job, budget_of(memory_bytes_max))

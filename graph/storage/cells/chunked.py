@@ -539,7 +539,7 @@ def _widened(arrays: Arrays) -> Arrays:
     """Copy the arrays of a narrow block into the types of the table. Return others as they are."""
     if arrays[0].dtype != _NARROW_TYPE:
         return arrays
-    return arrays[0].astype(np.int32), arrays[1].astype(np.int64), arrays[2].astype(np.int64)
+    return tuple(map(np.ndarray.astype, arrays, _WIDE_TYPES))
 
 
 def _taken(arrays: Arrays, offsets: IntArray | slice, fields: slice) -> Arrays:
