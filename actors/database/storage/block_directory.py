@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterable
+from math import inf
 from weakref import WeakValueDictionary
 
 from msgspec import Struct, field
@@ -33,6 +34,7 @@ class CheckpointDraft(Struct, frozen=True, eq=False):
 
     base: Checkpoint
     file: BlockWriter
+    runs: FileSeries  # one file for the sorted runs of a bulk load
     lasting: FileSeries  # receives the leaf blocks that are moved out of emptied files
     prepared: FileSeries | None  # files written beforehand, whose blocks the checkpoint can reuse
     links: list[int] = field(default_factory=list)  # the new numbers of old files
@@ -160,8 +162,9 @@ class BlockDirectory:
     def begin(self) -> CheckpointDraft:
         """Start a new checkpoint. Its files and its predecessor's are kept until ``end``."""
         with self._lock:
+            runs = self.begin_series(inf)
             draft = CheckpointDraft(
-                self.base, self._new_file(), self.begin_series(), self._prepared
+                self.base, self._new_file(), runs, self.begin_series(), self._prepared
             )
             self._drafts.add(draft)
             return draft
@@ -169,9 +172,11 @@ class BlockDirectory:
     def end(self, draft: CheckpointDraft) -> None:
         """Release a draft, after its checkpoint's manifest was written or it was abandoned."""
         draft.file.close()
+        draft.runs.close()
         draft.lasting.close()
         with self._lock:
             self._drafts.discard(draft)
+            self.end_series(draft.runs)
             self.end_series(draft.lasting)
 
     def _new_file(self) -> BlockWriter:
@@ -189,10 +194,10 @@ class BlockDirectory:
             draft.links.append(number)
         return number, file.linked(self._disk, self._path(number))
 
-    def begin_series(self) -> FileSeries:
+    def begin_series(self, file_bytes: float | None = None) -> FileSeries:
         """Begin a series of files, which are kept until ``end_series``."""
         with self._lock:
-            series = FileSeries(self._new_file, lasting_file_bytes(self.base.size))
+            series = FileSeries(self._new_file, file_bytes or lasting_file_bytes(self.base.size))
             self._series.add(series)
             return series
 

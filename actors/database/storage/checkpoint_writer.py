@@ -33,7 +33,13 @@ from rayft.actors.database.storage.roots import ChangedRoots, Changes, Roots, St
 from rayft.actors.database.storage.uploaded_blocks import UploadedBlocks, UploadedGraph
 from rayft.graph.branches.sharing import unfilled_index
 from rayft.graph.errors import CorruptionError
-from rayft.graph.storage.base.blocks import DirectoryReader, MendingSink, Steps, blocks_of
+from rayft.graph.storage.base.blocks import (
+    DirectoryReader,
+    MendingSink,
+    SeparatingSink,
+    Steps,
+    blocks_of,
+)
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.roots import searches_of, write_root
 from rayft.graph.storage.stored.searches import mark_damaged_segments
@@ -60,7 +66,7 @@ class WrittenCheckpoint(Struct, frozen=True):
         }
 
 
-class CheckpointWriter(MendingSink):
+class CheckpointWriter(MendingSink, SeparatingSink):
     """Writes the blocks of a new checkpoint. It is the ``Sink`` to which graphs are written.
 
     ``rest`` is called after each piece of work, and may sleep. While ``defers_merges()``, adjacency
@@ -80,6 +86,7 @@ class CheckpointWriter(MendingSink):
         self._may_narrow = may_narrow
         self._base = base = draft.base
         self._file, self._lasting, self._prepared = draft.file, draft.lasting, draft.prepared
+        self._runs = draft.runs
         self._draft, self._blocks = draft, blocks
         self._renumbered: dict[int, BlockFile] = {}
         self._rest = rest
@@ -90,7 +97,7 @@ class CheckpointWriter(MendingSink):
         self._added = dict(draft.prepared.places) if draft.prepared else {}
         # The directory blocks already copied from other checkpoints.
         self._copied: set[bytes] = set()
-        self._looked_at = -SYNC_BYTES  # the file's size at the last check for free disk space
+        self._looked_at = -SYNC_BYTES  # ``_written_bytes`` at the last check for free disk space
         # The stored graphs that this checkpoint includes unchanged.
         self.taken_over: list[StoredGraph] = []
         # The intact copies of damaged blocks that this checkpoint writes.
@@ -103,18 +110,35 @@ class CheckpointWriter(MendingSink):
         if not self.keep(name):
             self._added[name] = self._add(name, data)
 
+    def put_run(self, name: bytes, data: bytes) -> None:
+        # The runs of a load die together. Their file then goes whole, and no other block must move.
+        if not self._defers_merges():
+            self.put(name, data)
+        elif not self.keep(name):
+            self._check_room(len(data))
+            self._added[name] = self._runs.add(name, data)
+
     def offer(self, name: bytes, data: bytes) -> None:
         self._blocks.offer(name, lambda: data)
 
     def _add(self, name: bytes, data: bytes) -> Place:
-        if self._file.size + len(data) - self._looked_at >= SYNC_BYTES:
-            self._looked_at = self._file.size
-            if self._blocks.room_bytes() < len(data):
-                raise NoDiskRoom(self._file.size + len(data))
+        self._check_room(len(data))
         return self._file.add(name, data)
+
+    @property
+    def _written_bytes(self) -> int:
+        return self._file.size + self._runs.size
+
+    def _check_room(self, size: int) -> None:
+        if self._written_bytes + size - self._looked_at >= SYNC_BYTES:
+            self._looked_at = self._written_bytes
+            if self._blocks.room_bytes() < size:
+                raise NoDiskRoom(self._written_bytes + size)
 
     def find(self, name: bytes) -> MappedBlock | None:
         if self._prepared and (found := self._prepared.find(name)):
+            return found
+        if found := self._runs.find(name):
             return found
         place = self._added.get(name)
         return self._base.find(name) if place is None else MappedBlock(self._file, place)
@@ -145,14 +169,16 @@ class CheckpointWriter(MendingSink):
             with suppress(CorruptionError):
                 self._count_anew(catalog.top)
         mended = self._write_copies()
-        new_bytes = self._file.size
+        new_bytes = self._written_bytes
         moved = mended + self._merge() + self._renumber()
-        moved_bytes = self._file.size - new_bytes + self._lasting.size
+        moved_bytes = self._written_bytes - new_bytes + self._lasting.size
         settled = table.settled.place
         is_damaged = settled is not None and settled[0] in self.mended
         table.finish(self._add, must_settle=is_damaged or settled in moved)
+        self._runs.finish()
         self._lasting.finish()
         files = {**base.files, **self._file.finish(), **self._lasting.files, **self._renumbered}
+        files.update(self._runs.files)
         files.update(self._prepared.files if self._prepared else {})
         checkpoint = Checkpoint(
             CheckpointManifest.of(catalog.top, table, files), files, base.shared
@@ -344,7 +370,8 @@ class CheckpointWriter(MendingSink):
         else:
             room -= limits.DISK_FREE_BYTES_MIN // 2
             waits = self._has_spare_room and self._defers_merges()
-            moved = blocks_to_move(used, sizes, places_in, self._file.size, room, is_loading=waits)
+            written = self._written_bytes
+            moved = blocks_to_move(used, sizes, places_in, written, room, is_loading=waits)
         for place in moved:
             files[place[1]].is_left = True
             if place != settled:

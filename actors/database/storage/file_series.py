@@ -1,4 +1,4 @@
-"""Writes long-lived blocks to a series of block files of limited size.
+"""Writes blocks to a series of block files of limited size, beside a checkpoint's own file.
 
 An erasure rewrites each file that has a dead block. So it puts the blocks into files that are as
 small as merging allows, and the next erasure finds most of those unchanged.
@@ -16,7 +16,7 @@ __all__ = ["FileSeries"]
 class FileSeries:
     """Writes blocks to a series of files of about ``file_bytes`` each, from one thread."""
 
-    def __init__(self, new_file: Callable[[], BlockWriter], file_bytes: int) -> None:
+    def __init__(self, new_file: Callable[[], BlockWriter], file_bytes: float) -> None:
         self.file_bytes = file_bytes
         self.size = 0
         # The numbers of all files; each is recorded before its file is created.

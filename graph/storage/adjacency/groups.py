@@ -44,8 +44,8 @@ _LATEST_MAX = 24  # drawn: 2..4
 _TAIL_MAX = 1_024  # drawn: 4..32
 # A run is merged with the newer entries if the ratio of its size to theirs is at most this.
 _MERGE_RATIO = 3  # drawn: 1..8
-# The entries that follow a stored run stay unsorted up to this number. The next checkpoint then
-# sorts them once, and a batch that is spread over thousands of groups sorts nothing.
+# Entries that need no merge yet stay unsorted up to this number. The next checkpoint then sorts
+# them once, and a batch that is spread over thousands of groups sorts nothing.
 _UNSORTED_MAX = 8_192  # drawn: 4..64
 _DEAD_SPARE = 256  # drawn: 0..4
 # A node's list, merged from several runs, is cached only if it is longer than this.
@@ -63,6 +63,15 @@ def node_bits(local: Array | slice) -> int:
 def is_tail(size: int) -> bool:
     """Whether a group's last run of this size is so short that new entries are added to it."""
     return size <= _TAIL_MAX
+
+
+def _absorbs(size: int, older: AdjacencyRun) -> bool:
+    """Whether a write merges ``size`` new entries with the run before them.
+
+    Stored runs are left for the checkpoint to merge, one group at a time. A write would load them
+    into memory, and a bulk load would hold the lists of all groups at once.
+    """
+    return not older.is_settled and size * _MERGE_RATIO >= older.size
 
 
 class _Joined:
@@ -175,13 +184,12 @@ class AdjacencyGroup:
         if runs and (is_tail(runs[-1].size) or runs[-1].is_open):
             size += runs[-1].size
             older = runs.pop().unsorted()
-        if size <= _TAIL_MAX or (size <= _UNSORTED_MAX and runs and runs[-1].is_settled):
+        may_wait = size <= _UNSORTED_MAX and runs and not _absorbs(size, runs[-1])
+        if size <= _TAIL_MAX or may_wait:
             self._set_runs((*runs, AdjacencyRun(size, (added, older))), 0)
             return
         parts = [RunArrays.of(sorted_entries((added, older)))]
-        # Leave stored runs for the checkpoint to merge, one group at a time. Merging them here
-        # would load them into memory, and a bulk load would hold the lists of all groups at once.
-        while runs and not runs[-1].is_settled and size * _MERGE_RATIO >= runs[-1].size:
+        while runs and _absorbs(size, runs[-1]):
             size += runs[-1].size
             parts.insert(0, runs.pop().arrays())
         if not self.dead or table is None:

@@ -31,6 +31,7 @@ __all__ = [
     "Extent",
     "MendingSink",
     "PeekableExtent",
+    "SeparatingSink",
     "Shared",
     "Sink",
     "Steps",
@@ -74,6 +75,14 @@ class MendingSink(ABC):
         """Replace the stored block ``name`` with ``data`` if the stored copy is damaged."""
 
 
+class SeparatingSink(ABC):
+    """A sink that keeps the blocks of sorted runs apart, because merges soon replace them."""
+
+    @abstractmethod
+    def put_run(self, name: bytes, data: bytes) -> None:
+        """Store a block of a run, as ``Sink.put`` would."""
+
+
 class Extent(Protocol):
     """A handle to a block's storage location. The block stays readable while the handle lives."""
 
@@ -111,13 +120,19 @@ def block_name(data: bytes | memoryview) -> bytes:
     return hashlib.sha256(data).digest()[:NAME_BYTES]
 
 
-def put(sink: Sink, data: bytes) -> bytes:
-    """Write a block to ``sink`` unless it is already there, and return the block's name."""
+def put(sink: Sink, data: bytes, *, is_run: bool = False) -> bytes:
+    """Write a block to ``sink`` unless it is already there, and return the block's name.
+
+    ``is_run`` marks a block of a sorted run, which a later merge replaces.
+    """
     name = block_name(data)
-    if not sink.keep(name):
+    if sink.keep(name):
+        if isinstance(sink, MendingSink):
+            sink.offer(name, data)
+    elif is_run and isinstance(sink, SeparatingSink):
+        sink.put_run(name, data)
+    else:
         sink.put(name, data)
-    elif isinstance(sink, MendingSink):
-        sink.offer(name, data)
     return name
 
 

@@ -5,9 +5,9 @@ that shares nearly everything with the old. So a fork costs nothing, an iterator
 state in which it began, and a reader has nothing to verify.
 
 New entries go to ``recent``, a short sorted list. When the list is full it becomes a run
-(``runs.py``), as a large write does at once. Runs of one width class are merged until each is
-eight times as large as the next, so a million entries lie in at most five. A merge leaves out
-removed entries, and so does the rewrite of a run of which half is dead.
+(``runs.py``), as a large write does at once. Runs of one width class are merged by their sizes
+(``base/merge_ratios.py``), so a million entries lie in at most five. A merge leaves out removed
+entries, and so does the rewrite of a run of which half is dead.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from operator import itemgetter
 
 import numpy as np
 
+from rayft.graph.storage.base.merge_ratios import is_merged
 from rayft.graph.storage.index.probes import Probes, probes_of, probes_of_numbers
 from rayft.graph.storage.index.runs import (
     ID_BYTES,
@@ -43,7 +44,6 @@ __all__ = ["NO_ENTRIES", "Doubt", "Lineage", "MissingEntryError", "SortedEntries
 _RECENT_MAX = 256  # drawn: 2..16
 # A batch of keys above this size in bytes becomes a run, since recent entries stay in memory.
 _RECENT_BYTES_MAX = 2**20  # drawn: 16..2_000
-_SIZE_RATIO = 8  # drawn: 2..4
 # Up to this many entries, handling them one by one is faster than using arrays.
 _FEW_ENTRIES = 32  # drawn: 1..4
 # The same for lookups, whose arrays have a fixed cost for each run.
@@ -421,7 +421,7 @@ def _with_runs(parts: Iterable[Part], runs: Iterable[IndexRun]) -> tuple[Part, .
         run = new
         for part in kept[::-1]:
             old, live = part
-            if old.width_class != run.width_class or _live_count(part) >= _SIZE_RATIO * run.size:
+            if old.width_class != run.width_class or not is_merged(_live_count(part), run.size):
                 continue
             longer = old.extended(run) if live is None else None
             if longer is not None or old.may_be_merged(run):

@@ -135,7 +135,7 @@ def _write_run(arrays: RunArrays, sink: Sink, narrows: bool) -> Block:
     parts: list[Any] = [head]
     for array in (*columns, offsets) if is_long else columns:
         parts += np.ascontiguousarray(array).data, bytes(-array.nbytes % 8)
-    return Block(put(sink, b"".join(parts)), is_narrow=is_narrow)
+    return Block(put(sink, b"".join(parts), is_run=True), is_narrow=is_narrow)
 
 
 def _run_in(block: Block, size: int) -> AdjacencyRun:

@@ -22,6 +22,7 @@ from rayft.graph.storage.base.blocks import (
     put,
     put_readable,
 )
+from rayft.graph.storage.base.merge_ratios import is_merged
 from rayft.graph.storage.cells.hashes import BLOCK_ENTRIES, Entries, HashRun, entries_of
 from rayft.graph.storage.cells.heap import Heap, HeapBlocks, value_bytes
 from rayft.graph.storage.cells.portions import peeked
@@ -42,7 +43,6 @@ _PAGE_BYTES_MIN = 32 * 1024  # drawn: 0..64
 # first lookup decodes them.
 _UNHASHED_MAX = 4_096  # drawn: 1..16
 _UNHASHED_BYTES_MAX = 2 * 1024 * 1024
-_SIZE_RATIO = 8  # drawn: 2..4
 _HASHED_PER_STEP = 16_384  # drawn: 1..16
 
 
@@ -107,7 +107,7 @@ def _write_runs(
 ) -> Steps[tuple[HashRun, ...]]:
     runs, merged = list(known), list[HashRun]()
     if _needs_run(pages, HeapBlocks(runs=known).hashed, count):
-        while runs and runs[-1].stop - runs[-1].start < _SIZE_RATIO * (count - runs[-1].stop):
+        while runs and is_merged(runs[-1].stop - runs[-1].start, count - runs[-1].stop):
             merged.insert(0, runs.pop())
     for place, run in enumerate(runs):
         if not all(block.keep(sink) for block in run.blocks):
@@ -134,7 +134,7 @@ def _write_runs(
     blocks, lasts = [], []
     for first in range(0, len(entries), BLOCK_ENTRIES):
         some = entries[first : first + BLOCK_ENTRIES]
-        blocks.append(Block(put(sink, some.tobytes())))
+        blocks.append(Block(put(sink, some.tobytes(), is_run=True)))
         lasts.append(some.item(-1) >> 32)
         yield
     return (*runs, HashRun(start, count, blocks, lasts))

@@ -291,7 +291,8 @@ def _write_run(run: IndexRun, sink: Sink) -> Steps[StoredRun]:
 
 
 def _write_segment(entries: ByteArray, owners: IntArray, sink: Sink) -> Block:
-    return Block(put(sink, owners.astype(np.int64).tobytes() + entries.tobytes()))
+    data = b"".join([owners.astype(np.int64).data, entries.tobytes()])
+    return Block(put(sink, data, is_run=True))
 
 
 def open_entries(directory: DirectoryReader) -> SortedEntries:

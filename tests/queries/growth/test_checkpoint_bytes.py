@@ -12,13 +12,16 @@ from rayft.actors.database.storage import merging
 from rayft.actors.database.storage.disk import FileDisk
 from rayft.actors.database.storage.snapshots import SnapshotMeta, SnapshotStore
 from rayft.graph.storage.adjacency.runs import AdjacencyRun
+from rayft.graph.storage.base import merge_ratios
 from rayft.graph.storage.projections import CatalogAction, CatalogChange
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored import groups, roots
 from rayft.graph.storage.stored.purging import purge_root
 from rayft.graph.storage.stored.roots import adopt
 from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.values.vector import Vector
 from tests.support.block_store import BlockStore
+from tests.unit.graph.engine_support import Graph
 
 pytestmark = pytest.mark.extended(needs="large data")
 
@@ -70,7 +73,7 @@ class Load:
         self.written_bytes += written.new_bytes + written.moved_bytes
         file_bytes = sum(file.size for file in written.checkpoint.files.values())
         self.file_bytes_max = max(self.file_bytes_max, file_bytes)
-        self.runs_max = max(self.runs_max, *map(len, self.runs()))
+        self.runs_max = max([self.runs_max, *map(len, self.runs())])
         heap_bytes = sum(run.heap_bytes for runs in self.runs() for run in runs)
         self.heap_bytes_max = max(self.heap_bytes_max, heap_bytes)
 
@@ -94,7 +97,7 @@ def small_files(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(merging, "SMALL_BYTES", 40 * BATCH)
 
 
-@pytest.mark.parametrize(("checkpoints", "times_max"), [(12, 3.7), (48, 4.4)])
+@pytest.mark.parametrize(("checkpoints", "times_max"), [(12, 2.8), (48, 3.5)])
 def test_a_load_writes_each_byte_a_few_times(
     tmp_path: Path, checkpoints: int, times_max: float
 ) -> None:
@@ -106,6 +109,25 @@ def test_a_load_writes_each_byte_a_few_times(
     assert load.heap_bytes_max <= 250 * BATCH
     assert max(map(len, load.runs())) <= 2  # one run and the tail
     load.check_lists()
+
+
+@pytest.mark.parametrize("checkpoints", [24, 96])
+def test_random_keys_are_rewritten_a_few_times(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, checkpoints: int
+) -> None:
+    monkeypatch.setattr(merge_ratios, "_LARGE_ENTRIES_MIN", BATCH)
+    load = Load(tmp_path)
+    graph = Graph()
+    graph.run("CREATE CONSTRAINT FOR (n:Keyed) REQUIRE n.key IS UNIQUE")
+    load.root = graph.root
+    for keys in np.random.default_rng(1).permutation(checkpoints * BATCH).reshape(-1, BATCH):
+        write_set = WriteSet()
+        ids = np.arange(BATCH) + load.root.node_count
+        texts = Vector.from_values(keys.astype(str).tolist())
+        write_set.create_nodes(ids, ("Keyed",), {"key": texts})
+        load.root.apply(write_set)
+        load.checkpoint(is_loading=True, batch_count=0)
+    assert load.written_bytes <= 4.2 * load.store.blocks.base.size
 
 
 def test_batches_that_arrive_during_a_checkpoint_leave_its_runs_alone(tmp_path: Path) -> None:
