@@ -106,8 +106,9 @@ ZEROS_PATCH_CELLS_MAX = 32  # drawn: 1..2
 _HELD_CELLS_MAX = 768  # drawn: 3..8
 # Up to this many cells of a chunk are written one by one, which is faster than by NumPy.
 _FEW_CELLS = 8  # drawn: 0..2
-# A write of more cells copies its chunks if they are at most this many, which is faster still.
-_COPIED_CHUNKS_MAX = 4  # drawn: 0..1
+# A write of more cells copies the chunk if the whole array has at most this many, and so takes
+# about a megabyte. That is faster still.
+_COPIED_CHUNKS_MAX = 32  # drawn: 0..1
 # The maximum number of ids to handle one by one. No deadline is checked during that loop.
 _SCATTERED_MAX = 2_048  # drawn: 0..16
 # The same for reads of cells, which take far less time each.
@@ -586,12 +587,6 @@ def _as_array(offsets: IntArray | slice) -> IntArray:
     return np.arange(offsets.start, offsets.stop) if isinstance(offsets, slice) else offsets
 
 
-def _takes_patch(chunk: CellChunk, count: int, chunk_count: int) -> bool:
-    """Whether ``count`` cells go to a chunk's patch, in a write to ``chunk_count`` chunks."""
-    is_spread = count <= _FEW_CELLS or chunk_count > _COPIED_CHUNKS_MAX
-    return is_spread and chunk.patch_cells + count <= _HELD_CELLS_MAX
-
-
 class _Flat:
     """The *flat form* of a chunked array: all chunks concatenated, for fast bulk reads.
 
@@ -787,7 +782,12 @@ class Chunked:
         for number, rows, offsets, count in parts:
             some = [field[rows] if isinstance(field, np.ndarray) else field for field in cells]
             if count > _FEW_CELLS:
-                replaced.append(self._put_many(number, offsets, count, some, len(parts)))
+                if (chunk := self.chunks.get(number)) is None:
+                    replaced.append(np.zeros(count, self.layout[0][0]).tobytes())
+                else:
+                    old = chunk.first_cells()[offsets]
+                    replaced.append(old.astype(self.layout[0][0], copy=False).tobytes())
+                self._put_many(number, offsets, count, some)
                 continue
             fields = [f.tolist() if isinstance(f, np.ndarray) else [f] * count for f in some]
             for offset, one in zip(_listed(offsets), zip(*fields, strict=True), strict=True):
@@ -811,33 +811,36 @@ class Chunked:
                             singles.append(self._put(number, offset, zeros))
             elif (chunk := self.chunks.get(number)) is not None:
                 first = chunk.first_cells()
-                held = _as_array(offsets)[first[offsets] != 0]
-                removed.append(first.take(held).tobytes())
+                held = _as_array(offsets)
+                old = first.take(held)
+                if np.count_nonzero(old) < count:
+                    held = held[old != 0]
+                    old = first.take(held)
+                removed.append(old.tobytes())
                 if len(held) == np.count_nonzero(first):
                     self.drop(number)
                 elif len(held):
-                    self._put_many(number, held, len(held), zeros, len(parts))
+                    self._put_many(number, held, len(held), zeros)
         return b"".join([*removed, np.array(singles, self.layout[0][0]).tobytes()])
 
-    def _put_many(
-        self, number: int, offsets: Any, count: int, cells: Sequence[Any], chunk_count: int
-    ) -> bytes:
-        """Write ``count`` cells of one of a write's chunks. Returns their previous first fields."""
+    def _put_many(self, number: int, offsets: Any, count: int, cells: Sequence[Any]) -> None:
+        """Write ``count`` cells of one chunk."""
         chunk = self.chunks.get(number)
-        if chunk is None or self._is_own(chunk) or not _takes_patch(chunk, count, chunk_count):
-            arrays = self.own(number)
-            old: bytes = arrays[0][offsets].tobytes()
-            for array, values in zip(arrays, cells, strict=True):
+        if chunk is None or self._is_own(chunk) or not self._takes_patch(chunk, count):
+            for array, values in zip(self.own(number), cells, strict=True):
                 array[offsets] = values
-            return old
+            return
         offsets = _as_array(offsets)
-        replaced: bytes = chunk.first_cells().take(offsets).tobytes()
         format = row_format(self.layout)
         patch = Patch.merged(format, chunk.patch, format.encode(offsets, cells))
         self.chunks[number] = chunk.patched(self.epoch, patch)
         if self._flat is not None:
             self._flat.mark_patched(number, offsets)
-        return replaced
+
+    def _takes_patch(self, chunk: CellChunk, count: int) -> bool:
+        """Whether a write of ``count`` cells goes to the patch of one of this array's chunks."""
+        is_worth_it = count <= _FEW_CELLS or len(self.chunks) > _COPIED_CHUNKS_MAX
+        return is_worth_it and chunk.patch_cells + count <= _HELD_CELLS_MAX
 
     def _is_own(self, chunk: CellChunk) -> bool:
         """Whether this array may write to the arrays of ``chunk``."""
@@ -850,7 +853,7 @@ class Chunked:
             for number, _, _, count in parts
             if (chunk := self.chunks.get(number)) is not None
             and count < CHUNK_IDS
-            and not _takes_patch(chunk, count, len(parts))
+            and not self._takes_patch(chunk, count)
         ]
 
     def drop(self, number: int) -> None:

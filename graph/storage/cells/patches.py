@@ -43,13 +43,14 @@ _OBJECTS_BYTES = 160  # of a patch and its two strings, without their contents
 class RowFormat:
     """The binary form of a patch's rows. ``fields`` names the fields that follow the offset."""
 
-    __slots__ = ("cell_bytes", "dtype", "fields", "pack", "size", "unpack_cells")
+    __slots__ = ("cell_bytes", "dtype", "fields", "opaque", "pack", "size", "unpack_cells")
 
     def __init__(self, layout: Layout) -> None:
         self.fields = [f"f{place}" for place in range(len(layout))]
         dtypes = [np.dtype(dtype) for dtype, _ in layout]
         self.dtype = np.dtype([("offset", "<u2"), *zip(self.fields, dtypes, strict=True)])
         self.size = self.dtype.itemsize
+        self.opaque = np.dtype(f"V{self.size}")  # NumPy copies such rows faster
         self.cell_bytes = self.size - 2
         codes = "".join([_STRUCT_CODES[dtype.str[1:]] for dtype in dtypes])
         self.pack = Struct(f"<H{codes}").pack
@@ -125,9 +126,17 @@ class Patch:
     def merged(format: RowFormat, older: Patch | None, rows: bytes) -> Patch:
         """Return ``older`` with the encoded ``rows``, whose offsets are distinct, in any order."""
         rows += b"" if older is None else older.rows
-        # The first of equal offsets is kept, which is the new one.
-        _, kept = np.unique(np.frombuffer(rows, format.dtype)["offset"], return_index=True)
-        return Patch.of_rows(format, np.frombuffer(rows, f"V{format.size}").take(kept).tobytes())
+        offsets = np.frombuffer(rows, format.dtype)["offset"].copy()
+        order = offsets.argsort(kind="stable")
+        offsets = offsets.take(order)
+        is_repeated = offsets[1:] == offsets[:-1]
+        if np.count_nonzero(is_repeated):
+            # The first of equal offsets is kept, which is the new one.
+            kept = np.concatenate(((True,), ~is_repeated))
+            order = order[kept]
+            offsets = offsets[kept]
+        rows = np.frombuffer(rows, format.opaque).take(order).tobytes()
+        return Patch(format, offsets.tobytes().decode("utf-16-le"), rows)
 
     def write_to(self, arrays: Arrays) -> None:
         """Write the cells into a chunk's arrays, or into the first few of them."""

@@ -1,6 +1,6 @@
 """Counts the bytes that a write copies and stores when it is spread over a whole stored graph.
 
-The same number of changes goes to a graph and to one five times as large. The state before the
+The same number of changes goes to a graph and to one four times as large. The state before the
 write stays alive, as it does for a branch, for the past and for an open transaction.
 """
 
@@ -67,7 +67,7 @@ class Stored(NamedTuple):
         return np.random.default_rng(seed).choice(self.root.node_count, CHANGES, replace=False)
 
 
-@pytest.fixture(scope="module", params=[24, 120], ids="{} chunks".format)
+@pytest.fixture(scope="module", params=[36, 144], ids="{} chunks".format)
 def stored(request: pytest.FixtureRequest) -> Stored:
     """A graph whose nodes each have one relationship, which is a loop with the node's id."""
     root = Root.empty()
@@ -125,6 +125,18 @@ def test_a_spread_write_costs_what_it_changes(stored: Stored, kind: str) -> None
     assert stored.store.written <= written_max * CHANGES
     assert quick_digest(open_root(top, stored.store)) == quick_digest(branch)
     assert quick_digest(branch) != quick_digest(stored.root)
+
+
+@pytest.mark.parametrize("kind", WRITES)
+def test_small_batches_in_the_order_of_a_scan_copy_no_table(stored: Stored, kind: str) -> None:
+    write, held_max, _ = WRITES[kind]
+    ids = np.arange(0, stored.root.node_count, 100)
+    root = stored.root
+    for batch in np.array_split(ids, len(ids) // 100):
+        write_set = WriteSet()
+        write(write_set, batch)
+        root = applied(root, write_set)
+    assert own_bytes(stored.root, root) <= held_max * len(ids)
 
 
 def test_a_spread_deletion_reserves_no_memory_for_copies(stored: Stored) -> None:

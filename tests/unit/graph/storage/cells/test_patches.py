@@ -24,6 +24,11 @@ IDS = np.arange(6 * 4_096)
 SECRET = 0x5EC2E7 << 32
 
 
+@pytest.fixture(autouse=True)
+def few_chunks_take_patches(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(chunked, "_COPIED_CHUNKS_MAX", 4)
+
+
 def graph() -> Root:
     root = Root.empty()
     write_set = WriteSet()
