@@ -193,6 +193,7 @@ def _resent(changed):
     return graph, result.counters
 
 
+@pytest.mark.undrawn
 def test_unchanged_values_are_counted_and_conflict_but_are_not_logged():
     graph, counters = _resent([{}])
     assert counters.properties_set == 64 * len(_RECORD)
