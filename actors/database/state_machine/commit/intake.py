@@ -36,6 +36,7 @@ from rayft.actors.database.state_machine.commit.runs import own_fork, to_commit
 from rayft.actors.database.state_machine.commit.triggers import Supervision, TriggerFailed
 from rayft.actors.database.state_machine.commit.write import Write, WritePart
 from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.database.storage.checkpoint import StoredGraphs
 from rayft.graph.engine import Result
 from rayft.graph.errors import (
     ConflictError,
@@ -46,6 +47,8 @@ from rayft.graph.errors import (
     RequiredPropertyError,
 )
 from rayft.graph.storage.cdc.change_log import OFF
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.stored.roots import adopt
 from rayft.graph.transactions.split_writes import SplitWrite
 
 __all__ = ["Intake"]
@@ -262,6 +265,8 @@ class Intake:
             self.pipeline.check_conflicts(write)  # a conflict may be the cause, so report it first
             raise attempt.error
         write.applied = attempt.in_place_of(self.pipeline.newest())
+        if write.applied is not None and attempt.newest_file != context.database.newest_file:
+            self._adopt_checkpoint(write.applied)
         may_rebuild = write_set.has_schema and long_write.attempts < SCHEMA_ATTEMPTS_MAX
         # The read set of a statement keeps blind writes away from it, but a COMMIT has none.
         needed = write_set if snapshot is None else to_commit(write_set, context.database, snapshot)
@@ -270,6 +275,14 @@ class Intake:
             return False
         self.pipeline.commit(write)
         return True
+
+    def _adopt_checkpoint(self, fork: Root) -> None:
+        """Switch a long write's fork to the checkpoint that the head has adopted meanwhile.
+
+        Otherwise a series of long writes would keep in memory what the checkpoints have stored.
+        """
+        if isinstance(stored := self.replica.databases.stored, StoredGraphs):
+            adopt(fork, stored.checkpoint)
 
     # ----------------------------------------------------------------- explicit transactions
 

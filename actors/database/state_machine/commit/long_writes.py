@@ -89,6 +89,7 @@ class WriteAttempt(Struct, eq=False):
 
     start: Root
     version: int  # the database's version at ``start``
+    newest_file: float = inf  # that of the database at ``start``; it changes with each adoption
     # The head's writes since ``start`` that the fork lacks; None once they exceed the size limit.
     missed: deque[WriteSet] | None = field(default_factory=deque)
     missed_bytes: int = 0
@@ -369,7 +370,9 @@ class LongWrites:
                 o.read_set.resembles(write.read_set) for o in older
             ):
                 database = write.context.database
-                attempt = write.attempt = WriteAttempt(database.head.fork(), database.version)
+                attempt = write.attempt = WriteAttempt(
+                    database.head.fork(), database.version, database.newest_file
+                )
                 write.attempts += 1
                 write.started_at = self._runtime.clock()
                 if write.attempts == 1:

@@ -490,6 +490,28 @@ def test_what_is_compacted_after_the_last_write_goes_to_files(by_command: bool) 
     assert server.core.commit_index == last_index, "an idle cluster goes on writing"
 
 
+def test_a_long_write_does_not_undo_what_a_checkpoint_has_freed_meanwhile() -> None:
+    cluster = limited_cluster(log_size_snapshot_threshold=100_000)
+    cluster.write("UNWIND range(1, 9000) AS i CREATE (:Kept {i: i})")
+    leader = cluster.leader()
+    long_writes = leader.machine.writer.long_writes
+    endings: list[Any] = []
+    submit = long_writes._submit
+    long_writes._submit = endings.append
+    long_writes.expects_long = lambda context: True
+    request = cluster.submit(Autocommit, "MATCH (n:Kept {i: 9000}) SET n.i = 0")
+    assert cluster.pass_time(1.0, lambda: bool(endings))
+    assert leader.assembly.machine_thread.saved_count == 0
+    leader.assembly.machine_thread.save_now(leader.core.commit_index)
+    cluster.pass_time(0.1)
+    submit(endings.pop())
+    assert cluster.answer(request).status is Status.DONE
+    root = leader.view()
+    assert root.node_columns[root.key_names.ids["i"]].chunks[0].extent is not None
+    assert root.node_properties(9009) == {"i": 0}
+    assert check_integrity(root).valid
+
+
 def test_a_new_graph_is_reopened_after_large_work_while_small_writes_go_on(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
