@@ -209,6 +209,8 @@ class MemoryPool:
         self._given_limit = limit_bytes
         self.limit_bytes = limit_bytes or default_limit(process, 1)
         self.measured = MemoryMeasurement(0, self.limit_bytes, 0)
+        # An upper bound of the measured data: all that no statement had reported at the last sweep.
+        self.unlent_bytes = 0
         self.stopped = 0  # the number of transactions stopped for lack of memory
         self.readers_bytes = 0  # memory that reader processes hold for this server's queries
         self._shrink_readers = shrink_readers  # takes the target size in bytes
@@ -411,7 +413,7 @@ class MemoryPool:
                 f"{size_bytes // _MIB} MiB or more: {whose} {self.measured.data_bytes // _MIB} "
                 f"MiB of the limit of {self.limit_bytes // _MIB} MiB (--memory_limit), and all "
                 "running queries share the rest.",
-                "Try again later, return or collect less, or divide the work into several "
+                "Try again later, return or collect less, or divide the work into smaller "
                 "transactions.",
             )
         )
@@ -456,6 +458,7 @@ class MemoryPool:
         self.measured = MemoryMeasurement(
             self._data_bytes(resident, log_bytes), self.limit_bytes, index
         )
+        self.unlent_bytes = max(resident - self.lent_bytes(), self.measured.data_bytes)
         self._shrink_readers(QUERIES_PART * self.limit_bytes - resident)
         if (excess := resident - self._queries_bytes_max()) > 0:
             self._evict(excess - self._ending_bytes())

@@ -1,7 +1,8 @@
 """Reclaims a server's unused memory: periodically, and at once on FREE MEMORY.
 
 A graph holds the writes since the last checkpoint in memory, so a checkpoint is taken when they
-have used a fraction of the remaining memory.
+have used a fraction of the remaining memory. All memory that no statement has reported counts for
+that: beside a long statement, the measured data lags behind what deletions take.
 
 Three things hold memory that no data needs. The graph has garbage, which the state machine's thread
 compacts (``graph/storage/writes/compaction.py``). The log since the last snapshot is in memory, so
@@ -129,7 +130,7 @@ class Reclaimer:
 
     def _limit_cache(self) -> None:
         """Set the size limits of the caches, lowering them when memory is short."""
-        limit, data = self._pool.limit_bytes, self._pool.measured.data_bytes
+        limit, data = self._pool.limit_bytes, self._pool.unlent_bytes
         for cache, parts in ((COPIES, _COPIES_PARTS), (DECODED, _DECODED_PARTS)):
             cached, most = cache.size_bytes, limit // parts
             room = int(_SHORT_PART * limit) - data + cached
@@ -342,7 +343,7 @@ class Reclaimer:
 
     def _has_grown(self) -> bool:
         """Whether data has used enough of the memory headroom to call for a checkpoint."""
-        data, thread = self._pool.measured.data_bytes, self._thread
+        data, thread = self._pool.unlent_bytes, self._thread
         count, least = self._least
         least = min(least, data) if count == thread.saved_count else data
         self._least = thread.saved_count, least

@@ -220,9 +220,7 @@ class BatchedRun:
     def _next_step(self) -> None:
         statement = self._statement
         self._transaction.on(Event.RUN)
-        if (reason := self._transaction.aborted) is not None:
-            if reason().code == codes.MEMORY_POOL_OUT_OF_MEMORY:
-                raise reason()
+        if self._transaction.aborted is not None:
             raise GraphError("The statement was terminated.", code=codes.TRANSACTION_TERMINATED)
         step = statement.next(lambda: self._root)
         if step is not None and step.prepared.kind == "write":
@@ -269,4 +267,7 @@ class BatchedRun:
         shown = for_client(end)
         if not isinstance(shown, GraphError):
             shown = GraphError(shown.message, code=shown.code)
+        reason = self._transaction.aborted if shown.code == codes.TRANSACTION_TERMINATED else None
+        if reason is not None and reason().code == codes.MEMORY_POOL_OUT_OF_MEMORY:
+            shown = reason()
         self._responder.fail(self._context, statement.ended(shown))

@@ -34,6 +34,7 @@ from rayft.bolt.limits import RESULTS
 from rayft.bolt.packer import Packer
 from rayft.bolt.packstream import unpack
 from rayft.bolt.status import MEMORY_POOL_OUT_OF_MEMORY
+from rayft.graph.engine import BatchedStatement
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.cells.stored_values import DECODED
 from tests.support.checkers.integrity import check_integrity
@@ -429,6 +430,44 @@ def test_the_cache_of_decoded_values_gives_way_when_memory_is_short() -> None:
             cluster.ask(Autocommit, "MATCH (n:N) RETURN max(n.text)", rows=-1)
             cluster.pass_time(0.2)
         assert (DECODED.size_bytes > MIB) == is_cached
+
+
+def test_growth_beside_a_running_statement_causes_a_checkpoint() -> None:
+    cluster = limited_cluster(log_size_snapshot_threshold=100_000)
+    leader = cluster.leader()
+    thread = leader.assembly.machine_thread
+    cluster.pass_time(1.0)
+    loan = leader.machine.executor.memory.borrow(None)
+    loan.resize(40 * MIB)
+    leader.memory.used_mib += 40
+    cluster.write("MATCH (n:N {i: 1}) DELETE n")
+    cluster.pass_time(1.0)
+    assert thread.saved_count == 0, "the statement's own memory is no reason"
+    leader.memory.used_mib += 25  # deletions take far more than their bytes in the log
+    cluster.pass_time(1.0)
+    assert thread.saved_count == 1
+
+
+@pytest.mark.parametrize("is_reading", [False, True])
+def test_batches_that_are_stopped_for_memory_say_so(
+    monkeypatch: pytest.MonkeyPatch, is_reading: bool
+) -> None:
+    cluster = limited_cluster()
+    pool = cluster.leader().machine.executor.memory
+    step = BatchedStatement.next
+
+    def stopped(statement: BatchedStatement, *arguments: Any) -> Any:
+        found = None if is_reading else step(statement, *arguments)
+        for transaction, size in pool._holders() if statement.batches else ():
+            pool._stop(transaction, size)
+        return found or step(statement, *arguments)
+
+    monkeypatch.setattr(BatchedStatement, "next", stopped)
+    reply = cluster.write(
+        "UNWIND range(1, 20000) AS i CALL () { CREATE () } IN TRANSACTIONS OF 5000 ROWS"
+    )
+    assert is_refused(reply)
+    assert b"--memory_limit" in reply.body and b"Earlier batches stay committed" in reply.body
 
 
 def test_the_log_stays_within_its_part_of_the_limit() -> None:
