@@ -225,7 +225,8 @@ class MemoryPool:
         self._unmeasured_bytes = 0
         # The loans of aborted transactions, at the last sweep.
         self._ending: WeakSet[PoolLoan] = WeakSet()
-        self._quiet = 0, 0  # resident bytes and ``log_bytes``, when no statement held memory
+        # The resident bytes and ``log_bytes``, when no statement held memory.
+        self._quiet = process.resident_bytes(), 0
         # The time, ``log_bytes`` and ``stopped`` at the last garbage collection during a shortage.
         self._collected = -inf, 0, 0
         self._swept_log_bytes = 0

@@ -1,8 +1,7 @@
 """Reclaims a server's unused memory: periodically, and at once on FREE MEMORY.
 
 A graph holds the writes since the last checkpoint in memory, so a checkpoint is taken when they
-have used a fraction of the remaining memory. All memory that no statement has reported counts for
-that: beside a long statement, the measured data lags behind what deletions take.
+have used a fraction of the remaining memory.
 
 Three things hold memory that no data needs. The graph has garbage, which the state machine's thread
 compacts (``graph/storage/writes/compaction.py``). The log since the last snapshot is in memory, so
@@ -21,6 +20,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from functools import partial
 from math import inf
+from typing import NamedTuple
 
 from rayft.actors.base import limits
 from rayft.actors.base.addresses import ServerLocation
@@ -63,6 +63,9 @@ _ENTRY_SECONDS_MAX = 5.0
 # ``_ROOM_PARTS``, and ``_GROWN_BYTES_MIN``.
 _ROOM_PARTS = 4
 _GROWN_BYTES_MIN = 2 * 2**20
+# Beside a long statement, the measured data lags behind what deletions take. So all memory that no
+# statement reports counts as growth, up to this multiple of the log's. Reads alone thus cause none.
+_UNLENT_PER_LOG_BYTE = 1_024
 # Above this fraction of the memory limit, checkpoints neither wait for writes to end nor pause.
 _SHORT_PART = 0.6
 # Checkpoints are also urgent above this many unsaved databases. They cannot be closed, and the
@@ -73,6 +76,14 @@ _COMPACTION_SECONDS = 0.05
 # A large column is compacted on a fork. A concurrent write to the column wastes that work, and the
 # next attempt waits for this delay.
 _FORK_AGAIN_SECONDS = 10.0
+
+
+class _Sizes(NamedTuple):
+    """The bytes of the measured data, of all that no statement reports, and of the applied log."""
+
+    data: int
+    unlent: int
+    log: int
 
 
 def servers_on_host(
@@ -108,8 +119,8 @@ class Reclaimer:
         self._pool = thread.machine.executor.memory
         self._clock = clock
         self._busy_at, self._busy_bytes = clock(), 0  # time and log size at the last burst
-        # The snapshot count, and the smallest data size measured since the latest snapshot.
-        self._least = -1, 0
+        # The snapshot count, and the smallest sizes measured since the latest snapshot.
+        self._least = -1, _Sizes(0, 0, 0)
         self._saved_count = 0  # the number of snapshots at the last sweep
         self._last_due = inf  # when the final checkpoint after bulk work is due
         self._last_index = 0  # the log index that this final checkpoint waits for; 0 if none
@@ -343,15 +354,19 @@ class Reclaimer:
 
     def _has_grown(self) -> bool:
         """Whether data has used enough of the memory headroom to call for a checkpoint."""
-        data, thread = self._pool.unlent_bytes, self._thread
+        pool, thread = self._pool, self._thread
+        now = _Sizes(pool.measured.data_bytes, pool.unlent_bytes, pool.log_bytes)
         count, least = self._least
-        least = min(least, data) if count == thread.saved_count else data
+        least = _Sizes(*map(min, least, now)) if count == thread.saved_count else now
         self._least = thread.saved_count, least
-        room = LARGE_WRITES_PART * self._pool.limit_bytes - least
-        is_short = data > _SHORT_PART * self._pool.limit_bytes
+        explained = _UNLENT_PER_LOG_BYTE * (now.log - least.log)
+        grown = max(now.data - least.data, min(now.unlent - least.unlent, explained))
+        before = least.unlent if grown > now.data - least.data else least.data
+        room = LARGE_WRITES_PART * pool.limit_bytes - before
+        is_short = before + grown > _SHORT_PART * pool.limit_bytes
         is_short |= len(self._machine.replica.databases.unsaved) > _UNSAVED_DATABASES_MAX
-        thread.is_short = is_short or data - least > room / 2 or bool(self._freeing)
-        return data - least > max(room / _ROOM_PARTS, _GROWN_BYTES_MIN)
+        thread.is_short = is_short or grown > room / 2 or bool(self._freeing)
+        return grown > max(room / _ROOM_PARTS, _GROWN_BYTES_MIN)
 
     def _limit_log(self, thorough: bool) -> None:
         pool, now = self._pool, self._clock()

@@ -432,7 +432,10 @@ def test_the_cache_of_decoded_values_gives_way_when_memory_is_short() -> None:
         assert (DECODED.size_bytes > MIB) == is_cached
 
 
-def test_growth_beside_a_running_statement_causes_a_checkpoint() -> None:
+@pytest.mark.parametrize(("written", "checkpoints"), [(1, 0), (40_000, 1)])
+def test_growth_beside_a_running_statement_causes_a_checkpoint_if_much_was_written(
+    written: int, checkpoints: int
+) -> None:
     cluster = limited_cluster(log_size_snapshot_threshold=100_000)
     leader = cluster.leader()
     thread = leader.assembly.machine_thread
@@ -440,12 +443,12 @@ def test_growth_beside_a_running_statement_causes_a_checkpoint() -> None:
     loan = leader.machine.executor.memory.borrow(None)
     loan.resize(40 * MIB)
     leader.memory.used_mib += 40
-    cluster.write("MATCH (n:N {i: 1}) DELETE n")
+    cluster.write(f"MATCH (n:N {{i: 1}}) SET n.text = apoc.text.repeat('x', {written})")
     cluster.pass_time(1.0)
     assert thread.saved_count == 0, "the statement's own memory is no reason"
-    leader.memory.used_mib += 25  # deletions take far more than their bytes in the log
+    leader.memory.used_mib += 25
     cluster.pass_time(1.0)
-    assert thread.saved_count == 1
+    assert thread.saved_count == checkpoints
 
 
 @pytest.mark.parametrize("is_reading", [False, True])
