@@ -385,8 +385,7 @@ ENTRANCES = {
 }
 NO_WAYS = {
     "executor._by_row": "finds the rows before the error of a read that has failed",
-    "algorithm_worker._answer": "an algorithm's process gets arrays, and runs no statement",
-    "algorithms._run": "a Ray task gets arrays, and runs no statement",
+    "algorithm_worker.budget_of": "an algorithm's process gets arrays, and runs no statement",
     "user_queries._read": "a user's function reads within the budget of its statement",
 }
 

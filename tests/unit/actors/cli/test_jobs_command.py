@@ -169,7 +169,8 @@ def test_a_schedule_and_the_archive_of_each_group(tmp_path: Path, monkeypatch) -
         with monkeypatch.context() as patch:
             patch.setattr(_LocalDirectory, "write", lambda *_: 1 / 0)
             site.run("CREATE ()", "far")
-            eventually(lambda: ("archive", "failing") in site.states())
+            # The archive of the first group may fail earlier.
+            eventually(lambda: any(j["group"] and j["state"] == "failing" for j in site.jobs()))
         eventually(lambda: all(job["healthy"] for job in site.jobs()))
         raise KeyboardInterrupt
 
