@@ -141,7 +141,8 @@ class Reclaimer:
 
     def _limit_cache(self) -> None:
         """Set the size limits of the caches, lowering them when memory is short."""
-        limit, data = self._pool.limit_bytes, self._pool.unlent_bytes
+        limit = self._pool.limit_bytes
+        data = self._pool.unlent_bytes
         for cache, parts in ((COPIES, _COPIES_PARTS), (DECODED, _DECODED_PARTS)):
             cached, most = cache.size_bytes, limit // parts
             room = int(_SHORT_PART * limit) - data + cached
@@ -354,7 +355,8 @@ class Reclaimer:
 
     def _has_grown(self) -> bool:
         """Whether data has used enough of the memory headroom to call for a checkpoint."""
-        pool, thread = self._pool, self._thread
+        pool = self._pool
+        thread = self._thread
         now = _Sizes(pool.measured.data_bytes, pool.unlent_bytes, pool.log_bytes)
         count, least = self._least
         least = _Sizes(*map(min, least, now)) if count == thread.saved_count else now
