@@ -46,6 +46,7 @@ from rayft.graph.storage.cells.chunked import (
 from rayft.graph.storage.cells.packing import NO_PACKS
 from rayft.graph.storage.cells.relationships import RelationshipTable
 from rayft.graph.storage.cells.relocation import Relocation
+from rayft.graph.values.arrays import pieces as row_batches
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["LISTED_MAX", "Adjacency", "Incident", "merged_rows"]
@@ -78,6 +79,9 @@ _DEBTS_MAX = 1_024  # drawn: 1..4
 # An adjacency within both limits takes a few MiB, so reading all of it is cheap.
 _SMALL_GROUPS_MAX = 128  # drawn: 0..4
 _SMALL_ENTRIES_MAX = 1 << 18
+# The number of entries that are expanded at once in order to count them. The hubs among a chunk of
+# nodes may have a tenth of all relationships.
+_COUNTED_AT_ONCE = 1 << 19  # drawn: 1..16
 _NOT_INCIDENT: Incident = ((), ())
 
 
@@ -448,10 +452,34 @@ class Adjacency:
         if inexact.any():
             # Deduplicate the nodes, so that a hub in many rows is expanded only once.
             nodes, places = np.unique(ids[inexact], return_inverse=True)
-            rows = self.expand(table, types, count, nodes)[0]
-            degrees[inexact] = np.bincount(rows, minlength=len(nodes))[places]
+            sizes = np.empty_like(nodes)
+            sizes[places] = degrees[inexact]
+            degrees[inexact] = self.listed_counts(table, types, count, nodes, sizes)[places]
         self._owe(table, types, count, stretches.run_count + len(ids) // _ROWS_PER_RUN)
         return degrees
+
+    def listed_counts(
+        self,
+        table: RelationshipTable,
+        types: Selection,
+        count: int,
+        ids: IntArray,
+        sizes: IntArray,
+        *,
+        only_loops: bool = False,
+    ) -> IntArray:
+        """Count each node's relationships, or its self-loops, by expanding a batch at a time.
+
+        ``sizes`` estimates the length of each node's list.
+        """
+        counts = np.zeros(len(ids), dtype=np.int64)
+        for batch in row_batches(sizes, _COUNTED_AT_ONCE):
+            nodes = ids[batch]
+            rows, _, neighbours = self.expand(table, types, count, nodes)
+            if only_loops:
+                rows = rows[neighbours == nodes.take(rows)]
+            counts[batch] = np.bincount(rows, minlength=len(nodes))
+        return counts
 
     def _owe(self, table: RelationshipTable, types: Selection, count: int, runs: int) -> None:
         """Record read work that a flat copy would have saved. Build one once that pays off."""

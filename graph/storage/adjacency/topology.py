@@ -275,10 +275,11 @@ class Topology:
         out, into = [side.degrees(table, types, count, ids) for side in self.sides()]
         both = out + into
         if self.has_loops(types):
-            for way, fewer in (("out", out <= into), ("in", out > into)):
-                nodes = ids[fewer]
-                rows, _, neighbours = self.expand(table, way, types, nodes)
-                both[fewer] -= np.bincount(rows[neighbours == nodes[rows]], minlength=len(nodes))
+            shorter = np.minimum(out, into)
+            for side, fewer in ((self.outgoing, out <= into), (self.incoming, out > into)):
+                both[fewer] -= side.listed_counts(
+                    table, types, count, ids[fewer], shorter[fewer], only_loops=True
+                )
         return both
 
     def version(self, types: Selection) -> object:

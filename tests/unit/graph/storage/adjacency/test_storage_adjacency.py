@@ -177,6 +177,32 @@ def test_a_merge_of_large_runs_takes_little_more_than_its_result(monkeypatch) ->
     assert peak_bytes < 1.5 * 12 * 60_000
 
 
+@pytest.mark.parametrize("direction", ["in", "both"])
+def test_the_degrees_of_many_hubs_take_little_memory(direction, monkeypatch) -> None:
+    """Deletions and self-loops make a count read the lists, which it must not hold all at once."""
+    monkeypatch.setattr(lists, "_COUNTED_AT_ONCE", 4_000)
+    monkeypatch.setattr(COPIES, "bytes_max", 0)
+    hubs = np.arange(400)
+    ids = np.arange(400 * 400)
+    root = Root.empty()
+    creation = WriteSet()
+    creation.create_nodes(hubs, (), {})
+    creation.create_relationships(ids, "T", ids // 400, ids % 400, {})
+    root.apply(creation)
+    deletion = WriteSet()
+    deletion.delete_relationships(hubs * 400 + (hubs + 1) % 400)
+    root.apply(deletion)
+    root.degree(hubs, direction, ("T",))  # the first reads make a flat copy of the table
+    tracemalloc.start()
+    try:
+        degrees = root.degree(hubs, direction, ("T",))
+        peak_bytes = tracemalloc.get_traced_memory()[1]
+    finally:
+        tracemalloc.stop()
+    assert degrees.tolist() == [399 if direction == "in" else 2 * 399 - 1] * 400
+    assert peak_bytes < 8 * len(ids)
+
+
 def test_bounds_of_degrees_pay_for_a_flat_copy() -> None:
     graph = Modelled(1)
     graph.create(500)
