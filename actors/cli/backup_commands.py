@@ -868,12 +868,21 @@ def _refusals(address: str, *, ends: bool = False) -> Iterator[None]:
 
 @contextmanager
 def _bar() -> Iterator[Callable[[int, int], None]]:
-    """A progress bar on a terminal; nothing elsewhere."""
+    """A progress bar on a terminal; nothing elsewhere. It begins again for another size."""
     console = Console(stderr=True)
     columns = (BarColumn(), DownloadColumn(), TransferSpeedColumn())
     with Progress(*columns, console=console, disable=not sys.stderr.isatty()) as progress:
-        task = progress.add_task("", total=None)
-        yield lambda done, size: progress.update(task, completed=done, total=size or None)
+        progress.add_task("", total=None)
+
+        def show(done: int, size: int) -> None:
+            (task,) = progress.tasks
+            if task.total is not None and task.total != size:
+                progress.remove_task(task.id)
+                progress.add_task("", total=size or None, completed=done)
+            else:
+                progress.update(task.id, completed=done, total=size or None)
+
+        yield show
 
 
 def _described(head: BackupHead, *, is_whole: bool = True) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import chain
 from pathlib import Path
 
@@ -21,7 +21,7 @@ from rayft.actors.database.storage.backup_file import (
     write_graph,
 )
 from rayft.actors.database.storage.packed_blocks import BlockPacker, PackedBlock
-from rayft.actors.tools.backup.files import damage_refused, opened_backup
+from rayft.actors.tools.backup.files import ShowProgress, damage_refused, opened_backup
 from rayft.actors.tools.backup.locations import Location, location_of
 from rayft.actors.tools.backup.packs import Packs
 from rayft.actors.tools.backup.scratch import Scratch
@@ -37,6 +37,18 @@ class GraphInFile:
     backup: str
     pieces: Iterator[bytes]
     size: int
+
+    def reporting(self, progress: ShowProgress) -> GraphInFile:
+        """The same graph, which tells ``progress`` how many of its bytes have been read."""
+
+        def pieces() -> Iterator[bytes]:
+            read_bytes = 0
+            for piece in self.pieces:
+                read_bytes += len(piece)
+                progress(read_bytes, self.size)
+                yield piece
+
+        return replace(self, pieces=pieces())
 
     def load(self, scratch: Scratch) -> Root:
         """Load the graph and verify its digest."""
@@ -56,6 +68,10 @@ class GraphInPacks:
     backup: str
     packs: Packs
     listed: BlockList
+
+    def reporting(self, progress: ShowProgress) -> GraphInPacks:
+        """The same graph. Its blocks are sent as they are read, so the sender has the progress."""
+        return self
 
     def load(self, scratch: Scratch) -> Root:
         uuid, blocks = self.blocks(scratch)

@@ -46,7 +46,7 @@ class Scratch(ExitStack):
 
         def grown(root: Root, size_bytes: int) -> None:
             if self.is_due(size_bytes):
-                self.store({**self.graphs, UPLOAD: root})
+                self.store({**self.graphs, UPLOAD: root}, is_loading=True)
 
         return read_snapshot(image, grown=grown, fills_indexes=self._for_writes)
 
@@ -64,16 +64,20 @@ class Scratch(ExitStack):
         self._grown_bytes += grown_bytes
         return self._grown_bytes >= GROWN_BYTES
 
-    def store(self, graphs: Mapping[int, Root | UploadedBlocks]) -> None:
-        """Spill ``graphs`` to disk. Other graphs spilled earlier stay readable in unlinked
-        files.
+    def store(
+        self, graphs: Mapping[int, Root | UploadedBlocks], *, is_loading: bool = False
+    ) -> None:
+        """Spill ``graphs`` to disk. Other graphs spilled earlier stay readable in unlinked files.
+
+        With ``is_loading``, merges of adjacency runs are deferred, as in a server's bulk load.
         """
         self._grown_bytes, self._checkpoints = 0, self._checkpoints + 1
         try:
             if self._store is None:
                 folder = self.enter_context(tempfile.TemporaryDirectory(prefix="rayft-"))
                 self._store = SnapshotStore(FileDisk(Path(folder)))
-            self._store.write(SnapshotMeta(self._checkpoints, 0, "", "", FORMAT_VERSION), graphs)
+            meta = SnapshotMeta(self._checkpoints, 0, "", "", FORMAT_VERSION)
+            self._store.write(meta, graphs, defers_merges=lambda: is_loading)
         except (OSError, DiskFailure, NoDiskRoom) as error:
             raise no_temporary_file(error) from error
         for graph in graphs.values():

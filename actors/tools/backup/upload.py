@@ -83,7 +83,7 @@ class Uploader:
         if self._format >= formats.BACKUP_MANIFESTS:
             with Scratch() as scratch:
                 tops: list[bytes] = []
-                uuid, blocks = graph.blocks(scratch)
+                uuid, blocks = graph.reporting(self._progress).blocks(scratch)
                 if branches:
                     others = (one.blocks(scratch)[1] for one in branch_graphs)
                     blocks = _with_branches(blocks, others, tops)

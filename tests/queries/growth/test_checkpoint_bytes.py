@@ -11,6 +11,8 @@ from rayft.actors.base import formats
 from rayft.actors.database.storage import merging
 from rayft.actors.database.storage.disk import FileDisk
 from rayft.actors.database.storage.snapshots import SnapshotMeta, SnapshotStore
+from rayft.actors.tools.backup import scratch
+from rayft.graph.storage import snapshot
 from rayft.graph.storage.adjacency.runs import AdjacencyRun
 from rayft.graph.storage.base import merge_ratios
 from rayft.graph.storage.projections import CatalogAction, CatalogChange
@@ -109,6 +111,29 @@ def test_a_load_writes_each_byte_a_few_times(
     assert load.heap_bytes_max <= 250 * BATCH
     assert max(map(len, load.runs())) <= 2  # one run and the tail
     load.check_lists()
+
+
+@pytest.mark.parametrize("batches", [24, 96])
+def test_a_restore_writes_each_byte_of_its_temporary_files_a_few_times(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, batches: int
+) -> None:
+    monkeypatch.setattr(snapshot, "_CHUNKS_PER_SECTION", 2)
+    monkeypatch.setattr(scratch, "GROWN_BYTES", 1)
+    load = Load(tmp_path).run(batches)
+    write = SnapshotStore.write
+    written = []
+
+    def counted(*arguments, **options):
+        written.append(write(*arguments, **options))
+        return written[-1]
+
+    monkeypatch.setattr(SnapshotStore, "write", counted)
+    with scratch.Scratch() as files:
+        load.root = files.load_image(snapshot.write_snapshot(load.root))
+        load.check_lists()
+    assert len(written) >= batches // 2
+    written_bytes = sum(each.new_bytes + each.moved_bytes for each in written)
+    assert written_bytes <= 3.5 * load.store.blocks.base.size
 
 
 @pytest.mark.parametrize("checkpoints", [24, 96])

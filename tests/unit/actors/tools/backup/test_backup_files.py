@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from rayft.actors.base import limits
+from rayft.actors.base import formats, limits
 from rayft.actors.cli.backup_commands import backup as backup_command
 from rayft.actors.cli.backup_commands import restore as restore_command
 from rayft.actors.database.storage.backup_file import LogPlace, write_graph
@@ -120,6 +120,20 @@ def test_a_file_is_sent_in_parts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     assert server.data == path.read_bytes()
     assert server.steps == [*CHECK, "BEGIN", *["PART"] * -(-len(server.data) // 100), "END"]
     assert seen[-1] == (len(server.data), len(server.data))
+
+
+def test_a_file_shows_progress_while_it_is_converted_to_blocks(tmp_path: Path) -> None:
+    path = tmp_path / "b"
+    receive_backup(path, rows())
+    server = Server()
+    seen = []
+
+    def run(statement, parameters):
+        return [[*row, 1, formats.BACKUP_MANIFESTS] for row in server.run(statement, parameters)]
+
+    send_backup(path, run, replace=False, progress=lambda *shown: seen.append(shown))
+    size = path.stat().st_size
+    assert seen.index((size, size)) < seen.index((len(server.data), 0))
 
 
 @pytest.mark.parametrize(
