@@ -85,7 +85,8 @@ class Uploader:
                 tops: list[bytes] = []
                 uuid, blocks = graph.reporting(self._progress).blocks(scratch)
                 if branches:
-                    others = (one.blocks(scratch)[1] for one in branch_graphs)
+                    shown = (one.reporting(self._progress) for one in branch_graphs)
+                    others = (one.blocks(scratch)[1] for one in shown)
                     blocks = _with_branches(blocks, others, tops)
                 self._send(run, _parts(blocks), 1, uuid, branches, tops)
         elif isinstance(graph, GraphInFile):

@@ -12,6 +12,7 @@ its dead entries, and is compacted when they are more than half of it.
 from __future__ import annotations
 
 from bisect import bisect_left
+from collections.abc import Iterator
 
 import numpy as np
 
@@ -36,7 +37,7 @@ from rayft.graph.storage.cells.chunked import CHUNK_IDS, Epoch
 from rayft.graph.storage.cells.relationships import RelationshipTable
 from rayft.graph.values.vector import BoolArray, IntArray
 
-__all__ = ["ALL_NODES", "AdjacencyGroup", "is_tail", "node_bits"]
+__all__ = ["ALL_NODES", "COUNTED_AT_ONCE", "AdjacencyGroup", "is_tail", "node_bits"]
 
 Entry = tuple[int, int, int]
 
@@ -50,6 +51,10 @@ _UNSORTED_MAX = 8_192  # drawn: 4..64
 _DEAD_SPARE = 256  # drawn: 0..4
 # A node's list, merged from several runs, is cached only if it is longer than this.
 _JOINED_MIN = 256  # drawn: 0..4
+_COUNT_BYTES = 256  # the memory of a cached count
+# The number of entries that are read at once in order to count them. The hubs among a chunk of
+# nodes may have a tenth of all relationships.
+COUNTED_AT_ONCE = 1 << 19  # drawn: 1..16
 ALL_NODES = (1 << CHUNK_IDS) - 1
 
 
@@ -75,15 +80,20 @@ def _absorbs(size: int, older: AdjacencyRun) -> bool:
 
 
 class _Joined:
-    """Caches the merged adjacency lists of a group's high-degree nodes, by node and types."""
+    """Caches the merged adjacency lists of a group's high-degree nodes, by node and types.
 
-    __slots__ = ("__weakref__", "lists")
+    ``counts`` has the results of ``count_of``.
+    """
+
+    __slots__ = ("__weakref__", "counts", "lists")
 
     def __init__(self) -> None:
         self.lists: dict[tuple[int, Selection], tuple[Array, Array]] = {}
+        self.counts: dict[tuple[int, Selection, int | None], int] = {}
 
     def drop(self) -> None:
         self.lists = {}
+        self.counts = {}
 
 
 class AdjacencyGroup:
@@ -255,11 +265,7 @@ class AdjacencyGroup:
         joined = self._joined
         if joined is not None and (known := joined.lists.get((local, types))) is not None:
             return known
-        parts = [part for run in self.runs for part in _parts_of(run, local, types)]
-        if self.latest_count and (latest := (self.latest or self.decode()).get(local)):
-            keys, relationships, neighbours = np.array(sorted(latest), np.int64).T.copy()
-            part = keys, relationships, neighbours
-            parts.append(part if types is None else taken(part, of_types(keys, types)))
+        parts = list(self._parts(local, types))
         entries = merged(parts)
         is_marked = self.nodes_with_dead >> local & 1
         found = (self._live(entries, table) if is_marked else entries)[1:]
@@ -270,6 +276,35 @@ class AdjacencyGroup:
                 COPIES.add(joined, size_bytes)
                 joined.lists[local, types] = found
         return found
+
+    def count_of(
+        self, local: int, types: Selection, table: RelationshipTable, neighbour: int | None = None
+    ) -> int:
+        """Count a hub's relationships, or those to one ``neighbour``, without a merged list."""
+        joined = self._joined = self._joined or _Joined()
+        if (known := joined.counts.get((local, types, neighbour))) is not None:
+            return known
+        is_marked = self.nodes_with_dead >> local & 1
+        total = 0
+        for _, relationships, neighbours in self._parts(local, types):
+            for start in range(0, len(relationships), COUNTED_AT_ONCE):
+                rows = slice(start, start + COUNTED_AT_ONCE)
+                ids = relationships[rows]
+                if neighbour is not None:
+                    ids = ids[neighbours[rows] == neighbour]
+                total += int(table.mask(ids.astype(np.int64)).sum()) if is_marked else len(ids)
+        COPIES.add(joined, _COUNT_BYTES)
+        joined.counts[local, types, neighbour] = total
+        return total
+
+    def _parts(self, local: int, types: Selection) -> Iterator[Entries]:
+        """Yield one node's entries, dead ones included, in sorted parts."""
+        for run in self.runs:
+            yield from _parts_of(run, local, types)
+        if self.latest_count and (latest := (self.latest or self.decode()).get(local)):
+            keys, relationships, neighbours = np.array(sorted(latest), np.int64).T.copy()
+            part = keys, relationships, neighbours
+            yield part if types is None else taken(part, of_types(keys, types))
 
 
 def _parts_of(run: AdjacencyRun, local: int, types: Selection) -> list[Entries]:

@@ -19,7 +19,7 @@ import numpy as np
 from rayft.graph.storage.adjacency.buffer import BufferedGroups
 from rayft.graph.storage.adjacency.flat import FlatAdjacency, GroupsCopy, flat_copy
 from rayft.graph.storage.adjacency.gather import Stretches
-from rayft.graph.storage.adjacency.groups import AdjacencyGroup, node_bits
+from rayft.graph.storage.adjacency.groups import COUNTED_AT_ONCE, AdjacencyGroup, node_bits
 from rayft.graph.storage.adjacency.runs import (
     ANY_TYPE,
     ENTRY_BYTES,
@@ -79,9 +79,6 @@ _DEBTS_MAX = 1_024  # drawn: 1..4
 # An adjacency within both limits takes a few MiB, so reading all of it is cheap.
 _SMALL_GROUPS_MAX = 128  # drawn: 0..4
 _SMALL_ENTRIES_MAX = 1 << 18
-# The number of entries that are expanded at once in order to count them. The hubs among a chunk of
-# nodes may have a tenth of all relationships.
-_COUNTED_AT_ONCE = 1 << 19  # drawn: 1..16
 _NOT_INCIDENT: Incident = ((), ())
 
 
@@ -325,8 +322,21 @@ class Adjacency:
         slot = self.packing.slot(node) if node < self.packing.stop else node
         group = self.groups.get(slot >> CHUNK_BITS)
         if group is not None and group.dead and group.nodes_with_dead >> (slot & CHUNK_MASK) & 1:
+            if group.size > COUNTED_AT_ONCE and self.entry_count(types, node) > COUNTED_AT_ONCE:
+                return group.count_of(slot & CHUNK_MASK, types, table)
             return len(self.selected(table, types, node)[0])
         return self.entry_count(types, node)
+
+    def loop_count(self, table: RelationshipTable, types: Selection, node: int) -> int:
+        """The number of self-loops of a node that has relationships of ``types``."""
+        slot = self.packing.slot(node) if node < self.packing.stop else node
+        group = self.groups[slot >> CHUNK_BITS]
+        if group.size > COUNTED_AT_ONCE and self.entry_count(types, node) > COUNTED_AT_ONCE:
+            return group.count_of(slot & CHUNK_MASK, types, table, node)
+        ends = self.selected(table, types, node)[1]
+        if type(ends) is list:
+            return ends.count(node)
+        return int(np.count_nonzero(np.asarray(ends) == node))
 
     def entry_count(self, types: Selection, node: int) -> int:
         """An upper bound of a node's degree, which may still count deleted relationships."""
@@ -473,8 +483,12 @@ class Adjacency:
         ``sizes`` estimates the length of each node's list.
         """
         counts = np.zeros(len(ids), dtype=np.int64)
-        for batch in row_batches(sizes, _COUNTED_AT_ONCE):
+        for batch in row_batches(sizes, COUNTED_AT_ONCE):
             nodes = ids[batch]
+            if sizes[batch.start] > COUNTED_AT_ONCE:  # such a hub is alone in its batch
+                count_one = self.loop_count if only_loops else self.degree
+                counts[batch] = count_one(table, types, nodes.item(0))
+                continue
             rows, _, neighbours = self.expand(table, types, count, nodes)
             if only_loops:
                 rows = rows[neighbours == nodes.take(rows)]

@@ -229,10 +229,8 @@ class Topology:
         if not (out and into and self.has_loops(types)):
             return out + into
         # Subtract the self-loops. They appear in both lists, so only the shorter one is searched.
-        ends = (self.outgoing if out <= into else self.incoming).selected(table, types, node)[1]
-        if type(ends) is list:
-            return out + into - ends.count(node)
-        return out + into - int(np.count_nonzero(np.asarray(ends) == node))
+        shorter = self.outgoing if out <= into else self.incoming
+        return out + into - shorter.loop_count(table, types, node)
 
     def entry_count(self, direction: str, types: Selection, node: int) -> int:
         """A cheap upper bound of a node's degree, which may count deleted relationships."""

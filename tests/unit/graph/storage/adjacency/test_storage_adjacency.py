@@ -177,10 +177,55 @@ def test_a_merge_of_large_runs_takes_little_more_than_its_result(monkeypatch) ->
     assert peak_bytes < 1.5 * 12 * 60_000
 
 
+def count_in_batches(monkeypatch, size) -> None:
+    for module in (groups, lists):
+        monkeypatch.setattr(module, "COUNTED_AT_ONCE", size)
+
+
+@pytest.mark.parametrize("rows", [1, 100])
+@pytest.mark.parametrize("direction", ["in", "both"])
+def test_the_degree_of_one_hub_takes_little_memory(direction, rows, monkeypatch) -> None:
+    count_in_batches(monkeypatch, 4_000)
+    root = Root.empty()
+    creation = WriteSet()
+    creation.create_nodes([0, 1], (), {})
+    root.apply(creation)
+    loops = np.zeros(80_000, np.int64)
+    for first in (0, 80_000):
+        creation = WriteSet()
+        creation.create_relationships(first + np.arange(80_000), "T", loops, loops, {})
+        root.apply(creation)
+    nodes = np.minimum(np.arange(rows), 1)
+    for deleted in (1, 2, 3):  # the first reads make a flat copy of the table
+        deletion = WriteSet()
+        deletion.delete_relationships([deleted])
+        root.apply(deletion)
+        tracemalloc.start()
+        try:
+            degrees = root.degree(nodes, direction, ("T",))
+            peak_bytes = tracemalloc.get_traced_memory()[1]
+        finally:
+            tracemalloc.stop()
+        assert degrees.tolist() == [160_000 - deleted] + [0] * (rows - 1)
+    assert peak_bytes < 8 * 160_000
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_degrees_that_are_counted_in_small_batches(seed, monkeypatch) -> None:
+    count_in_batches(monkeypatch, 5)
+    graph = Modelled(seed)
+    for created in (3_000, 10, 1):
+        graph.create(created)
+        graph.delete(40)
+        for types in SELECTIONS:
+            for direction in ("out", "in", "both"):
+                graph.check(direction, types)
+
+
 @pytest.mark.parametrize("direction", ["in", "both"])
 def test_the_degrees_of_many_hubs_take_little_memory(direction, monkeypatch) -> None:
     """Deletions and self-loops make a count read the lists, which it must not hold all at once."""
-    monkeypatch.setattr(lists, "_COUNTED_AT_ONCE", 4_000)
+    count_in_batches(monkeypatch, 4_000)
     monkeypatch.setattr(COPIES, "bytes_max", 0)
     hubs = np.arange(400)
     ids = np.arange(400 * 400)
