@@ -460,11 +460,8 @@ class Adjacency:
         stretches = Stretches(self.groups, slots, types)
         degrees, inexact = stretches.counts(), stretches.inexact
         if inexact.any():
-            # Deduplicate the nodes, so that a hub in many rows is expanded only once.
-            nodes, places = np.unique(ids[inexact], return_inverse=True)
-            sizes = np.empty_like(nodes)
-            sizes[places] = degrees[inexact]
-            degrees[inexact] = self.listed_counts(table, types, count, nodes, sizes)[places]
+            sizes = degrees[inexact]
+            degrees[inexact] = self.listed_counts(table, types, count, ids[inexact], sizes)
         self._owe(table, types, count, stretches.run_count + len(ids) // _ROWS_PER_RUN)
         return degrees
 
@@ -482,6 +479,9 @@ class Adjacency:
 
         ``sizes`` estimates the length of each node's list.
         """
+        # Deduplicate the nodes, so that a hub in many rows is expanded only once.
+        ids, firsts, places = np.unique(ids, return_index=True, return_inverse=True)
+        sizes = sizes.take(firsts)
         counts = np.zeros(len(ids), dtype=np.int64)
         for batch in row_batches(sizes, COUNTED_AT_ONCE):
             nodes = ids[batch]
@@ -493,7 +493,7 @@ class Adjacency:
             if only_loops:
                 rows = rows[neighbours == nodes.take(rows)]
             counts[batch] = np.bincount(rows, minlength=len(nodes))
-        return counts
+        return counts.take(places)
 
     def _owe(self, table: RelationshipTable, types: Selection, count: int, runs: int) -> None:
         """Record read work that a flat copy would have saved. Build one once that pays off."""

@@ -210,6 +210,26 @@ def test_the_degree_of_one_hub_takes_little_memory(direction, rows, monkeypatch)
     assert peak_bytes < 8 * 160_000
 
 
+def test_a_node_in_many_rows_is_searched_for_self_loops_once(monkeypatch) -> None:
+    root = Root.empty()
+    creation = WriteSet()
+    creation.create_nodes([0, 1], (), {})
+    starts = np.array([0, 0, 1, 1])
+    ends = np.array([0, 1, 0, 0])
+    creation.create_relationships(np.arange(4), "T", starts, ends, {})
+    root.apply(creation)
+    expanded = []
+    expand = lists.Adjacency.expand
+
+    def recorded(adjacency, table, types, count, nodes):
+        expanded.extend(nodes.tolist())
+        return expand(adjacency, table, types, count, nodes)
+
+    monkeypatch.setattr(lists.Adjacency, "expand", recorded)
+    assert root.degree(np.array([1, 0] * 100), "both", ("T",)).tolist() == [3, 4] * 100
+    assert len(expanded) <= 2
+
+
 @pytest.mark.parametrize("seed", range(3))
 def test_degrees_that_are_counted_in_small_batches(seed, monkeypatch) -> None:
     count_in_batches(monkeypatch, 5)
