@@ -174,8 +174,12 @@ def offsets_type(size: int) -> np.dtype[Any]:
 def offsets_of(keys: Array) -> Array:
     if len(keys) > _SORTED_AT_ONCE:
         return keys.searchsorted(_FIRST_KEYS).astype(offsets_type(len(keys)))
-    counts = np.bincount((keys >> TYPE_BITS) + 1, minlength=CHUNK_IDS + 1)
-    return counts.cumsum().astype(offsets_type(len(keys)))
+    # An entry's position is the offset of the nodes after the previous entry's, up to its own.
+    nodes = np.empty(len(keys) + 2, np.int64)
+    nodes[0] = -1
+    nodes[1:-1] = keys >> TYPE_BITS
+    nodes[-1] = CHUNK_IDS
+    return np.arange(len(keys) + 1, dtype=offsets_type(len(keys))).repeat(nodes[1:] - nodes[:-1])
 
 
 class RunArrays(NamedTuple):

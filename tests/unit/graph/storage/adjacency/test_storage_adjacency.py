@@ -371,3 +371,12 @@ def test_adoption_leaves_a_buffer_alone_whose_batches_are_newer(version: int, mo
     adopt(root, store)
     assert all(type(side.groups) is dict for side in root.topology.sides())
     assert root.degree(nodes[::400], "in", None).tolist() == [2, 3, 2, 1]
+
+
+@pytest.mark.parametrize("size", [0, 1, 5, 5_000, 2**16 - 1, 2**16, 2**16 + 1])
+@pytest.mark.parametrize(("low", "high"), [(0, 1), (0, 4_096), (100, 103), (4_095, 4_096)])
+def test_a_nodes_offset_is_the_number_of_entries_before_it(size, low, high) -> None:
+    nodes = np.sort(np.random.default_rng(size).integers(low, high, size))
+    offsets = runs.offsets_of((nodes << runs.TYPE_BITS | 7).astype(np.int32))
+    assert offsets.dtype == runs.offsets_type(size)
+    assert offsets.tolist() == nodes.searchsorted(np.arange(4_097)).tolist()
