@@ -34,6 +34,7 @@ from rayft.graph.storage.adjacency.runs import (
     concatenated,
     taken,
 )
+from rayft.graph.storage.base.distinct import numbered
 from rayft.graph.storage.base.part_map import PartMap, forked_parts
 from rayft.graph.storage.cells.chunked import (
     CHUNK_BITS,
@@ -480,12 +481,13 @@ class Adjacency:
         ``sizes`` estimates the length of each node's list.
         """
         # Deduplicate the nodes, so that a hub in many rows is expanded only once.
-        ids, firsts, places = np.unique(ids, return_index=True, return_inverse=True)
-        sizes = sizes.take(firsts)
+        ids, places = numbered(ids)
+        lengths = np.empty(len(ids), dtype=np.int64)
+        lengths[places] = sizes
         counts = np.zeros(len(ids), dtype=np.int64)
-        for batch in row_batches(sizes, COUNTED_AT_ONCE):
+        for batch in row_batches(lengths, COUNTED_AT_ONCE):
             nodes = ids[batch]
-            if sizes[batch.start] > COUNTED_AT_ONCE:  # such a hub is alone in its batch
+            if lengths[batch.start] > COUNTED_AT_ONCE:  # such a hub is alone in its batch
                 count_one = self.loop_count if only_loops else self.degree
                 counts[batch] = count_one(table, types, nodes.item(0))
                 continue

@@ -172,9 +172,10 @@ def offsets_type(size: int) -> np.dtype[Any]:
 
 
 def offsets_of(keys: Array) -> Array:
+    """Return the number of entries before each node's list, then their total. Keys are sorted."""
     if len(keys) > _SORTED_AT_ONCE:
         return keys.searchsorted(_FIRST_KEYS).astype(offsets_type(len(keys)))
-    # An entry's position is the offset of the nodes after the previous entry's, up to its own.
+    # The offset changes only after a node that has entries, so repeat each value until then.
     nodes = np.empty(len(keys) + 2, np.int64)
     nodes[0] = -1
     nodes[1:-1] = keys >> TYPE_BITS
