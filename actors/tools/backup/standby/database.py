@@ -126,6 +126,9 @@ class Standby:
         self._goal = 0, self._caught_up_at
         self._leader_only_until = 0.0
         self._fetch_rows = FETCH_ROWS
+        # A batch is admitted or refused as a whole. So its limit is halved when the standby has no
+        # room for it in memory, and doubled when one is applied.
+        self._batch_records = BATCH_RECORDS
 
     # ----------------------------------------------------------------- beginning
 
@@ -234,7 +237,7 @@ class Standby:
             raise CopyOutdated(
                 "the standby has no recorded position in the source's change log"
             ) from None
-        records = self._read_changes(partial(_records, since=since))
+        records = self._read_changes(partial(_records, since=since, most=self._batch_records))
         if records:
             fitting = BATCH_BYTES * len(records) // sum(map(len, records))
             self._fetch_rows = min(fitting + 1, FETCH_RECORDS_MAX)
@@ -281,6 +284,8 @@ class Standby:
             values = {"from": since, "records": records}
             self._run(self._target, "CALL rayft.follow.apply($from, $records)", values)
         except Neo4jError as error:
+            if error.code == codes.MEMORY_POOL_OUT_OF_MEMORY:
+                self._batch_records = max(len(records) // 2, 1)
             # An earlier call, whose answer was lost, may have committed after ``since`` was read.
             # The position has then moved on, and this error is harmless.
             late = error.code == codes.STATEMENT_ARGUMENT_ERROR and self.position() != since
@@ -288,6 +293,7 @@ class Standby:
                 raise
         else:
             self.applied += len(records)
+            self._batch_records = min(2 * self._batch_records, BATCH_RECORDS)
 
     def _progress(self) -> StandbyProgress:
         newest = self._read_source(_newest)
@@ -340,8 +346,8 @@ def _newest(session: neo4j.Session, timeout: float | None) -> int:
     return int(session.run(neo4j.Query(_STATUS, timeout=timeout)).single(strict=True)["newest"])
 
 
-def _records(session: neo4j.Session, timeout: float | None, since: str) -> list[bytes]:
-    """One batch of the transactions after the identifier ``since``."""
+def _records(session: neo4j.Session, timeout: float | None, since: str, most: int) -> list[bytes]:
+    """One batch of at most ``most`` transactions after the identifier ``since``."""
     found: list[bytes] = []
     size = 0
     query = neo4j.Query("CALL rayft.changes.records($since)", timeout=timeout)
@@ -354,7 +360,7 @@ def _records(session: neo4j.Session, timeout: float | None, since: str) -> list[
         if found and size > BATCH_BYTES:
             break
         found.append(row["record"])
-        if len(found) >= BATCH_RECORDS:
+        if len(found) >= most:
             break
     return found
 

@@ -9,7 +9,13 @@ from typing import Any
 import neo4j
 import pytest
 from bolt_cluster import BoltCluster
-from neo4j.exceptions import ClientError, Neo4jError, ServiceUnavailable, SessionExpired
+from neo4j.exceptions import (
+    ClientError,
+    Neo4jError,
+    ServiceUnavailable,
+    SessionExpired,
+    TransientError,
+)
 
 import rayft
 from rayft.actors.tools.backup.standby import cluster as standby_cluster
@@ -17,6 +23,7 @@ from rayft.actors.tools.backup.standby import database as standby_module
 from rayft.actors.tools.backup.standby.cluster import StandbyCluster
 from rayft.actors.tools.backup.standby.database import NotFollowing, Standby
 from rayft.actors.tools.backup.standby.take_over import take_over
+from rayft.bolt import status as codes
 from rayft.graph.library.procedures.cdc_procedures import INVALID
 
 pytestmark = pytest.mark.extended(needs="whole servers")
@@ -230,3 +237,32 @@ def test_all_databases_are_followed(monkeypatch: pytest.MonkeyPatch) -> None:
         assert take_over(target).sources == {"neo4j": "there", "sold": "there"}
         here.use("sold").query("CREATE ({x: 5})")
         assert state(here)[1] == ("sold", [], [3, 4, 5])
+
+
+def test_a_batch_that_is_refused_for_memory_is_sent_in_smaller_ones(drivers, monkeypatch) -> None:
+    source, target = drivers
+    catch_up(StandbyCluster(source, "there", target))
+    standby = Standby(source, "there", target)
+    run = standby._run
+    sizes = []
+    room = 2
+
+    def run_with_little_room(driver, query, values):
+        sizes.append(len(values["records"]))
+        if sizes[-1] > room:
+            raise refusal(codes.MEMORY_POOL_OUT_OF_MEMORY)
+        run(driver, query, values)
+
+    monkeypatch.setattr(standby, "_run", run_with_little_room)
+    for _ in range(20):
+        source.execute_query("CREATE ()")
+    for _ in range(2):
+        with pytest.raises(TransientError):
+            standby.step()
+    room = 5
+    assert standby.step().transactions == 15
+    room = 100
+    assert standby.step().transactions == 5
+    assert standby.step().transactions == 0
+    assert sizes == [20, 10, 5, 10, 5]
+    assert nodes(target) == nodes(source)
