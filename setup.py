@@ -32,8 +32,9 @@ class BuildAfresh(build_py):
 
 
 below_rayft = [*FOLDERS, *(f"{top}.{name}" for top in FOLDERS for name in find_packages(top))]
+tools = find_packages("rayft", exclude=[*FOLDERS, *(f"{top}.*" for top in FOLDERS)])
 setup(
-    packages=["rayft", *(f"rayft.{name}" for name in below_rayft)],
+    packages=["rayft", *(f"rayft.{name}" for name in below_rayft + tools)],
     package_dir={"rayft": "rayft", **{f"rayft.{top}": top for top in FOLDERS}},
     cmdclass={"build_py": BuildAfresh},
 )

@@ -67,7 +67,7 @@ def import_into_cluster(name: str, program: str, folder: str, files: list[str]) 
     """Measure the import of ``program``, or of this checkout if that is empty."""
     with LocalCluster(program=program) as cluster:
         address = f"bolt://{cluster.addresses[0]}"
-        command = [program] if program else [sys.executable, "-m", "rayft.actors.cli"]
+        command = [program] if program else [sys.executable, "-m", "rayft"]
         run(name, folder, [*command, "import", f"--address={address}", *files], cluster.process_id)
         with neo4j.GraphDatabase.driver(address) as driver:
             found = driver.execute_query("MATCH ()-[r]->() RETURN count(r) AS count").records

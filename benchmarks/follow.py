@@ -104,7 +104,7 @@ def main() -> None:
             cluster = stack.enter_context(started_cluster())
             address, servers = f"neo4j://{cluster.address(1)}", [*cluster.place.processes()]
             db = stack.enter_context(rayft.connect(address))
-        command = [sys.executable, "-m", "rayft.actors.cli", "import", source, "--follow"]
+        command = [sys.executable, "-m", "rayft", "import", source, "--follow"]
         began = time.monotonic()
         follower = psutil.Popen([*command, "--address", address], stdout=sys.stderr)
         stack.callback(follower.wait)

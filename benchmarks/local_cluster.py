@@ -237,7 +237,7 @@ class LocalCluster:
         if self._program or program.exists():
             command = [str(program)]
         else:
-            command = [sys.executable, "-c", "from rayft.actors.cli.main import main; main()"]
+            command = [sys.executable, "-c", "from rayft.cli.main import main; main()"]
         port = split_address(self.addresses[0])[1]
         command += [f"--port={port}", f"--durability_directory={self.directory}", *self._flags]
         if self._constants or len(self.addresses) != SERVERS:

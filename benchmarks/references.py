@@ -23,9 +23,9 @@ from pathlib import Path
 from random import Random
 from typing import Any
 
-from rayft.actors.tools.transfer.files import find_files
-from rayft.actors.tools.transfer.mapping.options import MappingOptions
-from rayft.actors.tools.transfer.mapping.proposal import propose
+from rayft.transfer.files import find_files
+from rayft.transfer.mapping.options import MappingOptions
+from rayft.transfer.mapping.proposal import propose
 
 Link = tuple[str, str, str]  # a table, its column, and the table that it refers to
 Columns = dict[str, list[Any]]

@@ -80,7 +80,7 @@ def processor_seconds() -> np.ndarray:
 
 def measure(name: str, source: str) -> None:
     with rayft.open() as db:
-        command = [sys.executable, "-m", "rayft.actors.cli", "import", source]
+        command = [sys.executable, "-m", "rayft", "import", source]
         command += ["--address", db.serve()]
         before, peak = processor_seconds(), 0
         client = psutil.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from rayft._lazy_modules import import_lazily as _import_lazily
 
 if TYPE_CHECKING:
-    from rayft.actors.tools.client.public_names import (
+    from rayft.client.public_names import (
         Branch,
         ConfigurationError,
         Database,
@@ -43,7 +43,7 @@ if TYPE_CHECKING:
         WriteSummary,
         connect,
     )
-    from rayft.actors.tools.client.public_names import open as open
+    from rayft.client.public_names import open as open
 
     __version__: str
 
@@ -95,6 +95,6 @@ if not TYPE_CHECKING:  # a type checker would accept any name
         if name not in __all__ and name != "open":
             raise AttributeError(f"module 'rayft' has no attribute {name!r}")
         _import_lazily("rayft.actors.platform.program_exit").import_executors()
-        public_names = _import_lazily("rayft.actors.tools.client.public_names")
+        public_names = _import_lazily("rayft.client.public_names")
         globals().update({public: getattr(public_names, public) for public in public_names.__all__})
         return globals()[name]

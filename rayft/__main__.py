@@ -1,6 +1,6 @@
 """``python -m rayft`` runs the command ``rayft``."""
 
-from rayft.actors.cli import main
+from rayft.cli import main
 
 if __name__ == "__main__":
     main()

@@ -2,7 +2,7 @@
 
 The servers are run by the ``rayft`` command in a child process. It has its own Ray instance, so any
 Ray of the program is not affected. The child exits when the program ends, for whatever reason
-(``actors/cli/child.py``).
+(``rayft/cli/child.py``).
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ class EmbeddedDatabase:
         self._log = log = root / LOG
         with log.open("wb") as output:
             self._process = subprocess.Popen(  # noqa: S603  # our own argument list, no shell
-                [sys.executable, "-P", "-m", "rayft.actors.cli.child", str(self._owner), *flags],
+                [sys.executable, "-P", "-m", "rayft.cli.child", str(self._owner), *flags],
                 env=_environment(),
                 stdin=subprocess.DEVNULL,
                 stdout=output,

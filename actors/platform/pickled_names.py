@@ -36,7 +36,7 @@ BETWEEN_SERVERS = {
 # The modules of releases up to 0.3.0 that stored functions can name, and where their names are now.
 _MOVED = {
     "actors.backup_file": "rayft.actors.database.storage.backup_file",
-    "actors.backup_transfer": "rayft.actors.tools.backup.files",
+    "actors.backup_transfer": "rayft.backup.files",
     "actors.config": "rayft",
     "actors.errors": "rayft.actors.base.errors",
     "actors.handle": "rayft",
@@ -45,11 +45,13 @@ _MOVED = {
     "graph.errors": "rayft.graph.errors",
     "graph.number_vectors": "rayft.graph.values",
     "graph.values": "rayft.graph.values",
-    "rayft.actors.backup.files": "rayft.actors.tools.backup.files",
+    "rayft.actors.backup.files": "rayft.backup.files",
     "rayft.actors.errors": "rayft.actors.base.errors",
     "rayft.actors.execution.engine_factory": "rayft.actors.database.execution.engine_factory",
     "rayft.actors.storage.backup_file": "rayft.actors.database.storage.backup_file",
 }
+# The packages of the tools up to 0.12.0.
+_MOVED_PACKAGES = {"rayft.actors.tools.data_frames": "rayft.frames", "rayft.actors.tools": "rayft"}
 
 
 class _Alias(ModuleType):
@@ -81,6 +83,10 @@ def accept_released_names() -> None:
 
 class _Unpickler(pickle.Unpickler):
     def find_class(self, module: str, name: str) -> Any:
+        for former, package in _MOVED_PACKAGES.items():
+            if f"{module}.".startswith(f"{former}."):
+                module = package + module.removeprefix(former)
+                break
         return super().find_class(_MOVED.get(module, module), name)
 
 

@@ -20,7 +20,7 @@ from rayft.graph.algorithms.projection import BOTH, IN, OUT, Columns, Graph, Pag
 from rayft.graph.gds import statistics
 from rayft.graph.gds.configuration import choice, option, refusal
 from rayft.graph.gds.invocation import WEIGHT, Invocation
-from rayft.graph.gds.parts import Array
+from rayft.graph.gds.projection_format import Array
 from rayft.graph.gds.results import (
     AlgorithmResult,
     NodeResult,

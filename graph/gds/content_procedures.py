@@ -25,7 +25,7 @@ from rayft.graph.gds.declaring import CATALOG, DATABASE, Rows, procedure
 from rayft.graph.gds.draft import AGGREGATIONS, aggregated
 from rayft.graph.gds.jobs import running
 from rayft.graph.gds.packed_projection import ALL, PROPERTY, TYPE, PackedProjection, type_part
-from rayft.graph.gds.parts import Array
+from rayft.graph.gds.projection_format import Array
 from rayft.graph.gds.results import MUTATED, check_new_type, chunks_of
 from rayft.graph.gds.writing import check_writable, write_node_properties, write_relationships
 from rayft.graph.values.references import objects

@@ -33,7 +33,7 @@ from rayft.graph.gds.configuration import (
 from rayft.graph.gds.draft import ProjectionDraft, relationship_values, unfit_property
 from rayft.graph.gds.jobs import running
 from rayft.graph.gds.packed_projection import ALL, Relationships
-from rayft.graph.gds.parts import Array
+from rayft.graph.gds.projection_format import Array
 from rayft.graph.library.apoc.support.statements import run_statement
 from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.storage.base.numbering import Numbering

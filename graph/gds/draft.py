@@ -22,7 +22,7 @@ from rayft.graph.gds.packed_projection import (
     property_part,
     type_part,
 )
-from rayft.graph.gds.parts import Array, ProjectionPart
+from rayft.graph.gds.projection_format import Array, ProjectionPart
 from rayft.graph.values.semantics import type_name
 from rayft.graph.values.vector import Vector
 

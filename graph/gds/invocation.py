@@ -16,7 +16,7 @@ from rayft.graph.algorithms.projection import BOTH, OUT, Columns, Graph, PagedGr
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.gds.configuration import Configuration, refusal
 from rayft.graph.gds.packed_projection import ProjectionSubset
-from rayft.graph.gds.parts import Array
+from rayft.graph.gds.projection_format import Array
 from rayft.graph.values.references import NodeRef
 
 WEIGHT = "relationshipWeightProperty"

@@ -41,7 +41,7 @@ from rayft.graph.gds.draft import (
 )
 from rayft.graph.gds.jobs import running
 from rayft.graph.gds.packed_projection import ALL, Relationships
-from rayft.graph.gds.parts import Array
+from rayft.graph.gds.projection_format import Array
 from rayft.graph.gds.projection_size import ProjectedType, check_fits
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.base.numbering import Numbering

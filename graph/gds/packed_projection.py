@@ -29,7 +29,7 @@ from rayft.graph.cypher.operators.spilling.sorter import Sorter
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.errors import LimitError
 from rayft.graph.gds.configuration import refusal
-from rayft.graph.gds.parts import Array, GrowingArray, ProjectionPart, pack
+from rayft.graph.gds.projection_format import Array, GrowingArray, ProjectionPart, pack
 from rayft.graph.storage.projections.catalog import StoredProjection
 from rayft.graph.values.nested.list_tables import segments
 from rayft.graph.values.vector import Chunk, Kind, Vector

@@ -16,7 +16,7 @@ import numpy as np
 from rayft.graph.algorithms.projection import PAGE_ROWS
 from rayft.graph.authorization.restricted.estimates import counts_of
 from rayft.graph.cypher.runtime.budget import Budget
-from rayft.graph.gds.parts import Array, pack
+from rayft.graph.gds.projection_format import Array, pack
 from rayft.graph.gds.split_changes import needs_own_statement
 from rayft.graph.storage.base.numbering import Numbering
 from rayft.graph.storage.reading.interface import GraphReads

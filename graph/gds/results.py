@@ -24,7 +24,7 @@ from rayft.graph.gds.packed_projection import (
     property_part,
     type_part,
 )
-from rayft.graph.gds.parts import Array
+from rayft.graph.gds.projection_format import Array
 from rayft.graph.gds.writing import write_node_properties, write_relationships
 from rayft.graph.library.apoc.creation import virtual_relationship_of
 from rayft.graph.values.references import NodeRef, PathRef, objects, tighten

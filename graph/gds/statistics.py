@@ -8,7 +8,7 @@ from typing import Any
 import numpy as np
 
 from rayft.graph.gds.configuration import option, read_configuration, refusal
-from rayft.graph.gds.parts import Array
+from rayft.graph.gds.projection_format import Array
 
 _UPPER = {"p50": 0.5, "p75": 0.75, "p90": 0.9, "p95": 0.95, "p99": 0.99}
 _LOWER = {"p1": 0.01, "p5": 0.05, "p10": 0.1, "p25": 0.25}

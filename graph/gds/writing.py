@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from rayft.graph.cypher.operators.writes.procedure_writes import ProcedureWrites
     from rayft.graph.gds import configuration
     from rayft.graph.gds.packed_projection import PackedProjection
-    from rayft.graph.gds.parts import Array
+    from rayft.graph.gds.projection_format import Array
 else:
     configuration = LazyModule("rayft.graph.gds.configuration")
     node_values = LazyModule("rayft.graph.algorithms.node_values")

@@ -17,8 +17,8 @@ BACK_REFERENCES = {
     "actors.database.gateway.cluster.delivery": "the locator holds the deliveries that ask it",
     "actors.database.state_machine.commit.writer": "a replica's upgrade proposes entries by it",
     "actors.database.state_machine.replica": "it calls the handlers of entries, which change it",
-    "actors.tools.client.asynchronous": "a pool holds the transactions of BEGIN, with their lanes",
-    "actors.tools.client.query_runner": "a pool holds the transactions of BEGIN",
+    "client.asynchronous": "a pool holds the transactions of BEGIN, with their lanes",
+    "client.query_runner": "a pool holds the transactions of BEGIN",
     "actors.upgrade.zones.leader": "an upgrade holds the migration that reads its progress",
     "graph.cypher.operators.writes.statement_writer": "an execution holds its writer",
     "graph.cypher.parser.expressions": "the grammar is recursive",
@@ -35,9 +35,12 @@ BACK_REFERENCES = {
 def import_graph():
     """An edge for each import. It is ``deferred`` unless an import stands at the top level."""
     paths = {
-        ".".join(path.relative_to(ROOT).with_suffix("").parts).removesuffix(".__init__"): path
-        for package in ("actors", "bolt", "graph")
+        ".".join(path.relative_to(ROOT).with_suffix("").parts)
+        .removeprefix("rayft.")
+        .removesuffix(".__init__"): path
+        for package in ("actors", "bolt", "graph", "rayft")
         for path in (ROOT / package).rglob("*.py")
+        if path != ROOT / "rayft/_lazy_modules.py"
     }
     graph = networkx.DiGraph()
     for module, path in paths.items():

@@ -28,7 +28,7 @@ def run(directory, program):
 
 
 def test_each_lazy_module_is_the_one_that_type_checkers_see():
-    paths = [path for top in ("actors", "graph") for path in (ROOT / top).rglob("*.py")]
+    paths = [path for top in ("actors", "graph", "rayft") for path in (ROOT / top).rglob("*.py")]
     texts = [text for path in paths if "LazyModule(" in (text := path.read_text("utf-8"))]
     tables = [node for text in texts for node in ast.parse(text).body if isinstance(node, ast.If)]
     assert any(table.orelse for table in tables)
@@ -61,7 +61,7 @@ ENGINE = ("graph.engine", "graph.storage.store", "graph.cypher.parser.parser")
 FEATURES = (
     "actors.database.gateway.commands.execution",
     "actors.database.gateway.http",
-    "actors.tools.backup",
+    "backup",
     "graph.algorithms",
     "graph.cypher.codegen.program",
     "graph.cypher.operators.paths.steps",
@@ -77,9 +77,9 @@ FEATURES = (
     [
         (FIRST_QUERY, 1_050, FEATURES),
         ("import rayft; rayft.connect", 200, ENGINE + FEATURES),
-        ("import rayft.actors.tools.client.shared", 220, ENGINE + FEATURES),
-        ("import rayft.actors.cli.shell.command", 100, ENGINE),
-        ("import rayft.actors.cli.administration_commands", 100, ENGINE),
+        ("import rayft.client.shared", 220, ENGINE + FEATURES),
+        ("import rayft.cli.shell.command", 100, ENGINE),
+        ("import rayft.cli.administration_commands", 100, ENGINE),
     ],
     ids=["first query", "connect", "guest", "shell", "status"],
 )
@@ -122,11 +122,11 @@ def test_plain_values_need_neither_the_driver_nor_pyarrow(tmp_path):
 def test_each_command_is_imported_without_pyarrow(tmp_path):
     program = """
         import pkgutil
-        from rayft.actors.cli.main import SUBCOMMANDS, without_pandas
+        from rayft.cli.main import SUBCOMMANDS, without_pandas
         with without_pandas():
             list(map(pkgutil.resolve_name, SUBCOMMANDS.values()))
         """
-    assert "actors.cli.transfer.export_command" in run(tmp_path, program)
+    assert "cli.transfer.export_command" in run(tmp_path, program)
 
 
 @pytest.mark.parametrize(

@@ -51,10 +51,10 @@ LAZY_EXPORTS = "rayft/__init__.py"
 
 # Ray stays behind few doors, so that all the rest is tested without it.
 RAY_FILES = {
-    "actors/tools/client/embedded_registry.py",
-    "actors/tools/client/ray_datasets.py",
-    "actors/cli/launch_command.py",
-    "actors/cli/deployment/cloud.py",
+    "rayft/client/embedded_registry.py",
+    "rayft/client/ray_datasets.py",
+    "rayft/cli/launch_command.py",
+    "rayft/cli/deployment/cloud.py",
     "actors/platform/placement.py",
     "actors/platform/ray_patches.py",
     "actors/platform/worker_forks.py",
@@ -96,7 +96,7 @@ ALLOWED_IMPORTS: dict[str, str] = {
     "graph/storage/adjacency/matrices.py:threading": "several threads may need one matrix at once",
     "graph/storage/base/copies.py:threading": "threads share one limit on derived arrays",
     "graph/storage/cells/chunked.py:threading": "several threads may be first to read a chunk",
-    "graph/storage/stored/parts.py:threading": "several threads may be first to use a piece",
+    "graph/storage/stored/part_directories.py:threading": "threads may race to use a piece first",
     "graph/storage/cells/stored_values.py:threading": "threads share one limit on decoded values",
     "graph/storage/store.py:threading": "transactions in threads take ids from one allocator",
     "graph/authorization/restricted/hidden.py:threading": "threads share one search for a set",

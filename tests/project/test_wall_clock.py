@@ -15,7 +15,7 @@ READS_THE_CLOCK = re.compile(
     r"|\b(datetime|DateTime|date|Date)\.(now|utcnow|utc_now|today)\b|\.st_[acm]time|\buuid[17]\b"
     r"|\.time_of_day\b|(\b|_)wall_clock\.|(runtime|around)\.now\b"
 )
-# The beginning of each row in the manual, and the files below ``actors/`` that it speaks for.
+# The beginning of each row in the manual, and the files below ``actors/`` and ``rayft/`` that it speaks for.
 USES = {
     "the times of log entries": [
         "database/execution/executor.py",
@@ -26,7 +26,7 @@ USES = {
     "the expiry of branches": [
         "database/state_machine/commands.py",
         "database/state_machine/forks/branching.py",
-        "tools/client/branch.py",
+        "client/branch.py",
     ],
     "time to live": ["database/state_machine/expiry.py"],
     "Cypher's": [
@@ -38,16 +38,16 @@ USES = {
     "the ages of [jobs]": ["database/state_machine/job_board.py"],
     "the lag of an archive": [
         "database/state_machine/log_archiving.py",
-        "tools/backup/lost_group.py",
-        "tools/backup/standby/take_over.py",
+        "backup/lost_group.py",
+        "backup/standby/take_over.py",
     ],
     "the names and times of backups": [
         "database/execution/backup.py",
-        "tools/backup/log_archive.py",
-        "tools/backup/schedule.py",
+        "backup/log_archive.py",
+        "backup/schedule.py",
     ],
-    "the logs of two clusters": ["tools/backup/latest.py"],
-    "the leases": ["tools/backup/leases.py"],
+    "the logs of two clusters": ["backup/latest.py"],
+    "the leases": ["backup/leases.py"],
     "the last take-over": ["database/state_machine/restoring/restore_state.py"],
     "the expiry of tokens": [
         "base/certificates.py",
@@ -57,7 +57,7 @@ USES = {
         "launch/ray_renewal.py",
         "launch/start_check.py",
         "database/gateway/security/tokens.py",
-        "tools/client/bolt_connection.py",
+        "client/bolt_connection.py",
     ],
     "a restarted gateway": ["database/gateway/gateway.py"],
     "ids and file names": [
@@ -65,11 +65,11 @@ USES = {
         "database/server/keeper.py",
         "launch/supervisor.py",
         "platform/worker_forks.py",
-        "tools/backup/packs.py",
+        "backup/packs.py",
     ],
     "times in logs": [
         "base/logs.py",
-        "cli/follow_command.py",
+        "cli/standby_command.py",
         "launch/log_relay.py",
         "database/execution/running_transactions.py",
         "database/gateway/commands/cluster_events.py",
@@ -81,20 +81,20 @@ USES = {
         "database/gateway/http/open_transactions.py",
         "database/server/info.py",
         "database/state_machine/commit/cdc.py",
-        "tools/backup/standby/cluster.py",
+        "backup/standby/cluster.py",
     ],
     "the check of hosts": ["cli/deployment/host_facts.py", "cli/deployment/host_probe.py"],
-    "following PostgreSQL": ["tools/transfer/follow/replication.py"],
+    "following PostgreSQL": ["transfer/follow/replication.py"],
 }
 
 
 def test_the_manual_lists_each_use_of_the_wall_clock() -> None:
     found = {
-        path.relative_to(ROOT).as_posix().removeprefix("actors/")
-        for package in ("actors", "bolt", "graph")
+        path.relative_to(ROOT).as_posix().removeprefix("actors/").removeprefix("rayft/")
+        for package in ("actors", "bolt", "graph", "rayft")
         for path in (ROOT / package).rglob("*.py")
         if READS_THE_CLOCK.search(path.read_text("utf-8"))
-    }
+    } - {"_lazy_modules.py"}  # it only compares a file's time with its earlier one
     assert found == {file for files in USES.values() for file in files}
     manual = (ROOT / "docs/reference/clocks.md").read_text("utf-8")
     assert [use for use in USES if f"\n| {use}" not in manual] == []

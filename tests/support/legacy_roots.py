@@ -14,7 +14,7 @@ from rayft.graph.storage.projections.catalog import catalog_parts
 from rayft.graph.storage.snapshot import describe
 from rayft.graph.storage.stored.cells import arrays_of, write_array
 from rayft.graph.storage.stored.index_runs import write_entries
-from rayft.graph.storage.stored.parts import write_parts
+from rayft.graph.storage.stored.part_directories import write_parts
 from rayft.graph.storage.stored.roots import _write_changes
 from rayft.graph.storage.writes.repacking import _relocate
 

@@ -22,5 +22,5 @@ def cheap_passwords():
 def no_calls_to_other_hosts():
     """``rayft recover`` calls the members in a log, whose addresses are made up here."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("rayft.actors.cli.recovery_peers._ask_hosts", lambda *_: ([], []))
+        patch.setattr("rayft.cli.recovery_peers._ask_hosts", lambda *_: ([], []))
         yield

@@ -12,7 +12,7 @@ With the parameter ``$known``, the joined names of the blocks that the client ha
 the graphs' blocks, and only the missing blocks are sent.
 
 In a cluster of several groups, a server has only its own group's databases. It sends those as a
-part to a client that names its group in ``$group`` (``tools/backup/joining.py``). A client that
+part to a client that names its group in ``$group`` (``rayft/backup/joining.py``). A client that
 only sets ``$joins``, to say that it can join parts, gets the list of groups. Other clients are
 refused.
 
@@ -59,7 +59,7 @@ from rayft.actors.database.storage.backup_manifest import BackupRequest, Manifes
 from rayft.actors.database.storage.packed_blocks import split_names
 from rayft.actors.database.storage.roots import StoredRoot
 from rayft.bolt import status as codes
-from rayft.graph.branches.sharing import unfilled_index
+from rayft.graph.branches.root_sharing import unfilled_index
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.errors import ErrorText, GraphError
 from rayft.graph.result import Batch, Result

@@ -44,7 +44,7 @@ from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.roots import StoredRoot, opened
 from rayft.actors.database.storage.uploaded_blocks import ARRIVAL, UPLOAD
 from rayft.bolt import status as codes
-from rayft.graph.branches.sharing import index_from, unfilled_index
+from rayft.graph.branches.root_sharing import index_from, unfilled_index
 from rayft.graph.errors import ErrorText, GraphError
 from rayft.graph.storage.cdc.change_log import OFF, LogSettings
 from rayft.graph.storage.index.entries import Index

@@ -18,7 +18,7 @@ from rayft.actors.database.past.journal import Mark, journal_in, records, write_
 from rayft.actors.database.past.past import Past
 from rayft.actors.database.storage.roots import StoredRoot, opened
 from rayft.bolt import status as codes
-from rayft.graph.branches.sharing import index_from
+from rayft.graph.branches.root_sharing import index_from
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.base.zone_codec import ZoneRules, reading_by
 from rayft.graph.storage.store import Root

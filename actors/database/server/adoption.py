@@ -23,7 +23,7 @@ from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.storage.block_directory import BlockDirectory
 from rayft.actors.database.storage.checkpoint_writer import WrittenCheckpoint
 from rayft.actors.database.storage.roots import ChangedRoots, Roots
-from rayft.graph.branches.sharing import unfilled_index
+from rayft.graph.branches.root_sharing import unfilled_index
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.roots import adopt

@@ -63,7 +63,7 @@ from rayft.bolt import status as codes
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packer import Packer
 from rayft.bolt.packstream import unpack
-from rayft.graph.branches.sharing import own_bytes
+from rayft.graph.branches.root_sharing import own_bytes
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.store import Root

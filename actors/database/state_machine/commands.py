@@ -57,13 +57,13 @@ from rayft.actors.database.state_machine.forks.merge_writes import MergePreparer
 from rayft.actors.database.state_machine.forks.past_commands import PastCommands
 from rayft.actors.database.state_machine.forks.past_states import PastStates
 from rayft.actors.database.state_machine.forks.side_work import SideWork
+from rayft.actors.database.state_machine.group_statements import GroupSharing
 from rayft.actors.database.state_machine.host import Host
 from rayft.actors.database.state_machine.log_commands import NOBODY, DatabasesChanged, UsersChanged
 from rayft.actors.database.state_machine.moving.mover import Mover
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.state_machine.restoring.restore_state import StateSteps
 from rayft.actors.database.state_machine.restoring.restorer import Restorer
-from rayft.actors.database.state_machine.sharing import GroupSharing
 from rayft.actors.database.state_machine.user_registry import may_revoke, users_change
 from rayft.actors.database.statements.restore_statements import (
     DenialsWanted,

@@ -40,7 +40,7 @@ from rayft.actors.database.rpc.peer_messages import DigestFound
 from rayft.actors.database.state_machine.log_commands import DigestAgreed
 from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.roots import StoredRoot, opened
-from rayft.graph.branches.sharing import unfilled_index
+from rayft.graph.branches.root_sharing import unfilled_index
 from rayft.graph.storage.digest import DIGEST_BYTES, quick_digest
 from rayft.graph.storage.store import Root
 

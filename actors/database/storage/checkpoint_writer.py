@@ -31,7 +31,7 @@ from rayft.actors.database.storage.holes import dead_spans
 from rayft.actors.database.storage.merging import blocks_to_move, files_to_empty
 from rayft.actors.database.storage.roots import ChangedRoots, Changes, Roots, StoredRoot, opened
 from rayft.actors.database.storage.uploaded_blocks import UploadedBlocks, UploadedGraph
-from rayft.graph.branches.sharing import unfilled_index
+from rayft.graph.branches.root_sharing import unfilled_index
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.base.blocks import (
     DirectoryReader,

@@ -14,7 +14,12 @@ from pathlib import Path
 from typing import Any
 
 from rayft.actors.base.errors import DirectoryRefused, RayftError
-from rayft.actors.launch.in_process.sharing import Announcement, announcement, is_served, prepare
+from rayft.actors.launch.in_process.directory_sharing import (
+    Announcement,
+    announcement,
+    is_served,
+    prepare,
+)
 
 _PROGRAM = "rayft.actors.launch.in_process.background_server"
 GIVE_WAY = signal.SIGUSR1  # asks a server to end at a moment when no statement runs

@@ -31,7 +31,7 @@ from rayft.actors.launch.in_process.background import (
     REFUSED,
     signal_server,
 )
-from rayft.actors.launch.in_process.sharing import (
+from rayft.actors.launch.in_process.directory_sharing import (
     Announcement,
     ServedElsewhere,
     announcement,

@@ -35,16 +35,16 @@ from rayft.actors.database.gateway.security.required_logins import are_logins_re
 from rayft.actors.database.storage.catalog_file import stored_catalog
 from rayft.actors.database.storage.data_directory import DataDirectory, lock_holder
 from rayft.actors.launch.in_process.direct_reads import DirectReads
-from rayft.actors.launch.in_process.gateway import InProcessGateway
-from rayft.actors.launch.in_process.read_only import has_readers, open_read_only
-from rayft.actors.launch.in_process.server import SERVER_ID, InProcessServer, belongs_to_cluster
-from rayft.actors.launch.in_process.sharing import (
+from rayft.actors.launch.in_process.directory_sharing import (
     ConnectionOptions,
     DirectorySharing,
     ServedElsewhere,
     announcement,
     is_served,
 )
+from rayft.actors.launch.in_process.gateway import InProcessGateway
+from rayft.actors.launch.in_process.read_only import has_readers, open_read_only
+from rayft.actors.launch.in_process.server import SERVER_ID, InProcessServer, belongs_to_cluster
 from rayft.actors.launch.in_process.stored_settings import STORED, store_settings, stored_settings
 
 SWEEP_SECONDS = 0.5

@@ -2,7 +2,7 @@
 
 A handle talks Bolt over a socket pair, which has no name that another process could connect to. So
 no request runs in the program's threads, where Ctrl-C could stop it half-way. Handles in other
-processes are called guests, and connect to the Unix socket of ``sharing.py``.
+processes are called guests, and connect to the Unix socket of ``directory_sharing.py``.
 """
 
 from __future__ import annotations
@@ -48,8 +48,7 @@ from rayft.actors.database.rpc.replies import Reply
 from rayft.actors.database.rpc.traffic import Traffic
 from rayft.actors.database.server.administration_server import GatewayMet
 from rayft.actors.database.server.info import server_status
-from rayft.actors.launch.in_process.server import SERVER_ID, InProcessServer
-from rayft.actors.launch.in_process.sharing import (
+from rayft.actors.launch.in_process.directory_sharing import (
     ACCEPTED,
     HOST,
     OPTIONS,
@@ -58,6 +57,7 @@ from rayft.actors.launch.in_process.sharing import (
     READ_ONLY,
     ConnectionOptions,
 )
+from rayft.actors.launch.in_process.server import SERVER_ID, InProcessServer
 from rayft.actors.platform.open_files import is_reserved, raise_limit
 
 SWEEP_SECONDS = 1.0
@@ -284,7 +284,7 @@ class InProcessGateway:
         task.add_done_callback(self._arriving.discard)
 
     async def _greet_guest(self, guest: socket.socket) -> None:
-        """Serve a guest as its first bytes ask (``sharing.py``)."""
+        """Serve a guest as its first bytes ask (``directory_sharing.py``)."""
         with suppress(OSError, msgspec.DecodeError), ExitStack() as cleanup:
             cleanup.enter_context(guest).setblocking(False)
             async with asyncio.timeout(CALL_SECONDS_MAX):

@@ -35,8 +35,8 @@ from rayft.actors.database.server.mailbox import Mailbox
 from rayft.actors.database.server.server_loop import ServerLoop
 from rayft.actors.database.server.server_settings import ServerSettings
 from rayft.actors.database.storage.data_directory import DataDirectory
+from rayft.actors.launch.in_process.directory_sharing import SERVER_ID
 from rayft.actors.launch.in_process.read_only import READING_REQUESTS
-from rayft.actors.launch.in_process.sharing import SERVER_ID
 from rayft.actors.platform.process_memory import MeasuredMemory
 from rayft.bolt import status as codes
 from rayft.graph.transactions.transaction import ACCESS_MODE

@@ -1,6 +1,7 @@
 """Reads storage version 2, which has an adjacency for each type and direction.
 
-There, the entries of one type in a group of nodes are a part (``stored/parts.py``) of their own::
+There, the entries of one type in a group of nodes are a part (``stored/part_directories.py``) of
+their own::
 
     a run:     a block of 4,097 offsets, and then each entry's relationship and neighbour
     the tail:  a block with a table: all local nodes, all relationships, all neighbours
@@ -37,7 +38,7 @@ from rayft.graph.storage.base.blocks import (
 from rayft.graph.storage.base.copies import COPIES
 from rayft.graph.storage.cells.chunk_index import CHUNK_BITS, CHUNK_IDS
 from rayft.graph.storage.stored.groups import malformed_patch, nodes_of
-from rayft.graph.storage.stored.parts import StoredPart, read_parts
+from rayft.graph.storage.stored.part_directories import StoredPart, read_parts
 
 _PATCH_HEAD = struct.Struct("<qH")
 # A block's number of entries has this bit if the block is a tail.

@@ -16,7 +16,7 @@ from rayft.actors.database.storage.roots import ChangedRoots
 from rayft.actors.database.storage.snapshots import SnapshotMeta, SnapshotStore
 from rayft.actors.database.storage.uploaded_blocks import ARRIVAL, UPLOAD
 from rayft.actors.upgrade.roots.reader import OLD_VERSION, open_any_root
-from rayft.graph.branches.sharing import unfilled_index
+from rayft.graph.branches.root_sharing import unfilled_index
 from rayft.graph.storage.base.zone_codec import Verbatim, reading_by
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.roots import Lender, version_of

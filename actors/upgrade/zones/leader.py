@@ -36,7 +36,7 @@ from rayft.actors.upgrade.zones.values import (
     restatement,
     settling_steps,
 )
-from rayft.graph.branches.sharing import unfilled_index
+from rayft.graph.branches.root_sharing import unfilled_index
 from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.storage import write_set_codec
 from rayft.graph.storage.base.zone_codec import installed_rules, old_zone_names

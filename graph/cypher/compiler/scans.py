@@ -14,7 +14,7 @@ from rayft.graph.cypher.operators.access_union import AccessUnionOperator
 from rayft.graph.cypher.operators.base import Operator
 from rayft.graph.cypher.operators.gather import GatherOperator
 from rayft.graph.cypher.operators.index_scans import IndexTarget
-from rayft.graph.cypher.operators.parts import InPartOperator
+from rayft.graph.cypher.operators.parallel_parts import InPartOperator
 from rayft.graph.cypher.operators.row_counts import PredicateEstimate
 from rayft.graph.storage.schema import POINT, RANGE
 from rayft.graph.values.vector import Kind

@@ -66,7 +66,7 @@ class Execution:
     # argument rows for which the limit cut off a trail (None: all rows).
     hops_max: int | None = None
     cut: list[IntArray | None] = field(default_factory=list)
-    # In a parallel read: the scan that is divided (``parts.py``), and its range of ids.
+    # In a parallel read: the scan that is divided (``parallel_parts.py``), and its range of ids.
     part: tuple[Operator, int, int] | None = None
     # In a plan that runs in stages: the rows of the previous stage.
     previous: Sequence[Chunk] = ()

@@ -21,7 +21,7 @@ from msgspec import Struct, field, msgpack, structs
 
 from rayft.graph.authorization.privileges import Restrictions
 from rayft.graph.cypher.operators.base import Execution, UnaryOperator, slices
-from rayft.graph.cypher.operators.parts import (
+from rayft.graph.cypher.operators.parallel_parts import (
     IdRange,
     PartOutcome,
     PartRun,

@@ -41,7 +41,7 @@ from rayft.graph.cypher.plan.joins import (
     SemiApply,
     Union,
 )
-from rayft.graph.cypher.plan.parts import Gather, InPart
+from rayft.graph.cypher.plan.parallel_reads import Gather, InPart
 from rayft.graph.cypher.plan.path_methods import (
     PATH_LENGTH,
     BestPaths,

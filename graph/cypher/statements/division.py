@@ -21,7 +21,7 @@ from rayft.graph.authorization.restricted.view import stored_root
 from rayft.graph.cypher.compiler import compile_plan
 from rayft.graph.cypher.operators.base import ONE_ROW, Execution, Operator
 from rayft.graph.cypher.operators.gather import DividedRun, NotDivided
-from rayft.graph.cypher.operators.parts import PartOutcome, equal_range, in_range
+from rayft.graph.cypher.operators.parallel_parts import PartOutcome, equal_range, in_range
 from rayft.graph.cypher.plan import Gather, Plan
 from rayft.graph.cypher.plan.walk import walk
 from rayft.graph.cypher.rules.division import divided, is_pure, is_row_by_row

@@ -17,7 +17,7 @@ from rayft.graph.cypher import plan, syntax
 from rayft.graph.cypher.compiler import compile_plan
 from rayft.graph.cypher.operators.base import Operator
 from rayft.graph.cypher.operators.gather import Task
-from rayft.graph.cypher.operators.parts import PartRun
+from rayft.graph.cypher.operators.parallel_parts import PartRun
 from rayft.graph.cypher.rules.division import is_pure
 from rayft.graph.cypher.runtime.budget import QueryLimits
 from rayft.graph.cypher.runtime.evaluation import Context

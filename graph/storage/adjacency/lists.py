@@ -87,7 +87,7 @@ class Adjacency:
     def __init__(self, epoch: Epoch) -> None:
         self.epoch = epoch
         self.packing = NO_PACKS
-        # This may also be a lazily loaded mapping from ``stored/parts.py``.
+        # This may also be a lazily loaded mapping from ``stored/part_directories.py``.
         self.groups: dict[int, AdjacencyGroup] | PartMap[AdjacencyGroup] | BufferedGroups = {}
         # Maps a selection of types to (flat copy, whether it is up to date for this adjacency). An
         # up-to-date copy has stale marks only from other forks, and they can be ignored.

@@ -640,7 +640,7 @@ class Chunked:
         self.epoch = epoch
         self.layout = layout
         self.packing = NO_PACKS
-        # This may also be a lazily loaded mapping from ``stored/parts.py``.
+        # This may also be a lazily loaded mapping from ``stored/part_directories.py``.
         self.chunks: dict[int, CellChunk] | PartMap[CellChunk] = {}
         self._flat: _Flat | None = None
         self._debt = 0

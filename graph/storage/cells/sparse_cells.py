@@ -72,7 +72,7 @@ class SparseCells(TaggedCells):
     def __init__(self, epoch: Epoch) -> None:
         super().__init__()
         self.epoch = epoch
-        # This may also be a lazily loaded mapping from ``stored/parts.py``.
+        # This may also be a lazily loaded mapping from ``stored/part_directories.py``.
         self.chunks: dict[int, SparseChunk] | PartMap[SparseChunk] = {}
         self.totals: dict[int, array[int]] = {}
         self._own_pages: set[int] = set()

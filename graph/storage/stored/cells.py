@@ -35,7 +35,13 @@ from rayft.graph.storage.cells.tagged_cells import NULL, OBJECT, STRING, TAGS, T
 from rayft.graph.storage.reading.state import RootState
 from rayft.graph.storage.stored.chunks import adopt_chunks, open_chunks, purge_chunks, write_chunks
 from rayft.graph.storage.stored.heaps import adopt_heap, open_heap, purged_heap, write_heap
-from rayft.graph.storage.stored.parts import Blocks, StoredPart, Unopened, open_parts, write_parts
+from rayft.graph.storage.stored.part_directories import (
+    Blocks,
+    StoredPart,
+    Unopened,
+    open_parts,
+    write_parts,
+)
 
 
 def _tables(root: RootState) -> list[CellTable[Any]]:

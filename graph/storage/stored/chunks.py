@@ -2,8 +2,9 @@
 
 A chunk is stored as a *base* and a *patch*. The base is a block with the chunk's arrays,
 concatenated in their in-memory layout. The patch has the cells that differ from the base, up to a
-sixteenth of them, and is stored in the directory (``parts.py``). So scattered writes add no block,
-and similar forks share their bases. A nearly empty chunk has an all-zero base, which is not stored.
+sixteenth of them, and is stored in the directory (``part_directories.py``). So scattered writes add
+no block, and similar forks share their bases. A nearly empty chunk has an all-zero base, which is
+not stored.
 
 A *narrow* base of the relationship table has 16 bits for a type and 32 for an end: half the bytes.
 """
@@ -41,7 +42,13 @@ from rayft.graph.storage.cells.chunked import (
 )
 from rayft.graph.storage.cells.packing import Packing
 from rayft.graph.storage.cells.patches import Arrays, Layout, Patch, row_format
-from rayft.graph.storage.stored.parts import Blocks, StoredPart, Unopened, open_parts, write_parts
+from rayft.graph.storage.stored.part_directories import (
+    Blocks,
+    StoredPart,
+    Unopened,
+    open_parts,
+    write_parts,
+)
 
 # The maximum patch size, in cells, of a one-chunk array that has no block yet. Such an array is
 # small enough to stay in memory.

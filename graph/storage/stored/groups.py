@@ -8,8 +8,8 @@ Each run of a group is a block::
 
 A long run of one type may be *narrow*. It then has no keys, and takes 8 bytes for an entry.
 
-The group's patch (``parts.py``) has its latest entries and its deletion marks. So a few new or
-deleted relationships add no block::
+The group's patch (``part_directories.py``) has its latest entries and its deletion marks. So a few
+new or deleted relationships add no block::
 
     the latest keys, relationships and neighbours as i64, the nodes that may have dead entries,
     i64 number of dead entries, u16 number of latest entries
@@ -60,7 +60,13 @@ from rayft.graph.storage.base.blocks import (
 )
 from rayft.graph.storage.cells.chunk_index import CHUNK_BITS, CHUNK_IDS
 from rayft.graph.storage.cells.relationships import RelationshipTable
-from rayft.graph.storage.stored.parts import Blocks, StoredPart, Unopened, open_parts, write_parts
+from rayft.graph.storage.stored.part_directories import (
+    Blocks,
+    StoredPart,
+    Unopened,
+    open_parts,
+    write_parts,
+)
 
 Runs = tuple[AdjacencyRun, ...]
 

@@ -13,7 +13,7 @@ from rayft.graph.storage.cells.chunked import CellChunk
 from rayft.graph.storage.cells.sparse_chunks import CELL_BYTES, SparseChunk
 from rayft.graph.storage.reading.state import RootState
 from rayft.graph.storage.stored.cells import arrays_of
-from rayft.graph.storage.stored.parts import Unopened
+from rayft.graph.storage.stored.part_directories import Unopened
 
 # The maximum number of chunks or groups to sample from each array or adjacency.
 _SAMPLED_PARTS = 64

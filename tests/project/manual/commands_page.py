@@ -13,9 +13,9 @@ from collections.abc import Iterator
 
 import click
 
-from rayft.actors.cli.main import SUBCOMMANDS
 from rayft.actors.launch import options as launch
 from rayft.actors.launch.help_page import COMMANDS
+from rayft.cli.main import SUBCOMMANDS
 from tests.project.manual.markdown import block, prose, table
 
 # The commands that only other commands and cluster.yaml call.

@@ -25,7 +25,7 @@ from unittest import mock
 import yaml
 
 import rayft
-from rayft.actors.cli.main import SUBCOMMANDS
+from rayft.cli.main import SUBCOMMANDS
 from tests.project.manual.examples import Example
 from tests.system.cluster.running import Cluster, Command, free_ports, frozen
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 import rayft
-from tests.unit.actors.tools.transfer.kuzu.kuzu_exports import record
+from tests.unit.transfer.kuzu.kuzu_exports import record
 
 GUIDE = Path(__file__).parents[3] / "docs/guides/from-kuzu.md"
 ROWS = re.findall(r"^\| `(.+?)` \| `(.+?)` \| `(.+?)` \|", GUIDE.read_text("utf-8"), re.MULTILINE)

@@ -108,9 +108,7 @@ def _prepare(name: str, reader: Reader) -> None:
     elif name == "from-memgraph.md":
         Path("graph.cypherl").write_text(MEMGRAPH_DUMP)
     elif name == "from-kuzu.md":
-        shutil.copytree(
-            ROOT / "tests/unit/actors/tools/transfer/kuzu/kuzu_exports/kuzu", "exported"
-        )
+        shutil.copytree(ROOT / "tests/unit/transfer/kuzu/kuzu_exports/kuzu", "exported")
         with rayft.open("graph") as db:  # the sample has a MAP
             db.query("ALTER DATABASE neo4j SET OPTION nestedProperties true")
     elif name == "single-sign-on.md":

@@ -15,8 +15,8 @@ import pytest
 import yaml
 
 import rayft
-from rayft.actors.cli.stop_command import stop
-from rayft.actors.cli.subcommand import PROGRAM
+from rayft.cli.stop_command import stop
+from rayft.cli.subcommand import PROGRAM
 from tests.project.manual.examples import examples
 from tests.servers.gateway.running import GatewayProcess
 from tests.system.cluster.running import eventually, free_ports, new_place

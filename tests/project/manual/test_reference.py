@@ -24,7 +24,7 @@ def test_the_performance_chart_shows_its_table() -> None:
 
 def test_every_code_in_the_source_is_in_the_list_of_codes() -> None:
     """Otherwise the reference lacks it, and clients get the GQLSTATUS of an unexpected error."""
-    sources = [path for top in ("actors", "graph") for path in (ROOT / top).rglob("*.py")]
+    sources = [path for top in ("actors", "graph", "rayft") for path in (ROOT / top).rglob("*.py")]
     pattern = re.compile(r'"(Neo\.\w+Error\.\w+\.\w+)"')
     codes = {code for path in sources for code in pattern.findall(path.read_text("utf-8"))}
     assert codes and not codes - set(GQL_STATUSES)

@@ -25,7 +25,7 @@ from rayft.actors.database.rpc.bridge import RemoteActor
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.server.server_settings import ServerSettings
 from rayft.actors.database.storage.backup_file import BackupHead
-from rayft.actors.tools.backup.files import BackupRefused
+from rayft.backup.files import BackupRefused
 from rayft.graph.algorithms.catalogue import Job
 from rayft.graph.algorithms.projection import Graph
 from rayft.graph.errors import LimitError

@@ -96,8 +96,7 @@ def _assigned(kind: type) -> Iterator[str]:
 
 
 def _commands() -> dict[str, dict[str, Any]]:
-    package = _handle_module().partition("actors.")[0]
-    main = importlib.import_module(f"{package}actors.cli").main
+    main = importlib.import_module("rayft.__main__").main
     names = main.__globals__["SUBCOMMANDS"]
     return {
         " ".join(["memgraph_ha", *words, flag]): facts

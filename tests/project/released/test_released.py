@@ -29,6 +29,7 @@ from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.storage.backup_file import load_backup
 from rayft.actors.database.storage.disk import FileDisk
 from rayft.actors.database.storage.snapshots import SnapshotStore
+from rayft.actors.platform.pickled_names import loads
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from tests.project.released.samples import samples
@@ -94,7 +95,7 @@ def test_servers_read_the_names_of_the_last_release_beside_files_of_the_user(
 def test_a_program_loads_what_it_saved_with_the_last_release() -> None:
     for name, data in pickles().items():
         if name not in BETWEEN_SERVERS:
-            assert _settled(pickle.loads(data)) == _settled(samples()[name]), name
+            assert _settled(loads(data)) == _settled(samples()[name]), name
 
 
 OWN_PACKAGES = """
@@ -123,6 +124,7 @@ def test_a_stored_function_finds_old_names_beside_packages_of_the_user(tmp_path:
         "actors.handle_result Record": rayft.Record,
         "actors.library GraphReader": GraphReader,
         "graph.values Node": rayft.Node,
+        "rayft.actors.tools.client.handle Database": rayft.Database,
         "rayft.actors.errors RayftError": rayft.RayftError,
         "rayft.actors.execution.engine_factory GraphReader": GraphReader,
     }

@@ -10,7 +10,7 @@ import pytest
 from rayft.actors.database.storage import merging
 from rayft.actors.database.storage.disk import FileDisk
 from rayft.actors.database.storage.snapshots import SnapshotMeta, SnapshotStore
-from rayft.actors.tools.backup import scratch
+from rayft.backup import scratch
 from rayft.graph.storage import snapshot
 from rayft.graph.storage.adjacency.runs import AdjacencyRun
 from rayft.graph.storage.base import merge_ratios

@@ -18,13 +18,6 @@ import numpy as np
 import pytest
 from neo4j.time import DateTime
 
-from rayft.actors.tools.transfer import exporter
-from rayft.actors.tools.transfer.cypher_writer import CypherWriter
-from rayft.actors.tools.transfer.entities import GraphWriter
-from rayft.actors.tools.transfer.graphml import GraphMLWriter
-from rayft.actors.tools.transfer.json_lines import JsonLinesWriter
-from rayft.actors.tools.transfer.tables.csv_writer import CsvWriter
-from rayft.actors.tools.transfer.tables.parquet_files import ParquetWriter
 from rayft.graph.authorization.privileges import Restrictions, privileges
 from rayft.graph.branches.diff import diff
 from rayft.graph.cypher.codegen import ALWAYS, NEVER
@@ -37,6 +30,13 @@ from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.stored.roots import adopt
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.writes.growth import growth_bytes
+from rayft.transfer import exporter
+from rayft.transfer.cypher_writer import CypherWriter
+from rayft.transfer.entities import GraphWriter
+from rayft.transfer.graphml import GraphMLWriter
+from rayft.transfer.json_lines import JsonLinesWriter
+from rayft.transfer.tables.csv_writer import CsvWriter
+from rayft.transfer.tables.parquet_files import ParquetWriter
 from tests.queries.growth.steps import assert_alike, cost_of
 from tests.support.block_store import BlockStore
 

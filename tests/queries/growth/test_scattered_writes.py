@@ -14,7 +14,7 @@ from typing import NamedTuple
 import numpy as np
 import pytest
 
-from rayft.graph.branches.sharing import own_bytes
+from rayft.graph.branches.root_sharing import own_bytes
 from rayft.graph.storage.digest import quick_digest
 from rayft.graph.storage.schema import IndexSpec
 from rayft.graph.storage.store import Root

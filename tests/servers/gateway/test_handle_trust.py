@@ -19,12 +19,12 @@ import trustme
 import rayft
 from rayft.actors.base.peer_certificates import PROOF_FIELD, certificate_proof, is_pinned
 from rayft.actors.database.rpc.local_sockets import found_sockets, port_of
-from rayft.actors.tools.client.bolt_connection import BoltConnection, ConnectionLost, Endpoint
-from rayft.actors.tools.client.connection_pool import ConnectionPool
-from rayft.actors.tools.client.discovery import HostPlace
-from rayft.actors.tools.client.handle import Database
 from rayft.bolt.framing import frame
 from rayft.bolt.packer import pack
+from rayft.client.bolt_connection import BoltConnection, ConnectionLost, Endpoint
+from rayft.client.connection_pool import ConnectionPool
+from rayft.client.discovery import HostPlace
+from rayft.client.handle import Database
 from tests.servers.gateway.running import GatewayProcess, eventually
 
 pytestmark = pytest.mark.extended(needs="subprocesses")

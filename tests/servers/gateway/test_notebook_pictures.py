@@ -26,7 +26,7 @@ FILES = {
 # The statement runs until the kernel has shown that it does.
 WAITING = """
 import threading
-from rayft.actors.tools.client.display.notebook import CellOutput
+from rayft.client.display.notebook import CellOutput
 shown, show = threading.Event(), CellOutput.show
 CellOutput.show = lambda *arguments: (show(*arguments), shown.set())
 db.register(lambda: __import__('__main__').shown.wait(100), 'waiting')

@@ -29,10 +29,10 @@ from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.state_machine.room_watch import RoomWatch
 from rayft.actors.database.storage.block_directory import BlockDirectory
 from rayft.actors.database.storage.spares import Spares
-from rayft.actors.tools.backup import choosing, pruning, remote, retention, verification
-from rayft.actors.tools.backup.access import SavedAccess
-from rayft.actors.tools.backup.leases import Lease
-from rayft.actors.tools.backup.standby import cluster as standby_cluster
+from rayft.backup import choosing, pruning, remote, retention, verification
+from rayft.backup.access import SavedAccess
+from rayft.backup.leases import Lease
+from rayft.backup.standby import cluster as standby_cluster
 from rayft.graph.library.apoc import conversions
 from rayft.graph.library.triggers import variables
 from tests.servers.life import site

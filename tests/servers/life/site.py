@@ -12,10 +12,10 @@ import neo4j
 from bolt_cluster import BoltCluster
 from little_cluster import Server
 
-from rayft.actors.cli.administration_commands import _status_without_groups
-from rayft.actors.cli.cluster_status import ClusterStatus
 from rayft.actors.database.auth import passwords
 from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
+from rayft.cli.administration_commands import _status_without_groups
+from rayft.cli.cluster_status import ClusterStatus
 from tests.servers.life.model import Graph, Node
 
 ADMINISTRATOR, PASSWORD = "ada", "a long password"

@@ -32,7 +32,7 @@ from rayft.actors.launch.in_process.direct_reads import DirectReads
 from rayft.graph.cypher.codegen import ADAPTIVE, NEVER, Policy, run
 from rayft.graph.cypher.codegen.policy import Generated
 from rayft.graph.cypher.operators.counting.operator import CountMatchesOperator
-from rayft.graph.cypher.operators.parts import PartRun
+from rayft.graph.cypher.operators.parallel_parts import PartRun
 from rayft.graph.engine import Engine, Transaction
 from rayft.graph.traversal import cheapest
 from tests.queries.drawn.settings import always_counting

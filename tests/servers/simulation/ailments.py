@@ -11,8 +11,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from rayft.actors.cli.cluster_status import ClusterStatus, status_of
 from rayft.actors.database.server.administration_table import server_rows
+from rayft.cli.cluster_status import ClusterStatus, status_of
 from tests.servers.simulation.world import SimulationFailure
 
 if TYPE_CHECKING:

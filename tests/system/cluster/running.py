@@ -142,7 +142,7 @@ class Place:
         of the place (so that what comes of this command can be told from what comes of others).
         """
         script = Path(sys.executable).parent / "memgraph_ha"
-        program = [str(script)] if script.exists() else [sys.executable, "-m", "rayft.actors.cli"]
+        program = [str(script)] if script.exists() else [sys.executable, "-m", "rayft"]
         directory = f"--durability_directory={data or self.data}"
         return self.run_program([*program, *flags, directory], folder)
 
@@ -355,7 +355,7 @@ class Servers:
         restarted = SERVERS if server is None else (server,)
         before = {server: self.pid(server) for server in restarted}
         which = "--rolling" if server is None else str(server)
-        program = [sys.executable, "-m", "rayft.actors.cli", "restart", which]
+        program = [sys.executable, "-m", "rayft", "restart", which]
         asked = self.place.run_program([*program, f"--address={self.address(1)}"])
         assert asked.wait(len(restarted) * START_SECONDS) == 0, asked.output
         assert asked.lines[-1].startswith("Restarted: "), asked.output

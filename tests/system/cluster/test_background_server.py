@@ -21,11 +21,11 @@ from other_process import Other
 from running import eventually, frozen
 
 import rayft
-from rayft.actors.cli.administration_commands import status
-from rayft.actors.cli.serve_command import serve
-from rayft.actors.cli.stop_command import stop
-from rayft.actors.cli.subcommand import PROGRAM
-from rayft.actors.launch.in_process.sharing import announcement
+from rayft.actors.launch.in_process.directory_sharing import announcement
+from rayft.cli.administration_commands import status
+from rayft.cli.serve_command import serve
+from rayft.cli.stop_command import stop
+from rayft.cli.subcommand import PROGRAM
 from tests.support.live_directory import remove_live_directory
 
 pytestmark = pytest.mark.extended(needs="subprocesses")

@@ -24,14 +24,14 @@ from neo4j.exceptions import DriverError, Neo4jError, TransientError
 from running import SERVERS, Cluster, Command, Place, eventually, values
 
 from rayft.actors.base import limits
-from rayft.actors.cli import backup_commands
 from rayft.actors.database.storage.backup_file import BackupHead
-from rayft.actors.tools.backup.files import (
+from rayft.backup.files import (
     inspect_backup,
     receive_backup,
 )
-from rayft.actors.tools.backup.saved import SavedBackup
-from rayft.actors.tools.backup.upload import Uploader
+from rayft.backup.saved import SavedBackup
+from rayft.backup.upload import Uploader
+from rayft.cli import backup_commands
 
 pytestmark = [pytest.mark.slow, pytest.mark.cluster]
 
@@ -106,7 +106,7 @@ def run_command(cluster: Cluster, *arguments: str) -> tuple[int, str]:
 
 def begin_command(cluster: Cluster, *arguments: str) -> Command:
     script = Path(sys.executable).parent / "memgraph_ha"
-    program = [str(script)] if script.exists() else [sys.executable, "-m", "rayft.actors.cli"]
+    program = [str(script)] if script.exists() else [sys.executable, "-m", "rayft"]
     return cluster.place.run_program([*program, *arguments])
 
 

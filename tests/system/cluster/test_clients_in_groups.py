@@ -14,7 +14,7 @@ from grouped import grouped_cluster
 from running import free_ports, new_place
 
 import rayft
-from rayft.actors.tools.client.query_runner import QueryOptions, TransactionSession
+from rayft.client.query_runner import QueryOptions, TransactionSession
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 

@@ -9,7 +9,7 @@ import sys
 import pytest
 from running import ROOT, Cluster, Command, Place, eventually, free_ports, new_place
 
-from rayft.actors.cli.main import SUBCOMMANDS
+from rayft.cli.main import SUBCOMMANDS
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow, pytest.mark.timeout(900)]
 

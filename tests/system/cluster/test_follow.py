@@ -61,9 +61,7 @@ def test_a_second_cluster_takes_the_place_of_the_first(place: Place, cluster: Cl
 
     def follow(*arguments: str) -> Command:
         address = f"--address=neo4j://{second.address(1)}"
-        return place.run_program(
-            [sys.executable, "-m", "rayft.actors.cli", "follow", *arguments, address]
-        )
+        return place.run_program([sys.executable, "-m", "rayft", "follow", *arguments, address])
 
     source = f"neo4j://{first.address(2)}"
     follower = follow(source)

@@ -46,7 +46,7 @@ class Scene:
         self._cluster, self._server, self._db = cluster, server, db
         self._psycopg = pytest.importorskip("psycopg")
         self._rng, self.workload = random.Random(seed), Workload(seed, partial_nulls=False)
-        self._command = [sys.executable, "-m", "rayft.actors.cli", "import", server.address]
+        self._command = [sys.executable, "-m", "rayft", "import", server.address]
         self._command += [f"--address=neo4j://{cluster.address(1)}", f"--database={database}"]
         flags = {"start": "--from", "end": "--to"}
         self._command += [f"{flags[name]}={v}" for name, v in self.workload.options.items()]

@@ -30,7 +30,7 @@ def test_a_start_on_a_full_disk(place: Place, words: list[str]) -> None:
         pytest.skip("needs the right to mount a file system")
     place.data.mkdir()
     flags = [*write_configuration(place, free_ports(3)), f"--port={free_ports(3)}"]
-    program = [sys.executable, "-m", "rayft.actors.cli", *words, *flags]
+    program = [sys.executable, "-m", "rayft", *words, *flags]
     full = ["unshare", "--mount", "sh", "-c", ON_A_FULL_DISK, str(place.data)]
     command = place.run_program([*full, *program, f"--durability_directory={place.data}"])
     assert command.wait(240) == 1, command.output

@@ -11,8 +11,8 @@ import pytest
 from grouped import GroupedCluster, grouped_cluster
 from running import RAY_WORKER_PORTS, Command, connect, eventually, free_ports, new_place, values
 
-from rayft.actors.cli.backup_commands import backup, restore
 from rayft.actors.database.storage.catalog_file import stored_catalog
+from rayft.cli.backup_commands import backup, restore
 from tests.support.live_directory import read_live_files
 
 pytestmark = [pytest.mark.slow, pytest.mark.cluster]

@@ -35,11 +35,7 @@ def expected() -> set[str]:
     def below(folder: Path, pattern: str) -> set[str]:
         return {path.relative_to(folder).as_posix() for path in folder.glob(pattern)}
 
-    files = (
-        below(ROOT, "actors/database/gateway/page/**/*.*")
-        | below(ROOT / "rayft", "*.py")
-        | {"py.typed"}
-    )
+    files = below(ROOT / "rayft", "page/**/*.*") | below(ROOT / "rayft", "**/*.py") | {"py.typed"}
     for top in ("actors", "bolt", "graph"):
         files |= below(ROOT, f"{top}/**/*.py")
     return {f"rayft/{name}" for name in files}
@@ -51,7 +47,7 @@ def check_commands(python: Path, directory: Path) -> None:
     assert "--server_id" in run(python.with_name("memgraph_ha"), "--help", directory=directory)
     (directory / "actors.py").write_text("print('own')")
     assert run(python, "-c", "import rayft, actors", directory=directory) == "own\n"
-    assert "own\n" not in run(python, "-m", "rayft.actors.cli", "--help", directory=directory)
+    assert "own\n" not in run(python, "-m", "rayft", "--help", directory=directory)
 
 
 def test_a_wheel_from_files_without_links_beside_an_old_build(tmp_path: Path) -> None:

@@ -36,7 +36,7 @@ def test_two_hosts_form_a_cluster(place: Place) -> None:
     file = place.path / "coordination.json"
     file.write_text(json.dumps([[n, f"fd00::{n}", 7000 + n] for n in (1, 2, 3)]))
     files = [f"--coordination_config_file={file}", f"--raft_config_file={ROOT / 'raft.json'}"]
-    program = [sys.executable, "-m", "rayft.actors.cli", *files]
+    program = [sys.executable, "-m", "rayft", *files]
     both = place.run_program([*NAMESPACE, "sh", "-c", SCRIPT, "sh", *program])
     both.wait_for(r"^server [12] leads \(term")  # which takes both
     both.wait_for("^ready: .*:7687")

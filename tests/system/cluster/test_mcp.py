@@ -10,11 +10,11 @@ from pathlib import Path
 import pytest
 
 import rayft
-from rayft.actors.cli.mcp.answers import AnswerLimits
-from rayft.actors.cli.mcp.command import mcp as command
-from rayft.actors.cli.mcp.tools import AgentTools
-from rayft.actors.cli.stop_command import stop
-from rayft.actors.cli.subcommand import PROGRAM
+from rayft.cli.mcp.answers import AnswerLimits
+from rayft.cli.mcp.command import mcp as command
+from rayft.cli.mcp.tools import AgentTools
+from rayft.cli.stop_command import stop
+from rayft.cli.subcommand import PROGRAM
 from tests.project.manual.examples import examples
 
 pytestmark = pytest.mark.extended(needs="other programs")
@@ -234,5 +234,5 @@ def test_mistakes_are_reported_at_the_start(db, tmp_path, monkeypatch, capsys):
         "graph -d none": "does not exist",
     }.items():
         assert command(arguments.split()) != 0 and words in capsys.readouterr().err
-    monkeypatch.setitem(sys.modules, "rayft.actors.cli.mcp.server", None)
+    monkeypatch.setitem(sys.modules, "rayft.cli.mcp.server", None)
     assert command(["graph"]) == 1 and "pip install 'mcp" in capsys.readouterr().err

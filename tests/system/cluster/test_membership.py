@@ -236,7 +236,7 @@ def test_a_witness_takes_the_place_of_a_server(one: OneCommand) -> None:
 
 def typed(place: Place, *arguments: str) -> Command:
     """A subcommand of ``memgraph_ha``."""
-    return place.run_program([sys.executable, "-m", "rayft.actors.cli", *arguments])
+    return place.run_program([sys.executable, "-m", "rayft", *arguments])
 
 
 def _server_process(place: Place, server: int) -> int:

@@ -43,7 +43,7 @@ def test_a_notebook(tmp_path: Path) -> None:
 
     try:
         assert "0 nodes, 0 relationships" in cell(FIRST_CELL)
-        cell("from rayft.actors.tools.client.bulk import progress; progress.FIRST_SECONDS = 0")
+        cell("from rayft.client.bulk import progress; progress.FIRST_SECONDS = 0")
         shown = cell("db.import_files('people.csv')")
         assert "<progress value=" in shown and "30,000 rows as (:Person)" in shown
         assert "Person 7" in cell("await db.aquery('MATCH (p:Person {id: 7}) RETURN p.name')")

@@ -185,7 +185,7 @@ def test_a_command_starts_itself_anew(commands: Commands) -> None:
     """As after an upgrade: it is another program then, in the same process."""
     commands.wait_until_whole()
     # A restart is refused until the followers have connected to each other, too.
-    status = [sys.executable, "-m", "rayft.actors.cli", "status", "-a", commands.address(HEAD)]
+    status = [sys.executable, "-m", "rayft", "status", "-a", commands.address(HEAD)]
     eventually(lambda: commands.place.run_program(status).wait() == 0, "the cluster is healthy")
     bookmarks = write(commands, 2, "before the restart")
     commands.restart(HEAD)

@@ -10,9 +10,9 @@ from grouped import grouped_cluster
 from running import eventually
 
 import rayft
-from rayft.actors.cli.administration_commands import restart, servers, status
-from rayft.actors.cli.ping_command import ping
-from rayft.actors.cli.recovery_command import recover
+from rayft.cli.administration_commands import restart, servers, status
+from rayft.cli.ping_command import ping
+from rayft.cli.recovery_command import recover
 from tests.servers.gateway.browser import layout_faults, opened_page
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow, pytest.mark.timeout(900)]

@@ -57,7 +57,7 @@ def test_neither_gives_up() -> None:
         fake = [f"LD_PRELOAD={library}", "WHO=raylet", f"AHEAD={clock}"]
 
         def start(server: int, *variables: str) -> Command:
-            program = ["env", *variables, sys.executable, "-m", "rayft.actors.cli"]
+            program = ["env", *variables, sys.executable, "-m", "rayft"]
             flags = [f"--server_id={server}", f"--port={port + server - 1}", *files]
             flags.append("--durability_directory=data")
             return place.run_program([*program, *flags], f"host_{server}")

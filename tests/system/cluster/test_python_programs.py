@@ -350,7 +350,7 @@ with rayft.connect(directory=f"embedded_{joins}", port=port) as db:
 
     @ray.remote
     def count():
-        from rayft.actors.tools.client import discovery
+        from rayft.client import discovery
         discovery.DEFAULT_PORT = usual_port
         with rayft.connect() as found:
             return found.query("MATCH (n:Embedded) RETURN count(n)").single()[0]

@@ -113,7 +113,7 @@ def test_reads_see_each_write_and_algorithms_run(cluster: Cluster, driver: neo4j
 
 def test_readers_make_backups(cluster: Cluster, driver: neo4j.Driver) -> None:
     command, folder = (
-        [sys.executable, "-m", "rayft.actors.cli", "backup"],
+        [sys.executable, "-m", "rayft", "backup"],
         cluster.place.path / "kept",
     )
     before = item(driver, "queries_run_by_readers")

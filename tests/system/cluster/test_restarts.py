@@ -40,7 +40,7 @@ def commands() -> Iterator[Commands]:
 
 
 def rayft(servers: Servers, *words: str) -> tuple[int, str]:
-    program = [sys.executable, "-m", "rayft.actors.cli", *words, f"--address={servers.address(1)}"]
+    program = [sys.executable, "-m", "rayft", *words, f"--address={servers.address(1)}"]
     command = servers.place.run_program(program)
     return command.wait(3 * START_SECONDS), command.output
 

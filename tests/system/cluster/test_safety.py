@@ -105,7 +105,7 @@ def _recover(place: Place, directory: Path, answer: str) -> subprocess.Completed
         [
             sys.executable,
             "-m",
-            "rayft.actors.cli",
+            "rayft",
             "recover",
             str(directory),
             "--yes-lose-data",

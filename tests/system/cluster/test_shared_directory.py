@@ -23,14 +23,14 @@ from other_process import Other
 from running import eventually, frozen
 
 import rayft
-from rayft.actors.cli.backup_commands import backup
-from rayft.actors.cli.directory_port import directory_port
-from rayft.actors.cli.subcommand import PROGRAM
-from rayft.actors.cli.transfer.export_command import export
-from rayft.actors.cli.transfer.import_command import import_files
-from rayft.actors.launch.in_process import sharing
-from rayft.actors.launch.in_process.sharing import announcement
-from rayft.actors.tools.client import bolt_connection, shared
+from rayft.actors.launch.in_process import directory_sharing as sharing
+from rayft.actors.launch.in_process.directory_sharing import announcement
+from rayft.cli.backup_commands import backup
+from rayft.cli.directory_port import directory_port
+from rayft.cli.subcommand import PROGRAM
+from rayft.cli.transfer.export_command import export
+from rayft.cli.transfer.import_command import import_files
+from rayft.client import bolt_connection, shared
 from tests.support.live_directory import copy_live_directory
 
 pytestmark = pytest.mark.extended(needs="subprocesses")
@@ -279,8 +279,8 @@ def test_root_leaves_no_files_that_lock_the_owner_out(tmp_path, monkeypatch):
 
 def test_a_socket_out_of_reach_is_not_waited_for(root, monkeypatch):
     """Its server is in another container, with a temporary folder of its own."""
-    monkeypatch.setattr("rayft.actors.tools.client.shared.TAKE_OVER_SECONDS_MIN", 0.0)
-    monkeypatch.setattr("rayft.actors.tools.client.shared.OPEN_SECONDS_MAX", 1e6)
+    monkeypatch.setattr("rayft.client.shared.TAKE_OVER_SECONDS_MIN", 0.0)
+    monkeypatch.setattr("rayft.client.shared.OPEN_SECONDS_MAX", 1e6)
     server = sharing.DirectorySharing(root)
     try:
         server._path = str(root / "elsewhere" / "socket")
@@ -322,7 +322,7 @@ def test_a_timeout_holds_while_the_serving_process_hangs(root, other, monkeypatc
                 assert "Nothing was done" not in str(caught.value)
             with pytest.raises(rayft.NotReachable, match="timeout has passed"):
                 begins.query("BEGIN", timeout=0.1)
-            monkeypatch.setattr("rayft.actors.tools.client.shared.TAKE_OVER_SECONDS_MIN", 1e6)
+            monkeypatch.setattr("rayft.client.shared.TAKE_OVER_SECONDS_MIN", 1e6)
             with pytest.raises(rayft.NotReachable, match="Nothing was done"):
                 small.query("CREATE ()", timeout=0.1)  # it has no connection left
         assert count(small) <= 2
@@ -330,7 +330,7 @@ def test_a_timeout_holds_while_the_serving_process_hangs(root, other, monkeypatc
 
 @pytest.mark.usefixtures("pauses_look_like_hangs")
 def test_a_write_that_was_sent_is_not_said_to_be_undone(root, other, monkeypatch):
-    monkeypatch.setattr("rayft.actors.tools.client.query_runner.RECONNECT_SECONDS_MAX", 0.1)
+    monkeypatch.setattr("rayft.client.query_runner.RECONNECT_SECONDS_MAX", 0.1)
     other.open()
     with rayft.open(root, shared=True) as db, frozen(other.process.pid):
         db._pool._idle[0].limit_waiting(0.1)
@@ -415,8 +415,8 @@ def test_the_port_of_a_reader_routes_no_driver_to_a_port_that_writes(root):
 
 def test_an_unreadable_directory_is_called_so(root, other):
     rayft.open(root).close()
-    other.ask("(export := __import__('rayft.actors.cli.transfer.export_command', {}, {}, 'x'))")
-    other.ask("__import__('rayft.actors.cli.directory_port'), rayft.open")
+    other.ask("(export := __import__('rayft.cli.transfer.export_command', {}, {}, 'x'))")
+    other.ask("__import__('rayft.cli.directory_port'), rayft.open")
     other.ask("setattr(sys, 'stderr', sys.stdout), os.geteuid() or os.seteuid(65534)")
     root.chmod(0)
     try:

@@ -27,7 +27,7 @@ ray_patches.with_quiet_agent = lambda *arguments, **options: [
     word.replace(flag, flag + "/bin/sh {script} {stalled} ")
     for word in usual(*arguments, **options)
 ]
-from rayft.actors.cli import main
+from rayft.cli import main
 main()
 """
 

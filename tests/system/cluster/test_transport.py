@@ -64,7 +64,7 @@ def test_encrypted_clients(cluster: Cluster) -> None:
         driver.execute_query("CREATE (:Encrypted)")
         assert driver.execute_query("MATCH (n:Encrypted) RETURN n").records
     address = f"bolt+ssc://{cluster.address(2)}"
-    program = [sys.executable, "-m", "rayft.actors.cli", "servers", "--address", address]
+    program = [sys.executable, "-m", "rayft", "servers", "--address", address]
     command = cluster.place.run_program(program, "command")
     assert command.wait() == 0, command.output
     assert command.output.count("up") == len(SERVERS)

@@ -66,7 +66,7 @@ def may_read_only(cluster: Cluster, server: int) -> bool:
 def memgraph_ha(cluster: Cluster, *arguments: str, **variables: str) -> tuple[int, str]:
     """Status and output of a command."""
     done = subprocess.run(
-        [sys.executable, "-m", "rayft.actors.cli", *arguments],
+        [sys.executable, "-m", "rayft", *arguments],
         env={**cluster.place.environment(), **variables},
         capture_output=True,
         stdin=subprocess.DEVNULL,

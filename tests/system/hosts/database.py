@@ -43,7 +43,7 @@ openssl x509 -req -in new.csr -CA ca.crt -CAkey ca.key -CAcreateserial -days 365
 """
 # What a host gets, and under which name it was made.
 _CERTIFICATES = {"ca.crt": "ca.crt", "host.key": "new.key", "host.crt": "new.crt"}
-_SERVICE = 'while ! python3 -m rayft.actors.cli "$@"; do sleep 1; done'
+_SERVICE = 'while ! python3 -m rayft "$@"; do sleep 1; done'
 
 
 def channel_port(host: int) -> int:

@@ -26,7 +26,7 @@ _SYSTEM_PYTHON = "/usr/bin/python3"
 # It fills the environment $1 with the packages that the path file $2 names.
 _FILL = r"""#!/bin/sh -e
 cp "$2" "$1"/lib/python*/site-packages
-for script in ray:ray.scripts.scripts rayft:rayft.actors.cli; do
+for script in ray:ray.scripts.scripts rayft:rayft.cli; do
   file="$1/bin/${script%:*}"
   printf '#!%s\nfrom %s import main\nmain()\n' "$1/bin/python" "${script#*:}" > "$file"
   chmod +x "$file"

@@ -25,7 +25,7 @@ STANDBY = {**ZONES, (1, 4): 80, (2, 4): 80, (3, 4): 80}
 # The time in which the servers notice that their distances have changed.
 SETTLING_SECONDS = 8
 FLAGS = ["--readers=0", "--zone=1=a,2=b,3=c", "--keep_leader"]
-CLI = ("python3", "-m", "rayft.actors.cli")
+CLI = ("python3", "-m", "rayft")
 
 _CLIENT = """
 import statistics, sys, time, neo4j

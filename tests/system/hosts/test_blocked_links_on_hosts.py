@@ -37,7 +37,7 @@ def test_a_leader_behind_a_wrong_mtu_goes_and_status_names_it(database):
     others = [host.number for host in rig.hosts if host.number != leader]
 
     def status():
-        words = "-m", "rayft.actors.cli", "status", "--json", "-a", database.address(others[0])
+        words = "-m", "rayft", "status", "--json", "-a", database.address(others[0])
         found = json.loads(rig.client.run("python3", *words, status=None))
         return found if found.get("blocked") else None
 

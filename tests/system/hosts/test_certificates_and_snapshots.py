@@ -37,7 +37,7 @@ def issue(rig, seconds):
 
 
 def status(database, expected=None):
-    command = "python3", "-m", "rayft.actors.cli", "status", "--address", database.address(1)
+    command = "python3", "-m", "rayft", "status", "--address", database.address(1)
     return database.rig.client.run(*command, status=expected)
 
 

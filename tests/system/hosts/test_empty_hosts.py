@@ -56,7 +56,7 @@ def database():
 
 
 def program(host):
-    return "env", f"RAYFT_ADDRESS={host.address}:{BOLT_PORT}", "python3", "-m", "rayft.actors.cli"
+    return "env", f"RAYFT_ADDRESS={host.address}:{BOLT_PORT}", "python3", "-m", "rayft"
 
 
 def rayft(host, *words, status=0):

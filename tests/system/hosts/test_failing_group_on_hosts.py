@@ -23,12 +23,12 @@ from neo4j.exceptions import DriverError, Neo4jError
 
 import rayft
 from rayft.actors.base.limits import DISK_FREE_BYTES_MIN
-from rayft.actors.cli import administration_commands
-from rayft.actors.cli.administration_commands import replace_server, servers
-from rayft.actors.cli.backup_commands import backup, restore
-from rayft.actors.tools.backup.group_logs import with_log_of
-from rayft.actors.tools.backup.listing import log_heads
-from rayft.actors.tools.backup.locations import location_of
+from rayft.backup.group_logs import with_log_of
+from rayft.backup.listing import log_heads
+from rayft.backup.locations import location_of
+from rayft.cli import administration_commands
+from rayft.cli.administration_commands import replace_server, servers
+from rayft.cli.backup_commands import backup, restore
 from tests.system.cluster.running import connect, eventually
 from tests.system.hosts import Rig, why_not
 from tests.system.hosts.database import RPC_PORT, START_SECONDS, HostedDatabase

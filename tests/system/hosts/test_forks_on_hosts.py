@@ -149,11 +149,11 @@ def test_the_recipe_for_a_copy_and_a_move(with_spare_hosts):
 
     (recipe,) = (one for one in examples("reference/disks.md", {7001: 7001}) if one.kind == "copy")
     cluster = json.loads((data(rig[5]) / "server_3/identity.json").read_text())["cluster_id"]
-    rayft = 'rayft() { python3 -m rayft.actors.cli "$@"; }'
+    rayft = 'rayft() { python3 -m rayft "$@"; }'
     script = f"{rayft}\n{{\n{recipe.code}}} <<< {cluster}"
     database.commands[4] = rig[4].start("bash", "-ec", script)
     wait_for_output(database, 4, "ready: ")
-    shell = "python3", "-m", "rayft.actors.cli", "shell", "-c"
+    shell = "python3", "-m", "rayft", "shell", "-c"
     rig[4].run(*shell, "CREATE (:Rehearsal)")
     assert "42" in rig[4].run(*shell, "MATCH (n) RETURN 40 + count(n)")
     assert count(database, 1) == 1

@@ -50,7 +50,7 @@ def test_the_others_go_on_and_take_a_new_host_in() -> None:
         database.serve(rig[4], "--join")
         place = f"{rig[4].address}:{RPC_PORT}"
         words = ["replace-server", "1", "4", place, "--wait", f"--address={database.address(2)}"]
-        rig[2].run("python3", "-m", "rayft.actors.cli", *words, seconds=180)
+        rig[2].run("python3", "-m", "rayft", *words, seconds=180)
         eventually(lambda: are_up(database, 2, 3, 4), "the new server is one of three")
         for server in (2, 3, 4):
             with database.driver(server) as driver:

@@ -23,7 +23,7 @@ DATA = "--durability_directory=data"
 
 
 def rayft(database, *words, status=None):
-    command = "python3", "-m", "rayft.actors.cli", *words, "--address", database.address(1)
+    command = "python3", "-m", "rayft", *words, "--address", database.address(1)
     return database.rig.client.run(*command, status=status)
 
 

@@ -27,7 +27,7 @@ pytestmark = [
     pytest.mark.skipif(bool(why_not()), reason=f"no hosts here: {why_not()}"),
 ]
 
-RAYFT = "python3", "-m", "rayft.actors.cli"
+RAYFT = "python3", "-m", "rayft"
 
 
 @pytest.fixture

@@ -29,7 +29,7 @@ def join(database: HostedDatabase, server: int, asked: int, *words: str) -> None
     (host.disk / "rayft" / "coordination.json").write_text(json.dumps(members))
     database.serve(host, "--join")
     place, address = f"{host.address}:{RPC_PORT}", f"--address={database.address(asked)}"
-    command = ["python3", "-m", "rayft.actors.cli", *words, str(server), place, "--wait", address]
+    command = ["python3", "-m", "rayft", *words, str(server), place, "--wait", address]
     database.rig[asked].run(*command, seconds=180)
 
 

@@ -209,9 +209,7 @@ class Neighbours:
 
     def command(self, *words: str) -> tuple[int, str]:
         address = f"--address={self._cluster.address(1)}"
-        command = self._cluster.place.run_program(
-            [sys.executable, "-m", "rayft.actors.cli", *words, address]
-        )
+        command = self._cluster.place.run_program([sys.executable, "-m", "rayft", *words, address])
         return command.wait(600), command.output
 
     def load_beyond_the_cap(self) -> str:

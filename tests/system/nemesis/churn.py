@@ -35,7 +35,7 @@ import psutil
 
 import rayft
 from rayft.actors.database.storage.compaction import LEFT_BYTES
-from rayft.actors.tools.backup.file_names import backup_names, log_names, made_at
+from rayft.backup.file_names import backup_names, log_names, made_at
 from tests.system.cluster.running import eventually
 
 from .__main__ import interrupted

@@ -15,7 +15,7 @@ from rayft.graph import gql
 CODES = sorted(
     code for name, code in vars(status).items() if re.match("[A-Z]", name) and isinstance(code, str)
 )
-PACKAGES = ("actors", "bolt", "graph")
+PACKAGES = ("actors", "bolt", "graph", "rayft")
 ROOT = Path(__file__).parents[3]
 
 

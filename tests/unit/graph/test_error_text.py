@@ -4,7 +4,7 @@ import pickle
 
 import pytest
 
-from rayft.actors.tools.client.errors import NotReachable, QueryError
+from rayft.client.errors import NotReachable, QueryError
 from rayft.graph.errors import ErrorText, GraphError
 
 

@@ -1,4 +1,4 @@
-"""Serves the static files of the web page, from ``actors/database/gateway/page/``.
+"""Serves the static files of the web page, from ``rayft/page/``.
 
 A Content-Security-Policy lets the page load only these files and connect only to this server, and
 forbids inline scripts. Browsers ask each time whether a file has changed, because old modules would
@@ -60,7 +60,7 @@ def web_file(path: str, accept: str) -> tuple[str, dict[str, str]] | None:
 @cache
 def page_files() -> dict[str, str]:
     """Load all files of the web page, keyed by relative path. They are few and small."""
-    return dict(_files_below(resources.files("rayft.actors.database.gateway") / "page", ""))
+    return dict(_files_below(resources.files("rayft") / "page", ""))
 
 
 def _files_below(folder: Traversable, prefix: str) -> Iterator[tuple[str, str]]:

@@ -114,7 +114,7 @@ async def _process(name: str) -> AsyncIterator[tuple[asyncio.StreamReader, async
     with ours, theirs, tempfile.TemporaryDirectory(prefix=f"rayft-{name}-") as folder:
         variables = {**os.environ, "TMPDIR": folder, "OPENBLAS_NUM_THREADS": "1"}
         file = theirs.fileno()
-        program = (sys.executable, "-P", "-m", f"rayft.actors.tools.transfer.{name}")
+        program = (sys.executable, "-P", "-m", f"rayft.transfer.{name}")
         process = subprocess.Popen(program, stdin=file, stdout=file, cwd=folder, env=variables)  # noqa: S603
         try:
             theirs.close()

@@ -36,7 +36,7 @@ from rayft.actors.database.storage.purged_graphs import PurgedGraphs
 from rayft.actors.database.storage.roots import opened
 from rayft.actors.database.storage.snapshots import SnapshotStore
 from rayft.actors.database.storage.wal_format import SPARE
-from rayft.graph.branches.sharing import unfilled_index
+from rayft.graph.branches.root_sharing import unfilled_index
 from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.storage.store import Root
 

@@ -25,7 +25,7 @@ from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.packed_blocks import PackedBlock, split_names
 from rayft.actors.database.storage.roots import Roots, StoredRoot, opened
 from rayft.actors.database.storage.uploaded_blocks import UploadedGraph
-from rayft.graph.branches.sharing import unfilled_index
+from rayft.graph.branches.root_sharing import unfilled_index
 from rayft.graph.storage.base.blocks import Block, DirectoryWriter, Steps, blocks_of
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.roots import write_root

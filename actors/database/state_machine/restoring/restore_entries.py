@@ -11,7 +11,7 @@ from rayft.actors.database.state_machine.log_commands import (
     RestoreEnded,
 )
 from rayft.actors.database.state_machine.restoring.restore_parts import RestoreParts
-from rayft.graph.branches.sharing import index_from, unfilled_index
+from rayft.graph.branches.root_sharing import index_from, unfilled_index
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage import ttl
 from rayft.graph.storage.cdc.change_log import ChangeLog, LogSettings

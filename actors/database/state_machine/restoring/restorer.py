@@ -69,7 +69,7 @@ from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.packed_blocks import RecordSplitter
 from rayft.bolt import status as codes
 from rayft.bolt.packer import Packer
-from rayft.graph.branches.sharing import unfilled_index
+from rayft.graph.branches.root_sharing import unfilled_index
 from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.storage.store import Root
 

@@ -10,17 +10,17 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from rayft.actors.cli.backup_commands import backup, restore
 from rayft.actors.database.storage.backup_file import BackupHead
 from rayft.actors.database.storage.backup_manifest import BackupJobKind, BackupRequest
-from rayft.actors.tools.backup.incremental import IncrementalBackup
-from rayft.actors.tools.backup.leases import Lease
-from rayft.actors.tools.backup.listing import backup_heads, log_heads
-from rayft.actors.tools.backup.locations import Location, location_of
-from rayft.actors.tools.backup.log_archive import AnswerOfLog, LogArchiver
-from rayft.actors.tools.backup.point_in_time import chains_of
-from rayft.actors.tools.backup.schedule import BackupSchedule
-from rayft.actors.tools.backup.verification import restorable_moments
+from rayft.backup.incremental import IncrementalBackup
+from rayft.backup.leases import Lease
+from rayft.backup.listing import backup_heads, log_heads
+from rayft.backup.locations import Location, location_of
+from rayft.backup.log_archive import AnswerOfLog, LogArchiver
+from rayft.backup.point_in_time import chains_of
+from rayft.backup.schedule import BackupSchedule
+from rayft.backup.verification import restorable_moments
+from rayft.cli.backup_commands import backup, restore
 from tests.servers.life.life import Life, check, require, step
 from tests.servers.life.model import Database, Model
 from tests.servers.life.site import Site

@@ -9,8 +9,8 @@ from typing import Any, ClassVar
 import fsspec
 from fsspec.implementations.memory import MemoryFileSystem
 
-from rayft.actors.cli.backup_commands import backup, restore
-from rayft.actors.tools.backup.locations import location_of
+from rayft.backup.locations import location_of
+from rayft.cli.backup_commands import backup, restore
 from tests.servers.life.life import Life, step
 from tests.servers.life.site import Site
 from tests.servers.life.steps.backups import command

@@ -7,8 +7,8 @@ from contextlib import suppress
 import pytest
 from neo4j.exceptions import DatabaseError, TransientError
 
-from rayft.actors.cli.backup_commands import backup, restore
 from rayft.actors.database.storage.block_files import file_name
+from rayft.cli.backup_commands import backup, restore
 from tests.servers.life.disks import damaged_places, flip, places_of, scrub
 from tests.servers.life.life import Life, require, step
 from tests.servers.life.steps.data import create_in

@@ -8,10 +8,10 @@ from itertools import islice
 
 import pytest
 
-from rayft.actors.tools.backup.standby import cluster as standby_cluster
-from rayft.actors.tools.backup.standby.cluster import StandbyCluster
-from rayft.actors.tools.backup.standby.database import NotFollowing, StandbyProgress
-from rayft.actors.tools.backup.standby.parts import FollowChoice
+from rayft.backup.standby import cluster as standby_cluster
+from rayft.backup.standby.cluster import StandbyCluster
+from rayft.backup.standby.database import NotFollowing, StandbyProgress
+from rayft.backup.standby.users_and_functions import FollowChoice
 from tests.servers.life.life import Life, require, step
 from tests.servers.life.model import Graph
 from tests.servers.life.site import Site

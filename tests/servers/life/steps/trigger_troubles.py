@@ -16,14 +16,14 @@ import pytest
 from neo4j.exceptions import ClientError, Neo4jError
 
 from rayft.actors.base import limits
-from rayft.actors.cli.backup_commands import backup, restore
 from rayft.actors.database.gateway.connections.metrics import Metrics
 from rayft.actors.database.gateway.session import options
 from rayft.actors.database.server.repair import erasure
 from rayft.actors.database.state_machine.trigger_backlogs import TriggerBacklogs
-from rayft.actors.tools.backup.standby import cluster as standby_cluster
-from rayft.actors.tools.backup.standby.cluster import StandbyCluster
-from rayft.actors.tools.backup.standby.take_over import take_over
+from rayft.backup.standby import cluster as standby_cluster
+from rayft.backup.standby.cluster import StandbyCluster
+from rayft.backup.standby.take_over import take_over
+from rayft.cli.backup_commands import backup, restore
 from rayft.graph.storage.digest import digest
 from tests.servers.life.life import Life, check, step
 from tests.servers.life.site import PASSWORD, Site

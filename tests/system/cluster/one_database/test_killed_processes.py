@@ -115,8 +115,8 @@ def test_the_page_says_who_leads_after_its_server_was_killed(cluster: Cluster) -
 
 # The command, with enough batches that there is time to kill something between them.
 SMALL_BATCHES = """
-from rayft.actors.cli import main
-from rayft.actors.tools.transfer.tables import csv_blocks
+from rayft.cli import main
+from rayft.transfer.tables import csv_blocks
 csv_blocks.BLOCK_CHARS = 10_000
 main()
 """

@@ -120,7 +120,7 @@ def test_a_command_that_is_stopped_before_a_leader_never_says_ready(place: Place
 def test_a_user_without_a_home(place: Place) -> None:
     """As in containers, and with DynamicUser of systemd."""
     flags = [f"--port={free_ports(3)}", f"--durability_directory={place.data}"]
-    program = ["env", "HOME=/dev/null", sys.executable, "-m", "rayft.actors.cli", *flags]
+    program = ["env", "HOME=/dev/null", sys.executable, "-m", "rayft", *flags]
     command = place.run_program(program)
     command.wait_for("^ready: ")
     assert command.stop() == 0

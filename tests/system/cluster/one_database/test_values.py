@@ -16,9 +16,9 @@ from neo4j.spatial import CartesianPoint, WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 from running import SERVERS, Cluster, values
 
-from rayft.actors.cli.shell.command import shell
-from rayft.actors.cli.transfer.export_command import export
-from rayft.actors.cli.transfer.import_command import import_files
+from rayft.cli.shell.command import shell
+from rayft.cli.transfer.export_command import export
+from rayft.cli.transfer.import_command import import_files
 
 pytestmark = pytest.mark.cluster
 

@@ -6,10 +6,10 @@ import pytest
 
 import rayft
 from rayft.actors.base.server_release import ServerTooOld, check_release
-from rayft.actors.cli.administration_commands import status
-from rayft.actors.cli.backup_commands import backup, restore
 from rayft.actors.database.gateway.commands import servers
-from rayft.actors.launch.in_process.sharing import announcement
+from rayft.actors.launch.in_process.directory_sharing import announcement
+from rayft.cli.administration_commands import status
+from rayft.cli.backup_commands import backup, restore
 
 
 @pytest.mark.parametrize("release", ["0.11.0", "0.12.0.dev1", "0.100.0", "1.0", "(not installed)"])

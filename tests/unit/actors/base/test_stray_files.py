@@ -13,8 +13,8 @@ import rayft
 from rayft.actors.base.stray_files import is_stray, own_names, remove_folder, remove_tree
 from rayft.actors.database.gateway.connections import web_files
 from rayft.actors.database.server.repair import erasure
-from rayft.actors.tools.backup.locations import location_of
-from rayft.actors.tools.transfer.export_files import replacing
+from rayft.backup.locations import location_of
+from rayft.transfer.export_files import replacing
 from tests.support.strays import LASTING, litter
 
 pytestmark = pytest.mark.extended(needs="whole servers")

@@ -14,13 +14,13 @@ import pytest
 from msgspec import structs
 
 from rayft.actors.base.errors import DirectoryRefused
-from rayft.actors.cli.launch_command import NextStart, Shutdown, _decide_start
 from rayft.actors.database.rpc.bridge import RemoteActor
 from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.launch import host_start, ray_node, start_decision, volumes
 from rayft.actors.launch.host_start import HostStart
 from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, plan_launch, read_options
 from rayft.actors.launch.start_decision import Peer, Refuse, Start, Wait, decide
+from rayft.cli.launch_command import NextStart, Shutdown, _decide_start
 
 OLD = "a" * 32
 NEW = "b" * 32

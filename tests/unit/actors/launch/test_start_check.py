@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from rayft.actors.cli.subcommand import PROGRAM
 from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.launch import start_check
 from rayft.actors.launch.start_check import StartCheck
+from rayft.cli.subcommand import PROGRAM
 
 pytestmark = pytest.mark.extended(needs="subprocesses")
 

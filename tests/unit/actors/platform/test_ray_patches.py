@@ -84,7 +84,7 @@ def test_what_starts_servers_does_not_import_them() -> None:
 
 
 def test_the_fork_server_can_be_started_before_ray_is_imported() -> None:
-    modules = "rayft.actors.cli.launch_command, rayft.actors.launch.ray_node"
+    modules = "rayft.cli.launch_command, rayft.actors.launch.ray_node"
     program = f"import sys, {modules}; print(*sys.modules)"
     run = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True)
     assert run.returncode == 0, run.stderr

@@ -22,13 +22,13 @@ from little_cluster import LittleCluster, Server
 
 import rayft
 from rayft.actors.base.server_notes import NoteKind, is_obstacle
-from rayft.actors.cli.main import main
 from rayft.actors.database.state_machine.commands import CommandQueue
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.state_machine.trigger_backlogs import TriggerBacklogs
 from rayft.actors.database.storage.disk import FileDisk
 from rayft.actors.upgrade.zones import entries, values
 from rayft.actors.upgrade.zones.leader import ZoneMigration
+from rayft.cli.main import main
 from rayft.graph.library.triggers.statements import body_of
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.index.range_building import entries_of

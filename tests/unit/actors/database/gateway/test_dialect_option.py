@@ -11,8 +11,8 @@ from reader_cluster import rows_of
 import rayft
 from rayft.actors.database.rpc.requests import ANY_STALENESS
 from rayft.actors.launch.options import parse
-from rayft.actors.tools.backup.standby import cluster as standby_cluster
-from rayft.actors.tools.backup.standby.cluster import StandbyCluster
+from rayft.backup.standby import cluster as standby_cluster
+from rayft.backup.standby.cluster import StandbyCluster
 from tests.servers.life.site import PASSWORD, Site
 from tests.support.make_request import Autocommit, make_request
 

@@ -18,9 +18,9 @@ from rayft.actors.database.execution.rights import _Admitted
 from rayft.actors.database.gateway.connections.metrics import Metrics
 from rayft.actors.database.state_machine.commit.triggers import Firer
 from rayft.actors.database.state_machine.trigger_backlogs import TriggerBacklogs
-from rayft.actors.tools.backup.standby import cluster as standby_cluster
-from rayft.actors.tools.backup.standby.cluster import StandbyCluster
-from rayft.actors.tools.backup.standby.database import Standby
+from rayft.backup.standby import cluster as standby_cluster
+from rayft.backup.standby.cluster import StandbyCluster
+from rayft.backup.standby.database import Standby
 from tests.servers.life.site import PASSWORD, Site
 
 pytestmark = [pytest.mark.extended(needs="whole servers"), pytest.mark.drawn]

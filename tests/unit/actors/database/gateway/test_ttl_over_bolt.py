@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 import rayft
-from rayft.actors.cli.transfer.import_command import import_files
 from rayft.actors.database.gateway.connections.metrics import Metrics
+from rayft.cli.transfer.import_command import import_files
 from tests.servers.gateway.running import eventually
 from tests.unit.actors.database.gateway.commands.test_roles_over_bolt import (
     FORBIDDEN,

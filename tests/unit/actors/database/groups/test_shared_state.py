@@ -27,8 +27,8 @@ from rayft.actors.database.groups.status import awaiting_since
 from rayft.actors.database.rpc.requests import ReadCopy
 from rayft.actors.database.server.reclaimer import servers_on_host
 from rayft.actors.database.state_machine import log_commands as log
+from rayft.actors.database.state_machine.group_statements import GroupSharing
 from rayft.actors.database.state_machine.replica import Replica
-from rayft.actors.database.state_machine.sharing import GroupSharing
 from rayft.actors.launch.group_plans import group_plans
 from rayft.actors.launch.server_plan import ServerPlan
 from rayft.actors.raft.membership import MemberEntry, MemberRole, Membership

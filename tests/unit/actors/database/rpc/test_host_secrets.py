@@ -20,7 +20,6 @@ from prometheus_client import CollectorRegistry
 
 from rayft.actors.base.config import Coordination, Member
 from rayft.actors.base.errors import RayftError
-from rayft.actors.cli.cluster_status import status_of
 from rayft.actors.database.gateway.cluster.server_channel import ServerChannel
 from rayft.actors.database.gateway.connections.scrape import Scrape, ServerReport
 from rayft.actors.database.rpc import channels, connection
@@ -37,6 +36,7 @@ from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.server.secrets_watch import SecretsWatch
 from rayft.actors.launch import host_start, ray_node, ray_renewal
 from rayft.actors.launch.start_decision import Host
+from rayft.cli.cluster_status import status_of
 
 ADDRESS = "127.0.0.1"
 DAY = 86_400

@@ -9,11 +9,11 @@ from random import Random
 import pytest
 from little_cluster import LittleCluster
 
-from rayft.actors.cli.cluster_status import status_of
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import Administer
 from rayft.actors.raft.messages import PeerBusy, Stalled
 from rayft.bolt.packstream import unpack
+from rayft.cli.cluster_status import status_of
 from tests.support.make_request import Autocommit
 
 pytestmark = pytest.mark.extended(needs="whole servers")

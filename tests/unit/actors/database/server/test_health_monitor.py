@@ -6,12 +6,12 @@ import pytest
 from little_cluster import LittleCluster
 from structlog.testing import CapturingLogger
 
-from rayft.actors.cli.cluster_status import status_of
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import Administer, EraseDeletedData
 from rayft.actors.database.server import health_monitor
 from rayft.actors.database.storage import disk_probe
 from rayft.bolt.packstream import unpack
+from rayft.cli.cluster_status import status_of
 
 pytestmark = pytest.mark.extended(needs="whole servers")
 

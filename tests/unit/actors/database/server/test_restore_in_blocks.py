@@ -15,10 +15,10 @@ from rayft.actors.database.rpc.requests import Restore
 from rayft.actors.database.state_machine.restoring import restore_parts, restorer
 from rayft.actors.database.storage.backup_file import LogPlace, write_graph
 from rayft.actors.database.storage.packed_blocks import BlockPacker
-from rayft.actors.tools.backup import upload
-from rayft.actors.tools.backup.files import BackupRefused
-from rayft.actors.tools.backup.saved import GraphInFile
-from rayft.actors.tools.backup.upload import Uploader
+from rayft.backup import upload
+from rayft.backup.files import BackupRefused
+from rayft.backup.saved import GraphInFile
+from rayft.backup.upload import Uploader
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
 from rayft.graph.storage.digest import digest

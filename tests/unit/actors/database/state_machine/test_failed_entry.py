@@ -6,16 +6,16 @@ import pytest
 from little_cluster import LittleCluster
 
 import rayft
-from rayft.actors.cli.backup_commands import restore
-from rayft.actors.cli.recovery_command import recover
 from rayft.actors.database.databases.changes import CreateDatabase, encode_change
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import ChangeDatabases
 from rayft.actors.database.state_machine import replica
 from rayft.actors.database.state_machine.without_graph.waiting import WaitingMachine
 from rayft.actors.database.storage.disk import FileDisk
+from rayft.cli.backup_commands import restore
+from rayft.cli.recovery_command import recover
 from rayft.graph.errors import CorruptionError, GraphError
-from tests.unit.actors.tools.backup.test_wrong_clocks import Host
+from tests.unit.backup.test_wrong_clocks import Host
 
 pytestmark = pytest.mark.extended(needs="whole servers")
 

@@ -10,7 +10,7 @@ import pytest
 from neo4j.exceptions import ClientError
 
 import rayft
-from rayft.actors.cli.shell.command import shell
+from rayft.cli.shell.command import shell
 
 pytestmark = pytest.mark.extended(needs="whole servers")
 

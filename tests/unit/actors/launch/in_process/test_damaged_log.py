@@ -7,8 +7,8 @@ import json
 import pytest
 
 import rayft
-from rayft.actors.cli.recovery_command import recover
 from rayft.actors.database.storage.wal import WriteAheadLog
+from rayft.cli.recovery_command import recover
 from tests.support.live_directory import copy_live_directory
 
 pytestmark = pytest.mark.extended(needs="whole servers")

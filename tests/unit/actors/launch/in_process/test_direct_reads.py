@@ -15,7 +15,7 @@ import rayft
 from rayft.actors.database.execution import query_log
 from rayft.actors.launch.in_process import direct_reads
 from rayft.actors.launch.in_process.read_thread import ReadThread
-from rayft.actors.tools.client.bolt_connection import BoltConnection
+from rayft.client.bolt_connection import BoltConnection
 from rayft.graph.cypher.codegen import NEVER
 from rayft.graph.engine import Engine
 

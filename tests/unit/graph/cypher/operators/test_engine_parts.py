@@ -11,7 +11,7 @@ import pytest
 from msgspec import msgpack
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.operators import parts
+from rayft.graph.cypher.operators import parallel_parts as parts
 from rayft.graph.cypher.operators.gather import Task
 from rayft.graph.cypher.runtime.part_codec import pack_tree
 from rayft.graph.cypher.statements import division

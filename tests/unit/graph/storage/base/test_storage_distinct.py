@@ -81,7 +81,7 @@ def test_the_rule_finds_what_it_is_for() -> None:
     assert list(hashing_calls("np.unique(a, axis=1, return_index=True)")) == [1]
 
 
-@pytest.mark.parametrize("package", ["graph", "actors"])
+@pytest.mark.parametrize("package", ["graph", "actors", "rayft"])
 def test_nobody_asks_numpy_for_distinct_integers(package: str) -> None:
     root = Path(__file__).resolve().parents[5]
     found = {

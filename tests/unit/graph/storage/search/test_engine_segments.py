@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from rayft.graph.branches.sharing import index_from
+from rayft.graph.branches.root_sharing import index_from
 from rayft.graph.cypher.codegen import ALWAYS
 from rayft.graph.storage import index_check
 from rayft.graph.storage.base.blocks import DirectoryReader, blocks_of

@@ -13,14 +13,14 @@ from bolt_cluster import BoltCluster
 from neo4j.exceptions import ClientError
 
 import rayft
-from rayft.actors.cli.administration_commands import status as run_status
-from rayft.actors.cli.shell.command import shell
 from rayft.actors.database.auth import passwords
 from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
 from rayft.actors.database.gateway.cluster.client import CLUSTER
 from rayft.actors.database.gateway.connections.metrics import Metrics
 from rayft.actors.database.gateway.security.audit import AuditLog
 from rayft.actors.database.server import info
+from rayft.cli.administration_commands import status as run_status
+from rayft.cli.shell.command import shell
 
 ADMIN = ("admin", "secret")
 WHERE = "MATCH (n:Here) RETURN n.name AS name"

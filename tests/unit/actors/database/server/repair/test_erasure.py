@@ -34,8 +34,8 @@ from rayft.actors.database.storage.disk import FileDisk
 from rayft.actors.database.storage.parity import syndrome_of
 from rayft.actors.platform import sparse_files
 from rayft.actors.platform.sparse_files import exclude_other_names, punch_hole
-from rayft.actors.tools.backup.locations import location_of
-from rayft.actors.tools.backup.log_archive import AnswerOfLog, LogArchiver
+from rayft.backup.locations import location_of
+from rayft.backup.log_archive import AnswerOfLog, LogArchiver
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.digest import digest
 from tests.servers.life.site import Site

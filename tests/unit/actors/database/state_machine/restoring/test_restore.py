@@ -35,9 +35,9 @@ from rayft.actors.database.storage.packed_blocks import BlockPacker
 from rayft.actors.database.storage.snapshot_file import FileReader, read_parts
 from rayft.actors.raft.messages import EntryKind
 from rayft.actors.raft.ready import RefusalReason
-from rayft.actors.tools.backup.files import receive_backup
-from rayft.actors.tools.backup.saved import SavedBackup
-from rayft.actors.tools.backup.scratch import Scratch
+from rayft.backup.files import receive_backup
+from rayft.backup.saved import SavedBackup
+from rayft.backup.scratch import Scratch
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
 from rayft.bolt.records import decode_records

@@ -1,1 +1,0 @@
-"""What users run against a database: the Python handle, import and export, backups."""

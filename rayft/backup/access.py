@@ -1,0 +1,171 @@
+"""Sends a backup's denials, users and roles to a cluster, and reports which were restored.
+
+The cluster's leader decides what to restore (``auth/restored_access.py``).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+
+from msgspec import json
+
+from rayft.actors.database.auth.passwords import blank_hashes
+from rayft.actors.database.auth.restored_access import AccessReport, AccessRequest
+from rayft.actors.database.auth.saved_access import decode_access, denials_on, encode_access
+from rayft.actors.database.auth.users import Users
+from rayft.actors.database.databases.directory import (
+    SYSTEM_DATABASE,
+    DatabaseDirectory,
+    DatabaseRecord,
+)
+from rayft.actors.database.storage.backup_file import BackupContents
+from rayft.backup.files import BackupRefused
+from rayft.backup.remote_directory import Run, listed, read_directory
+from rayft.bolt import status as codes
+from rayft.graph.errors import ErrorText, code_of
+
+
+class SavedAccess:
+    """Restores the users, roles and denials of one backup into a cluster.
+
+    Methods raise ``BackupRefused``, and pass on the errors of ``run``.
+    """
+
+    def __init__(self, contents: BackupContents, run: Run, *, with_users: bool = False) -> None:
+        self._manifest = manifest = contents.manifest
+        self._cluster_id = (manifest or contents.head).cluster_id
+        self._run = run
+        self._with_users = with_users
+        # Maps a graph's UUID to the names of its databases in groups other than the first.
+        self._elsewhere: dict[str, list[str]] = {}
+        self.has_changed = False
+        try:
+            self._saved = decode_access(manifest.access) if manifest else Users()
+        except ValueError as error:
+            raise BackupRefused(f"the backup is damaged: {error}") from error
+        self.remarks: list[str] = []
+        # Warnings that data which was denied to some users may be readable after the restore.
+        self.warnings: list[str] = []
+
+    def note_databases(self, present: DatabaseDirectory) -> None:
+        """Record the cluster's databases, so that copies of a graph are found in all groups."""
+        self._elsewhere = {}
+        for record in present:
+            if record.group:
+                self._elsewhere.setdefault(record.uuid, []).append(record.name)
+
+    def restore_denials(self, record: DatabaseRecord, name: str) -> None:
+        """Apply the denials of the saved database ``record`` to the cluster's database ``name``.
+
+        Call this before the graph is uploaded.
+        """
+        record = self._guarded(record)
+        report = self._send(denials_on(self._saved, [record]), {record: name})
+        if report.denied:
+            self.has_changed = True
+            self.remarks.append(f"restored the denials on {name} for {_once(report.denied)}")
+        if self._manifest is None:
+            lost = "this backup was made without its denials, as earlier releases did"
+        elif report.absent and not self._with_users:
+            lost = (
+                f"the denials for {_once(report.absent)} were left out, because they do not exist "
+                "here"
+            )
+        else:
+            return
+        if report.readers is None:
+            self.warnings.append(f"{lost}. SHOW PRIVILEGES says who can read {name} now")
+        elif report.readers:
+            self.warnings.append(f"{lost}. {name} can now be read by {listed(report.readers)}")
+        else:
+            self.remarks.append(f"{lost}. Whoever gets the role reader can read all of {name}")
+
+    def check_users(self, databases: Iterable[DatabaseRecord], *, is_asked_for: bool) -> None:
+        """Raise if the cluster, or this client's privileges, do not allow restoring users.
+
+        Unless the user has asked for them, also raise if access that was taken away would return.
+        """
+        try:
+            report = self._send(Users(), {}, with_users=True)
+        except Exception as error:  # from the handle or the driver
+            if not _has_code(error, codes.FORBIDDEN):
+                raise
+            raise BackupRefused(
+                f"the users cannot be restored. {ErrorText.from_error(error).reason}. To go "
+                "without them, add --no_users (in Python, users=False)"
+            ) from error
+        if is_asked_for or not report.is_same_cluster:
+            return
+        targets = {self._guarded(one): "" for one in databases}
+        if gaining := self._send(self._saved, targets, with_users=True, is_dry_run=True).gaining:
+            raise BackupRefused(
+                "these users and roles were dropped, or have lost privileges, since the backup: "
+                f"{listed(gaining)}. Add --users to give them their access back, or --no_users "
+                "(in Python, users=True or users=False)"
+            )
+
+    def restore_users(self, targets: Mapping[DatabaseRecord, str]) -> None:
+        """Restore all users and roles, with their privileges on these databases."""
+        saved, targets = self._saved, {self._guarded(one): name for one, name in targets.items()}
+        self.note_databases(read_directory(self._run))
+        report = self._send(saved, targets, with_users=True)
+        self.has_changed = True
+        by_number = {record.number: record for record in targets}
+        for user in filter(None, map(saved.named, report.waiting)):
+            named = filter(None, (by_number.get(one.database) for one in user.privileges))
+            self._send(Users([user]), {one: targets[one] for one in named}, with_users=True)
+        created = len(saved) - len(report.kept) - len(report.refused)
+        self.remarks.append(f"restored the roles and privileges, and {created:,} users")
+        blank = [u.name for u in saved if blank_hashes(u.password.encode()) == u.password.encode()]
+        for text, names in (
+            ("these users exist here, and keep their passwords", report.kept),
+            ("left out, because other users have their names now", report.refused),
+            ("the archived log lacks their passwords, so set new ones for", blank),
+        ):
+            self.remarks += [f"{text}: {listed(names)}"] if names else []
+        if withheld := [f"{name} ({', '.join(lost)})" for name, lost in report.withheld.items()]:
+            self.warnings.append(
+                "these users may be other people than those of the backup, so they did not get "
+                f"these roles, nor the denials in them: {listed(withheld)}. If they are the same "
+                "people, use GRANT ROLE and GRANT DATABASE"
+            )
+
+    def _guarded(self, record: DatabaseRecord) -> DatabaseRecord:
+        """The database whose privileges apply to ``record``: itself, or a branch's parent."""
+        return (self._manifest.parent if self._manifest else None) or record
+
+    def _send(
+        self,
+        users: Users,
+        targets: Mapping[DatabaseRecord, str],
+        *,
+        with_users: bool = False,
+        is_dry_run: bool = False,
+    ) -> AccessReport:
+        saved = encode_access(users) if self._manifest else ""
+        uuids = {name: one.uuid for one in targets for name in self._elsewhere.get(one.uuid, ())}
+        request = AccessRequest(
+            self._cluster_id, saved, tuple(targets.items()), with_users, uuids, is_dry_run
+        )
+        return send_access(self._run, request)
+
+
+def send_access(run: Run, request: AccessRequest) -> AccessReport:
+    """Run RESTORE DATABASE ACCESS. Raises ``BackupRefused``, and the errors of ``run``."""
+    # After a change of leader, the answer may be only "done", without a report. The request is
+    # safe to repeat, so it is sent once more.
+    for _ in range(2):
+        values = {"access": json.encode(request)}
+        ((result,),) = run(SYSTEM_DATABASE, "RESTORE DATABASE ACCESS", values)
+        if result != "done":
+            return json.decode(result, type=AccessReport)
+    raise BackupRefused("the cluster's leader keeps changing")
+
+
+def _has_code(error: Exception, code: str) -> bool:
+    """Whether the handle's or the driver's error has a code. A command may have wrapped it."""
+    return code in (code_of(error), code_of(error.__cause__))
+
+
+def _once(names: list[str]) -> str:
+    return listed(sorted(set(names)))

@@ -1,0 +1,150 @@
+"""Archives the log of each Raft group other than the first, in a subfolder ``group_N``.
+
+All logs continue from the same backups, whose manifests have an index for each group.
+"""
+
+from __future__ import annotations
+
+import posixpath
+import threading
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from dataclasses import replace
+from typing import Any, cast
+
+from rayft.actors.database.databases.catalog import FIRST_GROUP
+from rayft.actors.database.storage.backup_file import BackupHead
+from rayft.backup.file_names import log_names
+from rayft.backup.files import BackupRefused, damage_refused
+from rayft.backup.listing import outline_of
+from rayft.backup.locations import Location
+from rayft.backup.log_archive import AskLog, LogArchiver, ReportedJob, Scope
+
+
+def with_log_of(location: Location, group: int) -> Location:
+    """A view of a location with all its backups, and only one group's log files."""
+    return cast("Location", _WithGroupLog(location, group)) if group else location
+
+
+def of_group(group: int, text: str) -> str:
+    """Prefix a message with the group's number, except for the first group."""
+    return f"group {group}: {text.replace(f'Group {group}: ', '')}" if group else text
+
+
+class _WithGroupLog:
+    def __init__(self, location: Location, group: int) -> None:
+        self._location = location
+        self._folder = f"group_{group}"
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._location, name)
+
+    def _path(self, name: str) -> str:
+        return posixpath.join(self._folder, name) if log_names([name]) else name
+
+    def log_names(self) -> list[str]:
+        return log_names(map(posixpath.basename, self._location.sizes(self._folder)))
+
+    def write(self, name: str, data: bytes) -> None:
+        self._location.write(self._path(name), data)
+
+    def read(self, name: str, size: int | None = None, offset: int = 0) -> bytes:
+        return self._location.read(self._path(name), size, offset)
+
+    def remove(self, name: str) -> None:
+        self._location.remove(self._path(name))
+
+
+class ClusterArchiver(LogArchiver):
+    """Archives the first Raft group's log, and runs an archiver for each other group.
+
+    Each archiver has its own thread, so a group without a leader does not delay the others.
+
+    Args:
+        source_of: takes a group number, and returns a function that fetches that group's log.
+        further_groups: returns the numbers of the other groups, or raises ``BackupRefused``.
+        job_of: takes a group number, and returns the job of that group's archiver.
+    """
+
+    def __init__(
+        self,
+        location: Location,
+        source_of: Callable[[int], AskLog],
+        further_groups: Callable[[], Iterable[int]],
+        *,
+        report: Callable[[str], None],
+        with_passwords: bool = False,
+        job_of: Callable[[int], ReportedJob | None] = lambda group: None,
+    ) -> None:
+        ask, job = source_of(FIRST_GROUP), job_of(FIRST_GROUP)
+        super().__init__(location, ask, report=report, with_passwords=with_passwords, job=job)
+        self._job_of = job_of
+        self._source_of = source_of
+        self._further_groups = further_groups
+        # The other groups' archivers. The dict is replaced, and never changed in place.
+        self._further: dict[int, LogArchiver] = {}
+        self._further_lock = threading.Lock()
+        self._scope: Scope | None = None
+
+    def archived_in(self, group: int) -> int:
+        """The last index of a group's log that is archived."""
+        archiver = self._further.get(group) if group else self
+        return archiver.archived if archiver else 0
+
+    @property
+    def archived_until(self) -> float:
+        return min([super().archived_until, *(a.archived_until for a in self._further.values())])
+
+    def start(self, scope: Scope = lambda run: run()) -> None:
+        self._scope = scope
+        for archiver in self._further.values():
+            archiver.start(scope)
+        super().start(scope)
+
+    def stop(self) -> None:
+        for archiver in self._further.values():
+            archiver.stop()
+        super().stop()
+
+    def turn(self) -> None:
+        super().turn()
+        with self._further_lock:
+            with suppress(BackupRefused):  # the archivers report an unreachable cluster
+                known, groups = self._further, list(self._further_groups())
+                self._further = {group: known.get(group) or self._add(group) for group in groups}
+                for group in known.keys() - groups:
+                    known[group].abandon()
+            self.wants_backup |= any(one.wants_backup for one in self._further.values())
+
+    def _add(self, group: int) -> LogArchiver:
+        # This log is archived without password hashes, because a restore takes its users from the
+        # first group.
+        archiver = LogArchiver(
+            with_log_of(self._location, group),
+            self._source_of(group),
+            report=lambda text: self._report(of_group(group, text)),
+            job=self._job_of(group),
+        )
+        archiver.turn()
+        if self._scope is not None:
+            archiver.start(self._scope)
+        return archiver
+
+    def before_backup(self) -> None:
+        super().before_backup()
+        for archiver in self._further.values():
+            if archiver.is_failing:
+                archiver.skip_backup()
+            else:
+                archiver.before_backup()
+
+    def backup_made(self, name: str, made: BackupHead) -> str:
+        with self._further_lock, damage_refused(name):
+            states = outline_of(self._location, name).groups if self._further else ()
+            indexes = {state.number: state.index for state in states}
+            for group, archiver in self._further.items():
+                if group in indexes and not archiver.is_failing:
+                    archiver.backup_made(name, replace(made, index=indexes[group]))
+                else:
+                    archiver.backup_missed()
+            return super().backup_made(name, made)

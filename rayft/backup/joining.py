@@ -1,0 +1,265 @@
+"""Joins the backups of a cluster's groups into one ordinary backup.
+
+Each group sends a *part*: a backup of the databases that it holds, as of one index of its own log.
+The first group is asked last. Its part supplies the list of databases, with their names and
+denials, so the saved denials are never older than the data that they protect.
+
+The outlines (header, directory and manifest) of all parts are read before any graph. The parts are
+taken at different times, so a database that moves between groups may be in two parts or in none. If
+it is in two, the copy with the higher move count is used. If it is in none, all groups are asked
+again.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Container, Generator, Iterable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, ExitStack
+from dataclasses import replace
+from hashlib import sha256
+from itertools import chain, zip_longest
+from typing import Any
+
+from msgspec import structs
+
+from rayft.actors.database.databases.catalog import FIRST_GROUP
+from rayft.actors.database.databases.directory import DatabaseDirectory, DatabaseRecord
+from rayft.actors.database.storage.backup_file import (
+    DatabasesHead,
+    read_in_order,
+    read_outline,
+    read_pieces,
+    write_pieces,
+)
+from rayft.actors.database.storage.backup_manifest import Manifest, graph_records
+from rayft.backup.files import BackupRefused, damage_refused, temporary_file
+
+# The limit on attempts, and the pause between them, while a database moves between groups. A moving
+# database is without a group for less than a second, unless a leader fails.
+ATTEMPTS_MAX = 60
+PAUSE_SECONDS = 0.5
+_ANSWER = "the server's answer"
+
+# A function that takes a group number and extra parameters, runs BACKUP DATABASE in that group, and
+# returns a context manager for the result's rows.
+Begin = Callable[[int, dict[str, Any]], AbstractContextManager[Iterable[bytes]]]
+
+
+class _Unsettled(BackupRefused):
+    """The groups' backups are inconsistent with each other, but a retry may succeed."""
+
+
+class GroupMissing(_Unsettled):
+    """A database belongs to a group whose backup is missing."""
+
+    def __init__(self, record: DatabaseRecord) -> None:
+        super().__init__(f"the database {record.name} is in group {record.group}")
+        self.group = record.group
+
+
+class GroupUnavailable(BackupRefused):
+    """Raised by a ``Begin`` function if a group other than the first cannot start its backup."""
+
+
+class GroupBackup:
+    """One group's backup, read up to the start of its graphs. Raises ``CorruptionError``."""
+
+    def __init__(self, rows: Iterable[bytes]) -> None:
+        outline, self.pieces = read_pieces(read_in_order(rows))
+        head, manifest = outline.head, outline.manifest
+        if not isinstance(head, DatabasesHead) or manifest is None or len(manifest.groups) != 1:
+            raise _Unsettled("a new group has not received the cluster's list of databases yet")
+        self.head, self.manifest, self.saved = head, manifest, outline.directory
+        (self.state,) = manifest.groups
+        self.directory = DatabaseDirectory.decode(self.state.directory)
+
+
+def cluster_rows(
+    begin: Begin, pause: Callable[[float], None] = time.sleep, missing: dict[int, str] | None = None
+) -> Generator[bytes]:
+    """Yield the bytes of one backup, however many groups the cluster has.
+
+    If the dict ``missing`` is given, an unavailable group is skipped, and the reason is stored
+    there under the group's number. Raises ``BackupRefused``, and the errors of ``begin``.
+    """
+    for attempt in range(1, ATTEMPTS_MAX + 1):
+        with damage_refused(_ANSWER), ExitStack() as results:
+            with begin(FIRST_GROUP, {"joins": True}) as answer:
+                rows, first_rows = iter(answer), list[bytes]()
+                catalog = read_outline(read_in_order(_noted(rows, first_rows))).directory.catalog
+                if not catalog.further:
+                    yield from chain(first_rows, rows)
+                    return
+            numbers = [group.number for group in reversed(catalog.groups)]
+            try:
+                parts = {}
+                for number in [n for n in numbers if n not in (missing or ())]:
+                    try:
+                        parts[number] = GroupBackup(
+                            results.enter_context(begin(number, {"group": number}))
+                        )
+                    except GroupUnavailable as error:
+                        if missing is None:
+                            raise
+                        missing[number] = str(error)
+                _check_first_is_newest(parts)
+                _check_none_left_out(parts)
+                joined = join(parts, missing=missing or ())
+            except _Unsettled:
+                if attempt == ATTEMPTS_MAX:
+                    raise
+            else:
+                yield from joined
+                return
+        pause(PAUSE_SECONDS)
+
+
+def _noted(rows: Iterator[bytes], seen: list[bytes]) -> Iterator[bytes]:
+    for row in rows:
+        seen.append(row)
+        yield row
+
+
+def _check_first_is_newest(parts: Mapping[int, GroupBackup]) -> None:
+    version = parts[FIRST_GROUP].directory.catalog.version
+    if any(part.directory.catalog.version > version for part in parts.values()):
+        raise _Unsettled(
+            "the server that answers for the first group is behind. Use another server"
+        )
+
+
+def _check_none_left_out(parts: Mapping[int, GroupBackup]) -> None:
+    """Raise if a group has saved a database that the first group does not list.
+
+    That is allowed only if the database was dropped meanwhile, and no replacement of the same name
+    is missing from the backup.
+    """
+    first = parts[FIRST_GROUP].directory
+    for group, part in parts.items():
+        for record in part.saved if group else ():
+            listed = first.numbered(record.number)
+            if listed is not None and listed.created_ms == record.created_ms:
+                continue
+            if part.directory.catalog.cluster_id != first.catalog.cluster_id:
+                raise _Unsettled(
+                    f"group {group} has the database {record.name}, but the first group has lost "
+                    "its record of that database in a recovery. Back up each database separately "
+                    "with --database"
+                )
+            successor = first.named(record.name)
+            if successor is not None and _newest_copy(successor, parts) is None:
+                raise _Unsettled(f"the database {record.name} is being replaced")
+
+
+def join(
+    parts: Mapping[int, GroupBackup], only: str = "", missing: Container[int] = ()
+) -> Iterator[bytes]:
+    """Merge the groups' backups (``parts``) into one backup, and return its bytes.
+
+    Raises ``BackupRefused`` before the iteration starts if no part contains a listed database.
+    There are two exceptions: if ``only`` names a database, all others may be absent; and the
+    databases of the groups in ``missing`` may be absent.
+    """
+    first, records = parts[FIRST_GROUP], []
+    for listed in first.directory:
+        try:
+            if (held := _newest_copy(listed, parts)) is not None:
+                records.append(_with_own_fields(listed, held))
+        except _Unsettled as error:
+            if isinstance(error, GroupMissing) and error.group in missing:
+                continue
+            if not only or only.lower() in listed.names:
+                raise
+    directory = first.directory.with_records(records)
+    manifest = _manifest(parts, directory)
+    counts = [parts[record.group].state.counts[record.number] for record in records]
+    head = replace(
+        first.head,
+        databases=len(records),
+        nodes=sum(nodes for nodes, _ in counts),
+        relationships=sum(relationships for _, relationships in counts),
+        digest=sha256(directory.encode().encode()).hexdigest(),
+        created=max(part.head.created for part in parts.values()),
+    )
+    groups = {record.number: record.group for record in records}
+    graphs = [
+        (groups[one.number if one.parent is None else one.parent], one.number)
+        for one in graph_records(directory, manifest)
+    ]
+    return write_pieces(head, directory, manifest, _in_order(parts, graphs))
+
+
+def _newest_copy(listed: DatabaseRecord, parts: Mapping[int, GroupBackup]) -> DatabaseRecord | None:
+    """The record of a database's newest saved copy; None if its group does not know it."""
+
+    def newest(directories: Iterable[DatabaseDirectory]) -> DatabaseRecord | None:
+        found = filter(None, (one.numbered(listed.number) for one in directories))
+        return max(found, key=lambda record: record.move_count, default=None)
+
+    placed = newest(part.directory for part in parts.values()) or listed
+    if placed.group not in parts:
+        raise GroupMissing(placed)
+    holder = parts[placed.group].directory
+    there = holder.numbered(listed.number)
+    if there is None and holder.catalog.version > parts[FIRST_GROUP].directory.catalog.version:
+        return None  # the database was dropped after the end of the first group's archived log
+    saved = newest(part.saved for part in parts.values())
+    # A copy that was saved before the last move would lack writes.
+    if there is not None and there.group == placed.group:
+        saved = saved if saved is not None and saved.move_count >= there.move_count else None
+    if saved is None and (there is not None or placed.move_count):
+        raise _Unsettled(
+            f"the database {listed.name} is moving to group {placed.group}, and no group has it "
+            "at this moment"
+        )
+    return saved
+
+
+def _with_own_fields(record: DatabaseRecord, held: DatabaseRecord) -> DatabaseRecord:
+    """Copy ``record``, taking from ``held`` the fields that only the database's group knows."""
+    record = record.with_graph_fields_of(held)
+    return structs.replace(record, group=held.group, move_count=held.move_count)
+
+
+def _manifest(parts: Mapping[int, GroupBackup], directory: DatabaseDirectory) -> Manifest:
+    groups = {record.number: record.group for record in directory}
+    branches = (
+        branch
+        for group, part in parts.items()
+        for branch in part.manifest.branches
+        if branch.parent is not None and groups.get(branch.parent) == group
+    )
+    omitted = chain.from_iterable(part.manifest.omitted_branches for part in parts.values())
+    return structs.replace(
+        parts[FIRST_GROUP].manifest,
+        branches=tuple(branches),
+        omitted_branches=tuple(sorted(set(omitted))),
+        groups=tuple(parts[group].state.relative_to(directory) for group in sorted(parts)),
+    )
+
+
+def _in_order(
+    parts: Mapping[int, GroupBackup], graphs: Sequence[tuple[int, int]]
+) -> Iterator[tuple[int | None, bytes]]:
+    """Merge the groups' backup streams: yield all data blocks first, then each graph's own bytes.
+
+    ``graphs`` lists the (Raft group, database number) pairs to include, in output order. The
+    streams are read round-robin, because a server closes a result that nobody fetches.
+    """
+    places: dict[tuple[int, int], list[tuple[int, int]]] = {graph: [] for graph in graphs}
+    with temporary_file() as path, path.open("w+b") as file:
+        for turn in zip_longest(*(part.pieces for part in parts.values())):
+            for group, piece in zip(parts, turn, strict=True):
+                if piece is None:
+                    continue
+                number, data = piece
+                if number is None:
+                    yield piece
+                elif (group, number) in places:
+                    places[group, number].append((file.tell(), file.write(data)))
+        for (group, number), found in places.items():
+            if not found:
+                raise BackupRefused(f"group {group} has not sent all of its graphs")
+            for offset, size in found:
+                file.seek(offset)
+                yield number, file.read(size)

@@ -1,0 +1,120 @@
+"""Finds the end of the archived log, for ``--until latest``.
+
+Within one cluster's log, indexes decide whether the log or the newest backup is further. Only the
+logs of different clusters, such as a lost one and its restored successor, are compared by time.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from datetime import UTC, datetime, timedelta
+
+from rayft.actors.base.bookmarks import bookmark_of
+from rayft.actors.base.timeline import SKEW_MS
+from rayft.actors.database.storage.log_file import LogHead
+from rayft.backup.file_names import first_index_of, made_at
+from rayft.backup.files import BackupRefused
+from rayft.backup.listing import Heads, backup_outlines, log_heads
+from rayft.backup.locations import Location
+from rayft.backup.log_points import point_at_index
+from rayft.backup.point_in_time import (
+    Chain,
+    LogPoint,
+    chains_of,
+    milliseconds_of,
+    moment_text,
+)
+from rayft.backup.restoring import RestoreChoice
+
+_SKEW = timedelta(milliseconds=SKEW_MS)
+
+
+def latest_point(
+    location: Location,
+    names: Sequence[str],
+    choice: RestoreChoice,
+    group: int = 0,
+    warn: Callable[[str], None] = lambda text: None,
+) -> LogPoint | None:
+    """The end of the archived log of the backups ``names``; None if the last backup is newer.
+
+    Raises ``BackupRefused`` if a lost or damaged log file hides later transactions.
+    """
+    logs, newest = log_heads(location), names[-1]
+    chains = [one for one in chains_of(logs.readable.items()) if one.backups.keys() & names]
+    saved, lacks = LogPoint("", 0, made_at(newest)), False
+    if (outline := backup_outlines(location).readable.get(newest)) is not None:
+        made = datetime.fromisoformat(outline.head.created).replace(tzinfo=UTC)
+        saved = LogPoint(*outline.log_of(group) or ("", 0), made)
+        if holds := outline.manifest and outline.manifest.holds:
+            lacks = bool(choice.lacking_in(holds))
+        else:  # only the log can tell which cluster made this backup
+            saved = saved._replace(cluster_id="")
+    if linked := next((one for one in chains if newest in one.backups), None):
+        saved = saved._replace(cluster_id=linked.cluster_id, log_index=linked.backups[newest][0])
+    # The last chain of each cluster.
+    lasts = {one.cluster_id: one for one in sorted(chains, key=lambda one: one.last)}
+    chain, end = lasts.pop(saved.cluster_id, None), saved
+    # Prefer the log to a newer backup if a lagging server made that backup, or if the backup lacks
+    # the requested users or branches.
+    if chain and (chain.last > saved.log_index or (lacks and chain is not linked)):
+        end = point_at_index(location, chain, chain.last)
+    else:
+        chain = None
+    for other in lasts.values():
+        theirs = point_at_index(location, other, other.last)
+        if theirs.moment < end.moment or not other.bases(names, other.last):
+            continue
+        is_used = not _was_ahead(other, theirs, saved)
+        if saved.cluster_id:
+            warn(_rivalry(other.bases(names, other.last)[0], theirs, newest, group, is_used))
+        if is_used:
+            chain, end = other, theirs
+    for reason in _hidden(logs, chains, names, chain, end):
+        advice = (
+            f"Add --until '{moment_text(end.moment)}' instead"
+            if chain
+            else f"Name the file {newest} to restore the backup of {moment_text(end.moment)}"
+        )
+        raise BackupRefused(f"the latest moment cannot be restored: {reason}. {advice}")
+    return end if chain else None
+
+
+def _was_ahead(chain: Chain, end: LogPoint, newest: LogPoint) -> bool:
+    """Whether the clock in a chain contradicts the present, or the order of the backups."""
+    last_made = max(chain.backups.values())[1]
+    return end.moment > datetime.now(UTC) + _SKEW or last_made > newest.moment + _SKEW
+
+
+def _rivalry(base: str, theirs: LogPoint, newest: str, group: int, is_used: bool) -> str:
+    text = (
+        f"the newest backup is {newest}, but the log of another cluster has a later time: "
+        f"{moment_text(theirs.moment)}, at {bookmark_of(theirs.log_index, group)} after {base}"
+    )
+    outcome = "That log is used" if is_used else "That clock was ahead, so that log is not used"
+    return f"{text}. {outcome}. To choose, name a backup's file, with a bookmark for --until"
+
+
+def _hidden(
+    logs: Heads[LogHead],
+    chains: Sequence[Chain],
+    names: Sequence[str],
+    chain: Chain | None,
+    end: LogPoint,
+) -> Iterator[str]:
+    """Yield the reasons to think that the log goes on after ``end``, the end of ``chain``."""
+    last_name = chain.files[-1][0] if chain else min(names[-1], max(logs.readable, default=""))
+    for name, reason in logs.unreadable.items():
+        if name > last_name.removesuffix(".backup") and (
+            chain or first_index_of(name) > end.log_index
+        ):
+            yield reason
+    clusters = {head.cluster_id for head in logs.readable.values() if head.backup in names}
+    usable = {name for one in chains for name, _ in one.files}
+    for name, head in logs.readable.items():
+        if head.cluster_id == end.cluster_id:
+            is_later = head.count > 0 and head.last > end.log_index
+        else:
+            is_later = name not in usable and head.latest_ms > milliseconds_of(end.moment) + 1
+        if is_later and head.cluster_id in clusters:
+            yield f"the archived log has a gap before {name}"

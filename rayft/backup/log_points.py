@@ -1,0 +1,206 @@
+"""Finds the point in the archived log that ``--until`` names: a moment, a bookmark, or the end.
+
+A restore always replays the log up to an index. Only a moment needs the log's timestamps, which may
+be out of order (``base/timeline.py``).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from datetime import datetime
+from functools import partial
+
+from rayft.actors.base.bookmarks import bookmark_of, index_of, place_of
+from rayft.actors.base.timeline import SKEW_MS, Reading, states_at
+from rayft.actors.database.state_machine import log_commands
+from rayft.actors.database.state_machine.committed_entries import CommandAssembler
+from rayft.actors.database.storage.log_file import LogHead
+from rayft.backup.file_names import made_at
+from rayft.backup.files import BackupRefused
+from rayft.backup.locations import Location
+from rayft.backup.point_in_time import (
+    Chain,
+    DamagedLog,
+    LogPoint,
+    entries_of,
+    milliseconds_of,
+    moment_at,
+    moment_of,
+    moment_text,
+    spans_text,
+)
+
+# While the log is archived, the leader adds an entry every 20 seconds (``LogArchived``).
+_IDLE_MS_MAX = 600_000
+_COMPACT_DATE = re.compile(r"20\d\d(0[1-9]|1[0-2])[0-3]\d")  # any other number is a bookmark
+_BOOKMARK = re.compile(r"[\s,]*(rayft:v1:\d{1,18})\b[\s,]*", re.IGNORECASE)
+
+
+@dataclass(frozen=True, slots=True)
+class Until:
+    """The value of ``--until``. Without a moment and an index, it means the end of the log."""
+
+    moment: datetime | None = None
+    indexes: Mapping[int, int] = field(default_factory=dict)  # the bookmarks, keyed by group
+
+    @staticmethod
+    def parse(text: str) -> Until:
+        """Parse ``latest``, or a moment and a bookmark per group. Raises ``ValueError``."""
+        if text.lower() == "latest":
+            return Until()
+        if text.strip().isdecimal() and not _COMPACT_DATE.fullmatch(text.strip()):
+            text = bookmark_of(int(text))
+        places = [place_of(index_of(one.lower()) or 0) for one in _BOOKMARK.findall(text)]
+        if len(dict(places)) < len(places):
+            raise ValueError(f"{text!r} has several bookmarks of one group; choose one of them")
+        rest = _BOOKMARK.sub("", text)
+        return Until(moment_of(rest) if rest or not places else None, dict(places))
+
+
+def point_at_moment(
+    location: Location,
+    chains: Sequence[Chain],
+    names: Sequence[str],
+    moment: datetime,
+    group: int = 0,
+    warn: Callable[[str], None] = lambda text: None,
+) -> LogPoint:
+    """The point at which the leader's clock showed ``moment``. ``names`` are the backups, in order.
+
+    Raises ``BackupRefused`` if the log does not reach the moment, or if the moment is ambiguous.
+    """
+    found = []
+    for chain in (one for one in chains if one.backups.keys() & names):
+        read = partial(readings_of, location, chain, names)
+        if (candidates := states_at(milliseconds_of(moment), read, _IDLE_MS_MAX)).indexes:
+            found.append((chain, candidates))
+    found = [one for one in found if not one[1].may_precede_all] or found
+    if not found:
+        raise BackupRefused(
+            f"the graph of {moment_text(moment)} cannot be restored from here. "
+            f"{spans_text(chains, names)}"
+        )
+    # If several clusters have archived the moment, use the one with the newest backup before it.
+    bases = [chain.bases(names, candidates.indexes[-1])[0] for chain, candidates in found]
+    cluster_id = found[bases.index(max(bases, key=names.index))][0].cluster_id
+    own = [candidates for chain, candidates in found if chain.cluster_id == cluster_id]
+    indexes = sorted({index for candidates in own for index in candidates.indexes})
+    if len(indexes) > 1 or own[0].is_ambiguous:
+        raise BackupRefused(
+            f"{moment_text(moment)} is ambiguous, because a leader's clock was changed. It may "
+            f"mean the state {' or '.join(bookmark_of(index, group) for index in indexes)}"
+            f"{', or precede the archive' * own[0].may_precede_all}. Give --until such a bookmark; "
+            "for several groups, give one of each, with commas between them"
+        )
+    for base, (chain, candidates) in zip(bases, found, strict=True):
+        if chain.cluster_id != cluster_id:
+            warn(
+                f"another cluster has archived {moment_text(moment)}, too. To restore its state, "
+                f"name the file {base}, with --until {bookmark_of(candidates.indexes[0], group)}"
+            )
+    return LogPoint(cluster_id, indexes[0], moment)
+
+
+def point_of_bookmark(
+    location: Location, chains: Sequence[Chain], names: Sequence[str], index: int, group: int = 0
+) -> LogPoint:
+    """The point of a bookmark in the one log that has it. Raises ``BackupRefused``."""
+    having = {one.cluster_id: one for one in chains if one.bases(names, index)}
+    if len(having) > 1:
+        files = " or ".join(chain.bases(names, index)[0] for chain in having.values())
+        raise BackupRefused(
+            f"the logs of several clusters have the bookmark {bookmark_of(index, group)}. Instead "
+            f"of the folder, name the backup to begin with: {files}"
+        )
+    if not having:
+        spans = [
+            f"from {bookmark_of(chain.backups[bases[-1]][0], group)} to "
+            f"{bookmark_of(chain.last, group)}"
+            for chain in chains
+            if (bases := chain.bases(names, chain.last))
+        ]
+        raise BackupRefused(
+            f"the state {bookmark_of(index, group)} cannot be restored from here. The archived log "
+            f"reaches {', and '.join(spans) or 'no further than any backup'}"
+        )
+    (chain,) = having.values()
+    return point_at_index(location, chain, index)
+
+
+def point_at_index(location: Location, chain: Chain, index: int) -> LogPoint:
+    """The point of an index in a chain, with the time of the last command up to it."""
+    files = [file for file in chain.files if file[1].count and file[1].after < index]
+    if not files:
+        return LogPoint(chain.cluster_id, index, min(made for _, made in chain.backups.values()))
+    file = max(files, key=lambda one: one[1].after)
+    times = [file[1].latest_ms]
+    with suppress(DamagedLog):  # the replay reports that
+        times += (one.time_ms for one in _read(location, file, 0) if one.log_index <= index)
+    return LogPoint(chain.cluster_id, index, moment_at(times[-1]))
+
+
+def readings_of(
+    location: Location, chain: Chain, names: Sequence[str], times_ms: Sequence[int] | None = None
+) -> Iterator[Reading]:
+    """Yield the times of a chain from its oldest backup on, as ``timeline.Read`` describes.
+
+    Without ``times_ms``, all files are read. Raises ``BackupRefused`` if a damaged file has one of
+    the times.
+    """
+    name = min(chain.backups.keys() & names, key=chain.backups.__getitem__)
+    reached, made = chain.backups[name]
+    files, last = [], reached
+    for file in chain.files:
+        if file[1].count and file[1].last > last:
+            files.append(file)
+            last = file[1].last
+    begin_ms = _backup_time_ms(name, made, files)
+    yield Reading(reached, begin_ms)
+    telling = _telling(files, reached, begin_ms, times_ms or ())
+    for name, head in files:
+        found = [Reading(head.after + 1, head.earliest_ms)] if head.after >= reached else []
+        found.append(Reading(head.last, head.latest_ms))
+        try:
+            if times_ms is None or name in telling:
+                found = list(_read(location, (name, head), reached))
+        except DamagedLog as error:
+            if any(head.earliest_ms <= time_ms <= head.latest_ms for time_ms in times_ms or ()):
+                end = moment_text(moment_at(head.earliest_ms - 1))
+                raise BackupRefused(f"the archived log reaches only to {end}: {error}") from error
+        yield from found
+        reached = head.last
+
+
+def _telling(
+    files: Sequence[tuple[str, LogHead]], after: int, begin_ms: int, times_ms: Sequence[int]
+) -> set[str]:
+    """The files that have one of the times or the next entry after it, or that adjoin a setback."""
+    found, last_name, last_ms = {name for name, _ in files[:1]}, "", begin_ms
+    for name, head in files:
+        if any(min(last_ms, head.earliest_ms) <= time_ms <= head.latest_ms for time_ms in times_ms):
+            found.add(name)
+        # The files of two archivers overlap, and so do their times.
+        if head.after >= after and head.earliest_ms < last_ms - SKEW_MS:
+            found |= {last_name, name}
+        after, last_name, last_ms = head.last, name, head.latest_ms
+    return found
+
+
+def _backup_time_ms(name: str, made: datetime, later: Sequence[tuple[str, LogHead]]) -> int:
+    """When a backup was made. If the server's and the tool's clock differ, the log decides."""
+    by_server, by_tool = milliseconds_of(made), milliseconds_of(made_at(name))
+    if not later or abs(by_server - by_tool) <= _IDLE_MS_MAX:
+        return by_server
+    return min(by_server, by_tool, key=lambda time_ms: abs(time_ms - later[0][1].earliest_ms))
+
+
+def _read(location: Location, file: tuple[str, LogHead], after: int) -> Iterator[Reading]:
+    """Yield a reading for each command of a log file after the index ``after``."""
+    time_ms = file[1].earliest_ms
+    for command in CommandAssembler().of(entries_of(location, [file], 0)):
+        time_ms = command.time_ms or time_ms
+        if command.index > after:
+            yield Reading(command.index, time_ms, log_commands.clock_step_of(command.payload))

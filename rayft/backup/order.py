@@ -1,0 +1,106 @@
+"""Orders the backups of a folder from the oldest to the newest, without trusting a clock.
+
+A backup's name has the time of the host that made it, which may be wrong. So each backup records a
+*rank* in its manifest: the time in its name, but at least one more than the ranks that the folder
+had before. That is a Lamport clock. It also orders what no log can: the backups of a cluster and of
+its restored successor, or those from before and after a cluster's disks were rolled back.
+
+Releases up to 0.8.0 recorded no rank. The log orders their backups if one cluster made them, and
+otherwise their names do.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import cmp_to_key
+from math import inf
+
+from rayft.actors.base.bookmarks import bookmark_of
+from rayft.actors.database.storage.backup_file import BackupContents
+from rayft.backup.file_names import made_at
+
+
+def next_rank(name: str, names: Iterable[str], backups: Iterable[BackupContents]) -> int:
+    """The rank of the new backup ``name``, in a folder that has these names and backups."""
+    taken = (*map(_seconds, names), *map(_rank, backups))
+    return max(_seconds(name), max(taken, default=0) + 1)
+
+
+def in_order(backups: Mapping[str, BackupContents]) -> list[str]:
+    """The names of the backups, the oldest first."""
+
+    def by_log(one: str, other: str) -> int:
+        return _lead(backups[one], backups[other])
+
+    ranks = {name: float(_rank(one) or _seconds(name)) for name, one in backups.items()}
+    by_maker: dict[object, list[str]] = {}
+    for name in sorted(backups):
+        by_maker.setdefault(_maker(backups[name]) or name, []).append(name)
+    ordered = []
+    for names in by_maker.values():
+        names.sort(key=cmp_to_key(by_log))
+        ordered += names
+        # A name that is later than that of a later state was given by a clock that was ahead.
+        bound = inf
+        for name in reversed(names):
+            if not _rank(backups[name]):
+                bound = ranks[name] = min(ranks[name], bound)
+    return sorted(ordered, key=ranks.__getitem__)
+
+
+def with_unreadable(ordered: Sequence[str], unreadable: Iterable[str]) -> list[str]:
+    """Insert each unreadable backup after all backups whose names are earlier."""
+    names = list(ordered)
+    for name in sorted(unreadable):
+        names.insert(max((n + 1 for n, one in enumerate(names) if one < name), default=0), name)
+    return names
+
+
+def doubts_about_newest(
+    names: Sequence[str], backups: Mapping[str, BackupContents]
+) -> Iterator[str]:
+    """Yield a message if a name or the log contradicts that the last of ``names`` is the newest."""
+    *others, newest = names
+    if (chosen := backups.get(newest)) is None:
+        return
+    for name in filter(backups.__contains__, reversed(others)):
+        other = backups[name]
+        if _maker(other) == _maker(chosen) and _lead(other, chosen) > 0:
+            reason = "is further in the log, so a server was behind, or writes were lost"
+        elif name > newest and not _rank(chosen):
+            reason = "has a later name, so a clock was wrong, or writes were lost"
+        else:
+            continue
+        yield (
+            f"{newest} ({_bookmark(chosen)}) counts as the newest backup, but {name} "
+            f"({_bookmark(other)}) {reason}. To use that backup, name its file"
+        )
+        return
+
+
+def _seconds(name: str) -> int:
+    return int(made_at(name).timestamp())
+
+
+def _rank(backup: BackupContents) -> int:
+    return backup.manifest.holds.rank if backup.manifest else 0
+
+
+def _maker(backup: BackupContents) -> tuple[str, str] | None:
+    """Identifies the backups whose log indexes can be compared; None if the cluster is unknown."""
+    return (backup.head.series, backup.manifest.cluster_id) if backup.manifest else None
+
+
+def _lead(one: BackupContents, other: BackupContents) -> int:
+    """How far a backup is ahead of another one of the same cluster; negative if it is behind."""
+    if one.chosen and other.chosen and one.chosen.group != other.chosen.group:
+        # The database was created anew, or has moved. So it continues in another group's log.
+        created = one.chosen.number - other.chosen.number
+        return created or one.chosen.move_count - other.chosen.move_count
+    theirs = {group.cluster_id: group.index for group in other.groups[1:]}
+    further = (group.index - theirs.get(group.cluster_id, group.index) for group in one.groups[1:])
+    return one.head.index - other.head.index + sum(further)
+
+
+def _bookmark(backup: BackupContents) -> str:
+    return bookmark_of(backup.head.index, backup.chosen.group if backup.chosen else 0)

@@ -1,0 +1,401 @@
+"""Restores the databases of a backup into a cluster, one after the other.
+
+Everything that can be foreseen is checked before the first change. Functions come first, since
+triggers may call them. Then each database is created if it is missing, and gets its denials. Then
+its graph is replaced atomically, together with its branches. Users come last, so that no program
+logs on to a partly restored cluster. A database that the backup lacks is left alone.
+
+Settings and aliases come from the backup if all of a cluster's databases are restored, or if a
+database has to be created. A copy under another name gets no aliases, and is online and writable.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, replace
+from functools import partial
+from itertools import islice
+from typing import Any
+
+from msgspec import structs
+
+from rayft.actors.base.errors import RayftError
+from rayft.actors.base.server_release import check_server
+from rayft.actors.database.auth.saved_access import encode_access
+from rayft.actors.database.auth.users import Users
+from rayft.actors.database.databases.directory import (
+    DEFAULT_ALIAS,
+    DEFAULT_DATABASE,
+    SYSTEM_DATABASE,
+    DatabaseRecord,
+)
+from rayft.actors.database.storage.backup_file import BackupContents, BackupHead, DatabasesHead
+from rayft.actors.database.storage.backup_manifest import BackupRequest, graph_records
+from rayft.backup.access import SavedAccess
+from rayft.backup.files import BackupRefused, ShowProgress
+from rayft.backup.functions import SavedFunctions
+from rayft.backup.remote_directory import (
+    SET_FALLBACK,
+    Run,
+    alias_statement,
+    listed,
+    read_directory,
+    setting_statements,
+)
+from rayft.backup.saved import SavedBackup, SavedGraph
+from rayft.backup.upload import Uploader
+from rayft.graph.errors import ErrorText
+
+NEVER_SAVED = "past states, captured changes"
+_PARTS = ("users", "branches", "functions")
+
+
+class PartlyRestored(RayftError):
+    """A restore has failed after it had changed something. The message says what."""
+
+
+@dataclass(frozen=True, slots=True)
+class RestoreChoice:
+    """Which databases of a backup are restored, and how."""
+
+    # The database to restore. An empty name selects all, and ``system`` selects none.
+    only: str = ""
+    target: str = ""  # the name under which that database is restored
+    replace: bool = False  # a database that is not empty may be overwritten
+    # Whether these parts are restored. None stands for all that the backup has. Users and functions
+    # belong to the cluster, so None leaves them out if one database is chosen.
+    users: bool | None = None  # with their roles and privileges
+    branches: bool | None = None
+    functions: bool | None = None
+
+    def lacking_in(self, holds: BackupRequest) -> list[str]:
+        """The parts that are asked for by name, and that a backup does not hold."""
+        return [part for part in _PARTS if getattr(self, part) and not getattr(holds, part)]
+
+    def for_backup(self, contents: BackupContents) -> RestoreChoice:
+        """Decide each None."""
+        manifest = contents.manifest
+        is_system = self.only.lower() == SYSTEM_DATABASE
+        of_cluster = is_system or not (self.only or self.target)
+        has_users = manifest and manifest.holds.users and manifest.access != encode_access(Users())
+        defaults = {
+            "users": of_cluster and has_users,
+            "branches": not is_system and manifest and manifest.holds.branches,
+            "functions": of_cluster and manifest and manifest.functions,
+        }
+        undecided = (part for part in _PARTS if getattr(self, part) is None)
+        decided: dict[str, Any] = {part: bool(defaults[part]) for part in undecided}
+        return replace(self, **decided)
+
+
+@dataclass(frozen=True, slots=True)
+class RestoreSummary:
+    """What a restore has done."""
+
+    head: BackupHead
+    names: tuple[str, ...]  # the names of the restored databases in the cluster
+    remarks: tuple[str, ...]  # notes for the user
+    # Warnings about users who can now read data that was denied to them.
+    warnings: tuple[str, ...] = ()
+    # Why data is missing that the user has not chosen to leave out. Callers report it as an error.
+    missing: tuple[str, ...] = ()
+
+
+def restore_backup(
+    backup: SavedBackup,
+    run: Run,
+    choice: RestoreChoice,
+    progress: ShowProgress = lambda done, size: None,
+    run_trusted: Run | None = None,
+) -> RestoreSummary:
+    """Restore a backup. ``run_trusted`` takes the place of ``run`` for the backup's functions.
+
+    An error after the first change is raised as ``PartlyRestored``. After ``BackupRefused`` or an
+    error of ``run``, no database has changed, unless the outcome of the last statement is unknown.
+    """
+    contents = backup.contents
+    check_holds(backup, choice)
+    _check_branches_are_whole(contents, choice)
+    asks_for_users = bool(choice.users) or choice.only.lower() == SYSTEM_DATABASE
+    choice = choice.for_backup(contents)
+    check_server(lambda text: run(SYSTEM_DATABASE, text, {}))
+    restore = _RestoreRun(contents, run, choice, progress, run_trusted or run)
+    records = graph_records(restore.targets, contents.manifest if choice.branches else None)
+    graphs = backup.graphs({record.number for record in records})
+    restore.check(asks_for_users=asks_for_users)
+    try:
+        restore.functions.restore()
+        restore.send(graphs)
+        restore.finish()
+    except Exception as error:
+        if not restore.has_changed:
+            raise
+        raise PartlyRestored(restore.progress_text(error)) from error
+    names = tuple(restore.targets.values())
+    if restore.is_whole and (others := sorted(set(restore.existing.values()) - set(names))):
+        restore.remarks.append(f"not in the backup, and left as they are: {listed(others)}")
+    restore.remarks += [*restore.access.remarks, *restore.functions.remarks()]
+    remarks = (*restore.remarks, *_left_out(contents, choice))
+    missing = tuple(_lost_data(contents, restore.targets, choice))
+    return RestoreSummary(contents.head, names, remarks, tuple(restore.access.warnings), missing)
+
+
+def _check_branches_are_whole(contents: BackupContents, choice: RestoreChoice) -> None:
+    """Raise if a replay could not rebuild a branch, unless the user has decided about branches."""
+    manifest = contents.manifest
+    if choice.branches is not None or manifest is None or not manifest.holds.branches:
+        return
+    chosen = {record.name for record in _targets(contents, choice.for_backup(contents))}
+    if lost := [name for name in manifest.omitted_branches if name.partition("@")[0] in chosen]:
+        raise BackupRefused(
+            f"the branches {listed(lost)} begin before the oldest backup, and cannot be restored. "
+            "Add --branches to restore the others, or --no_branches"
+        )
+
+
+def _lost_data(
+    contents: BackupContents, chosen: Iterable[DatabaseRecord], choice: RestoreChoice
+) -> Iterator[str]:
+    for group in () if choice.only else contents.missing_groups:
+        yield (
+            f"the backup lacks the databases of group {group}, which did not answer. With its "
+            "folder, --until latest takes them from an earlier backup and the archived log"
+        )
+    for record in (one for one in chosen if one.lost_group):
+        yield (
+            f"{record.name} was waiting for its restore when it was saved, and may be empty. "
+            f"--lost_group {record.lost_group} --database {record.name} restores its data"
+        )
+
+
+def check_holds(backup: SavedBackup, choice: RestoreChoice) -> None:
+    """Raise ``BackupRefused`` if a part is asked for by name, and a backup lacks it."""
+    holds = backup.contents.manifest.holds if backup.contents.manifest else BackupRequest()
+    if lacking := choice.lacking_in(holds):
+        raise BackupRefused(
+            f"{backup.name} has no {lacking[0]}, because it was made without them. Restore it "
+            "without them, or choose another backup"
+        )
+
+
+def _left_out(contents: BackupContents, choice: RestoreChoice) -> Iterator[str]:
+    manifest = contents.manifest
+    holds = manifest.holds if manifest else BackupRequest()
+    if contents.groups and not (choice.only or choice.target):
+        yield (
+            f"the backup is of {len(contents.groups)} groups, each at its own instant. New "
+            "databases were spread over the groups that this cluster has"
+        )
+    lacking = []
+    available = RestoreChoice().for_backup(contents)
+    for part, what in zip(_PARTS, ("users, roles, grants", "branches", "functions"), strict=True):
+        if not getattr(holds, part):
+            lacking.append(what)
+        elif getattr(available, part) and not getattr(choice, part):
+            yield f"left out: {what}. --{part} restores them"
+    if manifest and manifest.omitted_branches and choice.branches:
+        names = listed(manifest.omitted_branches)
+        yield f"left out: the branches {names}, which begin before the oldest backup"
+    yield f"not in the backup: {', '.join([*lacking, NEVER_SAVED])}"
+
+
+class _RestoreRun:
+    """The steps and the progress of one restore."""
+
+    def __init__(
+        self,
+        contents: BackupContents,
+        run: Run,
+        choice: RestoreChoice,
+        progress: ShowProgress,
+        run_trusted: Run,
+    ) -> None:
+        self._uploader = Uploader(replace=choice.replace, progress=progress)
+        self.access = SavedAccess(contents, run, with_users=bool(choice.users))
+        saved = contents.manifest.functions if contents.manifest and choice.functions else {}
+        self.functions = SavedFunctions(saved, run_trusted, replace=choice.replace)
+        self._contents = contents
+        self._run = run
+        self._choice = choice
+        self.targets = _targets(contents, choice)
+        head = contents.head
+        is_part = isinstance(head, DatabasesHead) and head.only
+        self.is_whole = not (is_part or choice.only or choice.target)
+        self._present = read_directory(run)
+        self.access.note_databases(self._present)
+        # Maps each name and alias in the cluster to the name of its database.
+        self.existing = {name: each.name for each in self._present for name in each.names}
+        # The branches to restore, keyed by the number of their parent database.
+        self._branches: dict[int | None, list[DatabaseRecord]] = {}
+        for branch in contents.manifest.branches if contents.manifest and choice.branches else ():
+            self._branches.setdefault(branch.parent, []).append(branch)
+        self.done: list[str] = []
+        self.created: list[str] = []
+        # For each option, the existing databases on which the restore has set it.
+        self.altered: dict[str, list[str]] = {}
+        self.remarks: list[str] = []
+
+    @property
+    def has_changed(self) -> bool:
+        """Whether anything in the cluster has been changed so far."""
+        changes = (self.done, self.created, self.altered, self.functions.restored)
+        return any(changes) or self.access.has_changed
+
+    def check(self, *, asks_for_users: bool) -> None:
+        """Raise if a name clashes with an alias or database, or the cluster refuses a restore."""
+        for record, name in self.targets.items():
+            holder = self.existing.get(name)
+            if holder not in (None, name) and not self._choice.target:
+                raise BackupRefused(
+                    f"'{name}' is an alias of '{holder}' in this cluster. Drop the alias, or "
+                    "restore the database under another name"
+                )
+            for alias in self._aliases(record, name):
+                if self.existing.get(alias) == alias:
+                    raise BackupRefused(
+                        f"'{alias}' is a database in this cluster, and an alias of '{name}' in the "
+                        "backup. Rename that database first"
+                    )
+            if holder:
+                branches = self._branches.get(record.number, ())
+                self._uploader.check(partial(self._run, name), branches)
+        if self._choice.users:
+            self.access.check_users(self._contents.directory, is_asked_for=asks_for_users)
+        self.functions.check()
+
+    def send(self, graphs: Iterator[tuple[int, SavedGraph]]) -> None:
+        """Create the missing databases, and replace the graphs."""
+        records = {record.number: record for record in self.targets}
+        for number, graph in graphs:
+            name, branches = self.targets[records[number]], self._branches.get(number, ())
+            if name not in self.existing:
+                self._command("CREATE DATABASE $name", name=name)
+                self.created.append(name)
+            self._set_options(records[number], name)
+            self.access.restore_denials(records[number], name)
+            of_branches = (one for _, one in islice(graphs, 2 * len(branches)))
+            self._uploader.send(graph, partial(self._run, name), branches, of_branches)
+            if branches:
+                names = [branch.name.partition("@")[2] for branch in branches]
+                self.remarks.append(f"restored the branches of {name}: {listed(names)}")
+            self.done.append(name)
+
+    def _set_options(self, record: DatabaseRecord, name: str) -> None:
+        """Set the options that triggers depend on. Triggers run as soon as the graph is
+        restored.
+        """
+        present = self._present.named(name)
+        for option, wanted, has in (
+            ("nestedProperties", record.nested_properties, present and present.nested_properties),
+            ("dialect", record.dialect, present and present.dialect),
+        ):
+            if wanted and wanted != has:
+                self._command(f"ALTER DATABASE $name SET OPTION {option} $to", name=name, to=wanted)
+                if present is not None:
+                    self.altered.setdefault(option, []).append(name)
+                    self.remarks.append(f"{name} now has the option {option} of the backup")
+
+    def finish(self) -> None:
+        """Give the databases their settings and aliases, and then restore the users."""
+        for record, name in self.targets.items():
+            present = self._present.named(name) or DatabaseRecord(0, name)
+            is_copy = name != record.name
+            wanted = structs.replace(record, online=True, read_only=False) if is_copy else record
+            for text in setting_statements(present, wanted) if self._gets_settings(name) else ():
+                self._command(text, name=name)
+            for alias in self._aliases(record, name):
+                self._command(alias_statement(self._present, alias), alias=alias, name=name)
+        self._keep_fallback()
+        if self._choice.users:
+            others = dict.fromkeys(self._contents.directory, "")
+            self.access.restore_users({**others, **self.targets})
+
+    def _keep_fallback(self) -> None:
+        """Set the default database's option ``fallback`` if the saved cluster relied on it.
+
+        The option makes CREATE DATABASE fail, as it did before 0.3.0. Programs that fell back to
+        ``neo4j`` after that failure then still find their data.
+        """
+        head = self._contents.head
+        is_old = not isinstance(head, DatabasesHead) and head.nodes > 0
+        in_place = any(
+            record.name == self.existing.get(name) == DEFAULT_DATABASE
+            for record, name in self.targets.items()
+        )
+        if self._present.inherited or not (
+            in_place and (is_old or self._contents.directory.inherited)
+        ):
+            return
+        try:
+            self._command(SET_FALLBACK)
+        except Exception as error:  # the graph is already restored, so only add a remark
+            reason = ErrorText.from_error(error).reason
+            self.remarks.append(
+                f"the option fallback of neo4j was not set ({reason}). An upgrade from a "
+                f"release with one database sets it; otherwise run: {SET_FALLBACK}"
+            )
+        else:
+            self.remarks.append(
+                "the data is from a release with one database, so neo4j now has the option "
+                "fallback: only sessions on system can create databases"
+            )
+
+    def _gets_settings(self, name: str) -> bool:
+        has_some = isinstance(self._contents.head, DatabasesHead)
+        return has_some and (self.is_whole or name not in self.existing)
+
+    def _aliases(self, record: DatabaseRecord, name: str) -> list[str]:
+        """The aliases to create for a database.
+
+        Only a restore of the whole cluster may take an alias away from another database.
+        """
+        if name != record.name or not self._gets_settings(name):
+            return []
+        return [
+            alias
+            for alias in record.aliases
+            if alias != DEFAULT_ALIAS
+            and self.existing.get(alias) != name
+            and (self.is_whole or alias not in self.existing)
+        ]
+
+    def _command(self, statement: str, **parameters: Any) -> None:
+        self._run(SYSTEM_DATABASE, statement, parameters)
+
+    def progress_text(self, error: Exception) -> str:
+        """Build an error message that also lists the changes made before the error."""
+        empty = [name for name in self.created if name not in self.done]
+        done = f" ({listed(self.done)})" if self.done else ""
+        text = f"{ErrorText.from_error(error).reason}. Restored before that: {len(self.done):,} of "
+        text += f"{len(self.targets):,} databases{done}"
+        for option, names in self.altered.items():
+            text += f"; {option} was set for {listed(names)}"
+        text += f", and '{empty[0]}' was created. " if empty else ". "
+        return f"{text}To complete the restore, run it again with --replace"
+
+
+def _targets(contents: BackupContents, choice: RestoreChoice) -> Mapping[DatabaseRecord, str]:
+    """Map each database that is chosen from a backup to the name under which it is restored."""
+    if choice.only.lower() == SYSTEM_DATABASE:
+        if choice.target or choice.branches:
+            raise BackupRefused("the database 'system' has no graph for --as or --branches")
+        if not (choice.users or choice.functions):
+            raise BackupRefused("there are no users, roles or functions to restore into 'system'")
+        return {}
+    records = list(contents.directory)
+    names = listed([record.name for record in records])
+    if choice.only:
+        if (record := contents.directory.named(choice.only)) is None:
+            raise BackupRefused(
+                f"the backup has no database '{choice.only}', only {names}. --database chooses "
+                "among those, and --as gives another name"
+            )
+        records = [record]
+    if choice.target and len(records) > 1:
+        if (record := contents.directory.named(choice.target)) is None:
+            raise BackupRefused(
+                f"the backup has several databases ({names}). Choose one with --database, or in "
+                "Python with source="
+            )
+        records = [record]
+    return {record: choice.target.lower() or record.name for record in records}

@@ -1,0 +1,128 @@
+"""Decides whether a standby may follow the cluster that answers at its source's address.
+
+Following replaces and drops data on the standby. ``--replace`` allows that, but the flag may be in
+a service file, and so be passed at every restart without anybody's decision. Two cases therefore
+need a confirmation code that is valid only for that situation: the source is a different cluster
+that lacks the standby's data; or the standby has taken over, and has been written to since.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from functools import partial
+
+import neo4j
+from msgspec import UNSET, UnsetType, json
+from neo4j.exceptions import Forbidden
+
+from rayft.actors.database.databases.directory import SYSTEM_DATABASE
+from rayft.actors.database.databases.standby_reports import Reports, StandbyReport
+from rayft.backup.remote_directory import listed, read_directory
+from rayft.backup.standby.database import (
+    NotFollowing,
+    Standby,
+    cluster_id,
+    run_statement,
+)
+
+# A report lists at most this many take-overs of its source. The others need a confirmation.
+TAKE_OVERS_MAX = 500
+
+
+def exchange_reports(driver: neo4j.Driver, new: StandbyReport | None = None) -> Reports:
+    """Store the standby report ``new`` in a cluster, or without ``new`` return its reports."""
+    values = {"report": new and json.encode(new)}
+    ((found,),) = run_statement(driver, SYSTEM_DATABASE, "RESTORE DATABASE STATUS", values)
+    return {} if new else json.decode(found, type=dict[str, StandbyReport])
+
+
+def take_overs_of(source: neo4j.Driver) -> tuple[int, ...] | UnsetType:
+    """The times of the take-overs that a cluster has recorded. They serve as ids.
+
+    They are unknown to a user who may copy the source, but not restore it.
+    """
+    try:
+        reports = exchange_reports(source).values()
+    except Forbidden:
+        return UNSET
+    return tuple(one.time_ms for one in reports if one.taken_over_at is not None)[:TAKE_OVERS_MAX]
+
+
+def standbys_of(source: neo4j.Driver, target: neo4j.Driver, only: str) -> dict[str, Standby]:
+    """A ``Standby`` for each online database of the target, or just for the one named ``only``."""
+    ours = read_directory(partial(run_statement, target))
+    names = (one.name for one in ours if one.online and (not only or only.lower() in one.names))
+    return {name: Standby(source, "", target, name) for name in names}
+
+
+def check_source(
+    source: neo4j.Driver,
+    target: neo4j.Driver,
+    wanted: StandbyReport,
+    last: StandbyReport | None,
+    confirmed: str,
+) -> None:
+    """Raise ``NotFollowing`` if following the source in ``wanted`` is unsafe and not confirmed.
+
+    ``last`` is the standby's last report, which names its previous source.
+    """
+    if wanted.source_cluster_id == cluster_id(target):
+        raise NotFollowing(
+            f"the servers at {wanted.source} belong to the same cluster as the standby. Name "
+            "another cluster as the source"
+        )
+    is_known = last is not None and last.source_cluster_id == wanted.source_cluster_id
+    if last is not None and last.taken_over_at is not None:
+        danger, case = _danger_after_take_over(source, target, last, is_known), f"{last.time_ms}"
+    elif is_known:
+        return
+    else:
+        danger = _danger_of_stranger(source, target, wanted, is_recorded=last is not None)
+        case = last.source_cluster_id if last else ""
+    code = hashlib.sha256(f"{wanted.source_cluster_id} {case}".encode()).hexdigest()[:8]
+    if danger and confirmed != code:
+        raise NotFollowing(
+            f"{danger}. To replace the data here with that of {wanted.source}, run the command "
+            f"once with --replace --confirm {code}"
+        )
+
+
+def _danger_after_take_over(
+    source: neo4j.Driver, target: neo4j.Driver, last: StandbyReport, is_known: bool
+) -> str:
+    own_id = cluster_id(target)
+    for theirs in exchange_reports(source).values():
+        has_our_data = theirs.source_cluster_id == own_id and theirs.only in ("", last.only)
+        if has_our_data and theirs.taken_over_at is not None and _is_later(theirs, last):
+            return ""  # a failback: the source followed this cluster, and then took over
+    positions = sum(one.newest() for one in standbys_of(source, target, last.only).values())
+    if is_known and positions == last.taken_over_at:
+        return ""
+    return f"it took over at {last.time_text}, and may have data that no other cluster has"
+
+
+def _is_later(theirs: StandbyReport, ours: StandbyReport) -> bool:
+    """Whether one take-over came after another. The two clusters' clocks are the last resort."""
+    if theirs.follows_take_overs is not UNSET:
+        return ours.time_ms in theirs.follows_take_overs
+    if ours.follows_take_overs is not UNSET and theirs.time_ms in ours.follows_take_overs:
+        return False
+    return theirs.time_ms > ours.time_ms
+
+
+def _danger_of_stranger(
+    source: neo4j.Driver, target: neo4j.Driver, wanted: StandbyReport, *, is_recorded: bool
+) -> str:
+    copies = {
+        n: one for n, one in standbys_of(source, target, wanted.only).items() if one.is_copy()
+    }
+    foreign = [name for name, one in copies.items() if not one.is_continued()]
+    # Earlier releases stored no report. In that case, one database whose change log continues
+    # proves that the source is the same.
+    if not foreign or (not is_recorded and len(foreign) < len(copies)):
+        return ""
+    return (
+        f"{wanted.source} {'is' if is_recorded else 'may be'} another cluster than the one that "
+        "was followed, and its changes cannot be applied to the standby's copies of "
+        f"{listed(foreign)}. If the original source cluster is lost, use --take-over"
+    )

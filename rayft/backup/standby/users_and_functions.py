@@ -1,0 +1,233 @@
+"""What a standby gets besides its graphs: the source's users and registered functions.
+
+The source's leader supplies both in the form that a backup has, and they are sent as in a restore.
+Users, roles and privileges are made equal to the source's (``auth/mirrored_access.py``). A standby
+can have no branches, since they take their ids from their parent.
+
+Whatever cannot be carried, and was not left out by the user's choice, is a problem. Each problem's
+text names that choice.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator
+from contextlib import AbstractContextManager, nullcontext
+from dataclasses import dataclass
+from functools import partial
+from typing import Any, Final
+
+import neo4j
+from msgspec import json, structs
+from neo4j.exceptions import Neo4jError
+
+from rayft.actors.base.errors import RayftError
+from rayft.actors.database.auth.restored_access import AccessRequest
+from rayft.actors.database.auth.roles import FIRST_ROLES
+from rayft.actors.database.auth.saved_access import decode_access, encode_access
+from rayft.actors.database.auth.users import Users
+from rayft.actors.database.databases.directory import SYSTEM_DATABASE, DatabaseDirectory
+from rayft.actors.database.databases.standby_reports import REASON_CHARS_MAX, Lag, StandbyReport
+from rayft.actors.database.statements.restore_statements import FollowedState
+from rayft.actors.database.storage.backup_manifest import BackupRequest
+from rayft.backup.access import send_access
+from rayft.backup.functions import SavedFunctions
+from rayft.backup.remote_directory import Run, listed
+from rayft.backup.standby.database import NotFollowing, is_transient, run_statement
+from rayft.graph.errors import ErrorText
+
+_STATE: Final = "RESTORE DATABASE DENIALS"
+
+# Takes a ``Run`` for the standby, and gives one over which that cluster accepts functions.
+type Trusting = Callable[[Run], AbstractContextManager[Run]]
+
+
+@dataclass(frozen=True, slots=True)
+class FollowChoice:
+    """Which parts of the source a standby must get. False leaves a part out."""
+
+    users: bool | None = None  # True also allows to replace the standby's own users and roles
+    branches: bool = True
+    functions: bool = True
+
+    @property
+    def left_out(self) -> tuple[str, ...]:
+        """The names of the parts that are left out."""
+        parts = ("users", "branches", "functions")
+        return tuple(part for part in parts if getattr(self, part) is False)
+
+    def for_one_database(self) -> FollowChoice:
+        """Leave out what belongs to the whole cluster, as a backup of one database does."""
+        return FollowChoice(users=False, branches=self.branches, functions=False)
+
+
+EVERYTHING: Final = FollowChoice()
+
+
+def copied_names(theirs: DatabaseDirectory, ours: DatabaseDirectory) -> set[str]:
+    """The source's databases whose present graph the standby has."""
+    present = {(one.name, one.uuid) for one in ours}
+    return {one.name for one in theirs if (one.name, one.uuid) in present}
+
+
+class StandbyParts:
+    """Copies users and functions from a source cluster to its standby, and looks for branches.
+
+    The methods raise ``DriverError`` if a cluster is unreachable.
+
+    Args:
+        last: the standby's last report, if it is about this source.
+        replace: whether the standby's own functions may be replaced.
+        take_over_ms: the time of the standby's take-over, if the user knows of one.
+    """
+
+    def __init__(
+        self,
+        source: neo4j.Driver,
+        target: neo4j.Driver,
+        choice: FollowChoice,
+        last: StandbyReport | None,
+        trusting: Trusting = nullcontext,
+        *,
+        replace: bool = False,
+        take_over_ms: int = 0,
+    ) -> None:
+        self._there = partial(run_statement, source, SYSTEM_DATABASE)
+        self._here = partial(run_statement, target, SYSTEM_DATABASE)
+        self._run = partial(run_statement, target)
+        self._trusting = trusting
+        self._choice = choice
+        # Whether the standby's users have been the source's, so that none of them is its own.
+        self.has_users = choice.users is not False and last is not None and last.has_users is True
+        self._replaces_functions = replace or last is not None
+        self._take_over_ms = take_over_ms
+        self.are_users_current = False
+        self._functions: set[str] = set()  # those that the source has had
+        # The last state that was sent, with its outcome. Each request is audited, so nothing is
+        # sent again until the state changes.
+        self._sent: tuple[object, str] = None, ""
+
+    def check(self, names: Collection[str]) -> None:
+        """Raise ``NotFollowing`` if a part could not be carried. Nothing is changed.
+
+        ``names`` are the databases to follow.
+        """
+        if problems := list(self._problems(names, (), is_dry_run=True)):
+            raise NotFollowing(". Also, ".join(problems))
+
+    def carry(self, names: Collection[str], copies: Collection[str]) -> list[Lag]:
+        """Bring the parts up to date, and return what is missing.
+
+        ``names`` are the followed databases, and ``copies`` come from ``copied_names``.
+        """
+        problems = self._problems(names, copies, is_dry_run=False)
+        return [Lag(SYSTEM_DATABASE, reason=text[:REASON_CHARS_MAX]) for text in problems]
+
+    def _problems(
+        self, names: Collection[str], copies: Collection[str], *, is_dry_run: bool
+    ) -> Iterator[str]:
+        self.are_users_current = False
+        steps: dict[str, Callable[[], str]] = {
+            "users": partial(self._carry_users, copies, is_dry_run),
+            "branches": partial(self._find_branches, names),
+            "functions": partial(self._carry_functions, is_dry_run),
+        }
+        for part in (one for one in steps if one not in self._choice.left_out):
+            try:
+                reason = steps[part]()
+            except (Neo4jError, RayftError) as error:
+                if is_dry_run and isinstance(error, Neo4jError) and is_transient(error):
+                    raise
+                reason = ErrorText.from_error(error).reason
+            if reason:
+                yield f"the {part} are not followed (--no_{part} goes without them): {reason}"
+
+    def _find_branches(self, names: Collection[str]) -> str:
+        rows = self._there("SHOW BRANCHES", {})
+        found = [row["name"] for row in rows if row["parent"] in names]
+        return f"a standby cannot have any, and the source has {listed(found)}" if found else ""
+
+    # ----------------------------------------------------------------- users
+
+    def _carry_users(self, copies: Collection[str], is_dry_run: bool) -> str:
+        wanted = BackupRequest(users=True)
+        theirs = _state(self._there, wanted)
+        ours = _state(self._here, wanted)
+        if theirs.holds is None or ours.holds is None:
+            side = "standby" if theirs.holds else "source"
+            return _too_old(side, self._other_users())
+        request = AccessRequest(
+            theirs.cluster_id,
+            theirs.saved,
+            tuple(pair for pair in theirs.databases if pair[1] in copies),
+            with_users=True,
+            is_dry_run=is_dry_run,
+            mirrors=True,
+            replaces=self.has_users or bool(self._choice.users),
+            take_over_ms=self._take_over_ms,
+        )
+        if self._sent[0] != (request, ours):
+            self._sent = (request, ours), self._mirror(request)
+        self.are_users_current = not (self._sent[1] or is_dry_run)
+        self.has_users |= self.are_users_current
+        return self._sent[1]
+
+    def _mirror(self, request: AccessRequest) -> str:
+        report = send_access(self._run, request)
+        if report.losing and not request.replaces:
+            return (
+                "--users would replace the standby's own users and roles, which changes or drops "
+                f"{listed(report.losing)}"
+            )
+        for _ in range(0 if request.is_dry_run else report.passwords_due):
+            report = send_access(self._run, request)
+        saved = decode_access(request.saved)
+        for user in () if request.is_dry_run else filter(None, map(saved.named, report.waiting)):
+            numbers = {one.database for one in user.privileges}
+            pairs = tuple(pair for pair in request.databases if pair[0].number in numbers)
+            alone = encode_access(Users([user]))
+            creation = structs.replace(request, saved=alone, databases=pairs, mirrors=False)
+            send_access(self._run, creation)
+        return ""
+
+    def _other_users(self) -> list[str]:
+        """The source's users, but for that of this command, and its own roles."""
+        users = {row["user"] for row in self._there("SHOW USERS YIELD user", {})}
+        roles = {row["role"] for row in self._there("SHOW ROLES YIELD role", {})}
+        own = {row["user"] for row in self._here("SHOW CURRENT USER", {})}
+        return sorted((users - own) | (roles - FIRST_ROLES.keys()))
+
+    # ----------------------------------------------------------------- functions
+
+    def _carry_functions(self, is_dry_run: bool) -> str:
+        wanted = BackupRequest(functions=True)
+        theirs = _state(self._there, wanted)
+        if theirs.holds is None:
+            return _too_old("source", sorted(_callables(self._there) - _callables(self._here)))
+        self._functions.update(theirs.functions)
+        ours = _state(self._here, wanted).functions if self._functions else {}
+        # An empty registration drops a function.
+        due = dict.fromkeys(self._functions & ours.keys(), b"") | theirs.functions
+        if due := {name: code for name, code in due.items() if code != ours.get(name)}:
+            with self._trusting(self._run) as run:
+                functions = SavedFunctions(due, run, replace=self._replaces_functions)
+                functions.restore(dry_run=is_dry_run)
+        if not is_dry_run:
+            self._functions = set(theirs.functions)
+            self._replaces_functions = True
+        return ""
+
+
+type _Ask = Callable[[str, dict[str, Any]], list[Any]]
+
+
+def _state(ask: _Ask, wanted: BackupRequest) -> FollowedState:
+    return json.decode(ask(_STATE, {"contents": json.encode(wanted)})[0][0], type=FollowedState)
+
+
+def _callables(ask: _Ask) -> set[str]:
+    kinds = ("FUNCTIONS", "PROCEDURES")
+    return {row["name"] for kind in kinds for row in ask(f"SHOW {kind} YIELD name", {})}
+
+
+def _too_old(side: str, missing: list[str]) -> str:
+    return f"the {side} must be upgraded to carry {listed(missing)}" if missing else ""

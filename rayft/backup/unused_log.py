@@ -1,0 +1,65 @@
+"""Finds the archived writes that a restore does not use, so that none is lost unnoticed."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from datetime import datetime
+from itertools import count
+
+from rayft.actors.database.databases.catalog import FIRST_GROUP
+from rayft.actors.database.storage.backup_file import BackupContents
+from rayft.backup.group_logs import with_log_of
+from rayft.backup.listing import backup_outlines, log_heads
+from rayft.backup.locations import Location
+from rayft.backup.point_in_time import chains_of, has_changes
+from rayft.backup.remote_directory import listed
+
+
+def later_writes(
+    location: Location, used: BackupContents, names: Sequence[str]
+) -> dict[int, datetime]:
+    """For each group with archived writes newer than ``used``, the time at which its log ends.
+
+    ``used`` is one of the backups ``names``, or was replayed from them. Raises ``BackupRefused``.
+    """
+    ends, catalog = {}, used.directory.catalog
+    outlines = backup_outlines(location).readable
+    # The other backups of the series also reveal groups that were created after ``used``.
+    related = {n: one for n, one in outlines.items() if one.head.series == used.head.series}
+    next_group = max((one.directory.catalog.next_group for one in related.values()), default=1)
+    for group in count():
+        folder = with_log_of(location, group)
+        logs = log_heads(folder).readable
+        if not logs and group >= next_group:
+            break
+        if group < catalog.next_group and catalog.group(group) is None:
+            continue
+        cluster_id, index = used.log_of(group) or ("", 0)
+        bases = names if group == FIRST_GROUP or index else ["", *related]
+        clusters = {
+            cluster_id,
+            *(head.cluster_id for head in logs.values() if head.backup in bases),
+        }
+        files = [(n, h) for n, h in logs.items() if h.cluster_id in clusters and h.last > index]
+        if has_changes(folder, files, index):
+            ends[group] = chains_of(files)[-1].end
+    return ends
+
+
+def dropped_with_their_groups(
+    location: Location, used: BackupContents, names: Sequence[str]
+) -> Iterator[str]:
+    """Yield messages about databases that ``used`` lacks, but a dropped group's archive has."""
+    outlines, catalog = backup_outlines(location).readable, used.directory.catalog
+    for group in (number for number in range(catalog.next_group) if catalog.group(number) is None):
+        having = [
+            outlines[name] for name in names if name in outlines and outlines[name].log_of(group)
+        ]
+        records = (
+            one for outline in having[-1:] for one in outline.directory if one.group == group
+        )
+        if gone := [one.name for one in records if used.directory.numbered(one.number) is None]:
+            yield (
+                f"group {group} was dropped, and so were its databases {listed(gone)}. If it was "
+                f"lost, --lost_group {group} --database NAME restores one from its archive"
+            )

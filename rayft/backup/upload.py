@@ -1,0 +1,165 @@
+"""Uploads graphs to a cluster one at a time, with ``RESTORE DATABASE BEGIN``, ``PART`` and ``END``.
+
+A graph is sent as blocks, which the servers write to disk on arrival. A snapshot image in a backup
+file is first converted to blocks. The blocks of a graph's branches follow in the same upload;
+shared blocks are not repeated.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
+from itertools import chain, islice
+from typing import Any
+
+from msgspec import json
+
+from rayft.actors.base import limits
+from rayft.actors.base.pace import Pace
+from rayft.actors.database.databases.directory import DatabaseRecord
+from rayft.actors.database.storage.backup_file import in_pieces
+from rayft.actors.database.storage.packed_blocks import PackedBlock
+from rayft.backup.files import BackupRefused, ShowProgress
+from rayft.backup.saved import SavedGraph
+from rayft.backup.scratch import Scratch
+from rayft.graph.errors import ErrorText
+
+# The approximate limit on the uncompressed size of one RESTORE DATABASE PART. The leader verifies a
+# part's blocks between two writes.
+UNPACKED_BYTES = 8 * 2**20
+# The retry interval and the total timeout while the servers have no room for a part.
+PAUSE_SECONDS, WAIT_SECONDS_MAX = 0.1, 120.0
+
+# Runs a statement with parameters, and returns its rows.
+RunStep = Callable[[str, dict[str, Any]], Sequence[Any]]
+
+
+class Uploader:
+    """Restores graphs in one cluster.
+
+    Methods raise ``BackupRefused``, and the errors of ``run``.
+    """
+
+    def __init__(
+        self,
+        *,
+        replace: bool,
+        follows: bool = False,
+        progress: ShowProgress = lambda done, size: None,
+    ) -> None:
+        self._replace = replace
+        self._follows = follows  # whether the target databases must be standbys
+        self._is_checked = False
+        self._progress = progress
+        self._sent_bytes = 0
+
+    def check(self, run: RunStep, branches: Sequence[DatabaseRecord] = ()) -> None:
+        """Begin a restore and cancel it, so that a refusal is raised early."""
+        run("RESTORE DATABASE CANCEL", {"restore": self._begin(run, "", branches)})
+        self._is_checked = True
+
+    def send(
+        self,
+        graph: SavedGraph,
+        run: RunStep,
+        branches: Sequence[DatabaseRecord] = (),
+        branch_graphs: Iterable[SavedGraph] = (),
+    ) -> None:
+        """Replace the graph of the database in which ``run`` runs statements.
+
+        ``branch_graphs`` holds two graphs for each branch: its base state, then its current state.
+        """
+        if not self._is_checked or branches:
+            self.check(run, branches)
+        with Scratch() as scratch:
+            tops: list[bytes] = []
+            uuid, blocks = graph.reporting(self._progress).blocks(scratch)
+            if branches:
+                shown = (one.reporting(self._progress) for one in branch_graphs)
+                others = (one.blocks(scratch)[1] for one in shown)
+                blocks = _with_branches(blocks, others, tops)
+            self._send(run, self._begin(run, uuid, branches), _parts(blocks), tops)
+
+    def _begin(self, run: RunStep, uuid: str, branches: Sequence[DatabaseRecord]) -> str:
+        """Begin a restore, and return its name. Release 0.11.0 demands a size, and ignores it."""
+        values: dict[str, Any] = {"size": 1, "replace": self._replace, "blocks": uuid}
+        values |= {"follows": self._follows, "branches": json.encode(branches)}
+        return str(run("RESTORE DATABASE BEGIN", values)[0][0])
+
+    def _send(self, run: RunStep, restore: str, parts: Iterator[bytes], tops: list[bytes]) -> None:
+        try:
+            for sent in _send_parts(run, restore, parts, Pace(limits.RESTORE_PARTS_JOINED_MAX)):
+                self._sent_bytes += sent
+                self._progress(self._sent_bytes, 0)
+        except BaseException:
+            with suppress(Exception):  # do not mask the original error
+                run("RESTORE DATABASE CANCEL", {"restore": restore})
+            raise
+        run("RESTORE DATABASE END", {"restore": restore, "tops": json.encode(tops)})
+
+
+def _with_branches(
+    parent: Iterable[PackedBlock], others: Iterable[Iterable[PackedBlock]], tops: list[bytes]
+) -> Iterator[PackedBlock]:
+    """Yield the blocks of a graph and its branches without duplicates.
+
+    The parent's root block is repeated at the end. The names of the other graphs' root blocks are
+    appended to ``tops``.
+    """
+    sent: set[bytes] = set()
+    lasts = []
+    for blocks in chain([parent], others):
+        for block in blocks:
+            if block.name not in sent:
+                sent.add(block.name)
+                yield block
+        lasts.append(block)
+    tops += [block.name for block in lasts[1:]]
+    yield lasts[0]
+
+
+def _send_parts(run: RunStep, restore: str, parts: Iterator[bytes], pace: Pace) -> Iterator[int]:
+    """Send parts, several in one request if the cluster is far away, and yield the bytes sent."""
+    offset = 0
+    while some := list(islice(parts, pace.scale)):
+        started, size = time.monotonic(), sum(map(len, some))
+        values = {"restore": restore, "offset": offset}
+        # Servers that have no room for the joined parts may have it for one at a time.
+        if len(some) > 1 and _try_part(run, values | {"data": b"".join(some)}) == "done":
+            offset += size
+        else:
+            for data in some:
+                _send_part(run, values | {"offset": offset, "data": data})
+                offset += len(data)
+        pace.note(time.monotonic() - started)
+        yield size
+
+
+def _try_part(run: RunStep, values: dict[str, Any]) -> Any:
+    """Send a part once. Returns "done", or the reason for which the servers cannot take it yet."""
+    return run("RESTORE DATABASE PART", values)[0][0]
+
+
+def _send_part(run: RunStep, values: dict[str, Any]) -> None:
+    deadline = time.monotonic() + WAIT_SECONDS_MAX
+    while (result := _try_part(run, values)) != "done":
+        if time.monotonic() >= deadline:
+            reason = ErrorText.parse(str(result)).cause.rstrip(".")
+            raise BackupRefused(
+                f"the servers still had no room for the backup after {WAIT_SECONDS_MAX:.0f} s: "
+                f"{reason}"
+            )
+        time.sleep(PAUSE_SECONDS)
+
+
+def _parts(blocks: Iterable[PackedBlock]) -> Iterator[bytes]:
+    """Batch the blocks' records into size-limited payloads for RESTORE DATABASE PART."""
+    most, records, unpacked = limits.RESTORE_PART_BYTES_MAX, bytearray(), 0
+    for block in blocks:
+        if len(records) + len(block.record) > most or unpacked + block.size > UNPACKED_BYTES:
+            yield from in_pieces([bytes(records)], most)
+            records, unpacked = bytearray(), 0
+        records += block.record
+        unpacked += block.size
+    yield from in_pieces([bytes(records)], most)

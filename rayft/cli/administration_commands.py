@@ -1,0 +1,619 @@
+"""The cluster administration commands: ``rayft servers``, ``add-server``, ``status`` and others.
+
+Each connects over Bolt to any one server (``--address``), sends one statement of
+``administration.py`` and prints the answer. Exit status: 0 done; 1 certainly not done, or not
+finished in the time that ``--wait`` was given; 2 called wrongly; 3 unknown whether it was done.
+"""
+
+from __future__ import annotations
+
+import json
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING, Any, Protocol
+
+import click
+from neo4j.exceptions import DriverError, Neo4jError
+
+from rayft._lazy_modules import LazyModule
+from rayft.actors.base.config import SERVER_ID_MAX
+from rayft.actors.base.errors import RayftError
+from rayft.actors.base.host_report import HostReports, host_reports
+from rayft.actors.database.databases.catalog import FIRST_GROUP, GROUP_MAX
+from rayft.actors.database.jobs.rows import JOB_COLUMNS
+from rayft.actors.database.statements.administration import (
+    SERVER_COLUMNS,
+    YIELDED_SERVER_COLUMNS,
+)
+from rayft.backup.remote_directory import system_of
+from rayft.bolt import status as codes
+from rayft.cli.cluster_status import (
+    ClusterStatus,
+    databases_of,
+    json_of_groups,
+    rows_without_leader,
+    status_of,
+    together,
+)
+from rayft.cli.command_client import (
+    CommandOutcomeUnknown,
+    Failed,
+    HostPort,
+    NoAnswer,
+    NotNow,
+    ServerAddress,
+    address_option,
+    connected,
+    served,
+    server_option,
+)
+from rayft.cli.job_table import FORGET_HINT, job_lines
+from rayft.cli.rolling_restart import MEMBERS, NotHealthy, restart_servers
+from rayft.cli.subcommand import NOT_DONE_STATUS, Subcommand
+from rayft.cli.text_table import table_lines
+from rayft.graph.cypher.syntax import commands as c
+from rayft.graph.errors import code_of
+from rayft.job_reporter import LIST_JOBS
+
+if TYPE_CHECKING:
+    from rayft.cli import directory_port as directories
+else:
+    directories = LazyModule("rayft.cli.directory_port")
+
+
+POLL_SECONDS = 0.5
+GROUPS_AT_ONCE = 4  # the groups that are queried in parallel, each on its own connection
+LOOKS_FOR_LEADER = 4  # retries, in case an election is in progress
+MEETING_SECONDS = 20.0
+JOBS_SHOWN_MAX = 20  # in the text of ``rayft status``, those with problems first
+_DATABASES = (
+    "SHOW DATABASES YIELD name, type, access, requestedStatus WHERE type <> 'system' "
+    "RETURN DISTINCT name, access, requestedStatus"
+)
+
+
+_ID = click.IntRange(1, SERVER_ID_MAX)
+_GROUP = click.IntRange(FIRST_GROUP, GROUP_MAX)
+_in_group = click.option(
+    "--group",
+    metavar="N",
+    type=_GROUP,
+    default=FIRST_GROUP,
+    help="The group of servers to change, if the cluster has several.  [default: the first]",
+)
+_wait = click.option(
+    "--wait",
+    is_flag=True,
+    help="Wait until the new server has caught up, and show its progress.",
+)
+_witness = click.option(
+    "--witness",
+    is_flag=True,
+    help="Add it as a witness, which votes and keeps the log, but no graph.",
+)
+_timeout = click.option(
+    "--timeout",
+    metavar="SECONDS",
+    type=click.FloatRange(min=0),
+    default=600.0,
+    show_default=True,
+    help="Timeout of --wait.",
+)
+
+
+@click.command(cls=Subcommand)
+@click.option("--group", metavar="N", type=_GROUP, help="Show only this group.  [default: all]")
+@address_option
+def servers(group: int | None, address: str) -> None:
+    """Show the servers of the cluster."""
+    with _asking(address) as ask:
+        rows, problems = (
+            _rows_of_all_groups(ask) if group is None else (_rows(partial(ask, group=group)), [])
+        )
+    if rows:
+        _print_table(["group"] * ("group" in rows[0]) + _with_zone(SERVER_COLUMNS, rows), rows)
+    if problems:
+        raise NotNow("\n".join(problems))
+
+
+@click.command(cls=Subcommand)
+@click.option("--json", "as_json", is_flag=True, help="Print one JSON object.")
+@click.option(
+    "--watch",
+    metavar="SECONDS",
+    type=click.FloatRange(min=0.5),
+    help="Repeat the report every SECONDS seconds, until Ctrl-C.",
+)
+@click.argument(
+    "target",
+    metavar="[DIRECTORY | URI]",
+    type=ServerAddress(routed=False, opens=True),
+    required=False,
+)
+@server_option
+def status(as_json: bool, watch: float | None, target: str | None, address: str) -> None:
+    """Show the state of the cluster, and which servers may be stopped.
+
+    For a directory of rayft.open, such as ./graph, also show which process serves it.
+
+    Exit status: 0 if all is well, 1 if something needs attention or no server answers.
+    """
+    address = target or address
+    while True:
+        try:
+            directory = directories.directory_status(address) if address.startswith("/") else None
+        except RayftError as error:
+            raise Failed(str(error)) from None
+        # A directory is open only for one report, so that --watch keeps no other program out.
+        with ExitStack() as opened, _asking(served(address, writes=False, until=opened)) as ask:
+            groups, jobs = _statuses_by(ask), _jobs_by(ask)
+        if watch and not as_json:
+            click.clear()
+        _print_status(groups, jobs, as_json, directory)
+        if not watch:
+            break
+        time.sleep(watch)
+    if any(status.problems for status in groups.values()):
+        raise click.exceptions.Exit(NOT_DONE_STATUS)
+
+
+def _statuses_by(ask: StatementSender) -> dict[int, ClusterStatus]:
+    """Fetch the status of each Raft group, keyed by group number."""
+    try:
+        groups = _groups_after_elections(ask)
+    except NotNow:  # no server answers
+        status = _status_without_groups(ask)
+        return {FIRST_GROUP: replace(status, problems=status.problems or ("no server answers",))}
+    if not groups:
+        return {FIRST_GROUP: _status_without_groups(ask)}
+    clients = _client_counts(ask)  # before the threads below open more connections
+    with ThreadPoolExecutor(GROUPS_AT_ONCE) as pool:  # each group may wait for a silent host
+        statuses = list(pool.map(lambda one: _status_of_group(ask, one, clients), groups))
+    return together({one["group"]: status for one, status in zip(groups, statuses, strict=True)})
+
+
+def _jobs_by(ask: StatementSender) -> list[dict[str, Any]] | None:
+    """The jobs that the user may see, or None. Their problems are among the leaders' notes."""
+    with suppress(Failed, CommandOutcomeUnknown):
+        rows = ask(LIST_JOBS, group=FIRST_GROUP)
+        return [dict(zip(JOB_COLUMNS, row, strict=False)) for row in rows]
+    return None
+
+
+def _client_counts(ask: StatementSender) -> list[list[Any]]:
+    with suppress(Failed, CommandOutcomeUnknown):
+        return ask("CALL rayft.handle.clients()", group=None)
+    return []
+
+
+def _status_without_groups(ask: StatementSender) -> ClusterStatus:
+    rows, storage = _rows_and_storage(ask)
+    return _status_by(ask, rows, storage, _client_counts(ask))
+
+
+def _status_of_group(
+    ask: StatementSender, group: dict[str, Any], clients: list[list[Any]]
+) -> ClusterStatus:
+    storage = ask("SHOW STORAGE INFO", group=group["group"])
+    answering = {server for server, _, _ in storage}
+    if group["leader"] in answering and 2 * len(answering) <= len(group["servers"]):
+        # The leader may have stepped down meanwhile, and SHOW SERVERS would wait for a new one.
+        with suppress(Failed):
+            group = next((one for one in _groups(ask) if one["group"] == group["group"]), group)
+    ask = partial(ask, group=group["group"])
+    known = [(server, None) for server in group["servers"]]
+    rows = [dict(row) for row in rows_without_leader(known, storage)]
+    if group["leader"] in answering:
+        with suppress(Failed):  # the leader was lost just now
+            rows = _rows(ask)
+    status = _status_by(ask, rows, storage, clients, with_databases=group["group"] == FIRST_GROUP)
+    if group["status"] == "behind":
+        problem = "it has not yet applied a change of users or databases"
+        return replace(status, problems=(*status.problems, problem))
+    return status
+
+
+def _status_by(
+    ask: StatementSender,
+    rows: list[dict[str, Any]],
+    storage: list[list[Any]],
+    clients: list[list[Any]],
+    *,
+    with_databases: bool = True,
+) -> ClusterStatus:
+    term: int | None = None
+    databases: list[list[Any]] = []
+    # This fails if the gateway that we ask has lost its own server.
+    with suppress(Failed, CommandOutcomeUnknown):
+        ((_, term),) = ask("SHOW RAFT INFO")
+    with suppress(Failed, CommandOutcomeUnknown):
+        databases = ask(_DATABASES) if with_databases else []
+    return replace(status_of(rows, storage, term, dict(clients)), databases=databases_of(databases))
+
+
+def _rows_and_storage(ask: StatementSender) -> tuple[list[dict[str, Any]], list[list[Any]]]:
+    """Return the rows of SHOW SERVERS and of SHOW STORAGE INFO.
+
+    Without a leader, the rows of SHOW SERVERS are built from what the gateway knows.
+    """
+    for look in range(LOOKS_FOR_LEADER):
+        if look:
+            time.sleep(POLL_SECONDS)
+        storage = ask("SHOW STORAGE INFO")
+        databases = ask("SHOW DATABASE system YIELD name, serverID, address, writer")
+        answering = {server for server, _, _ in storage}
+        if any(writer and int(server) in answering for _, server, _, writer in databases):
+            break
+    else:
+        known = [(server, address) for _, server, address, _ in databases]
+        return [dict(row) for row in rows_without_leader(known, storage)], storage
+    return _rows(ask), storage
+
+
+def _print_status(
+    groups: dict[int, ClusterStatus],
+    jobs: list[dict[str, Any]] | None,
+    as_json: bool,
+    directory: dict[str, Any] | None,
+) -> None:
+    whole = {**json_of_groups(groups), "jobs": jobs}
+    if directory is not None:
+        whole["directory"] = directory
+    if as_json:
+        click.echo(json.dumps(whole))
+        return
+    if directory is not None:
+        click.echo(directory["summary"])
+    click.echo(whole["summary"])
+    for status in whole.get("groups", [whole]):
+        click.echo(f"\nGroup {status['group']}. {status['summary']}" if "group" in status else "")
+        for row in (rows := list(status["servers"])):
+            row["may_be_stopped"] = "yes" if row["may_be_stopped"] else "no"
+            row["behind"] = "unknown" if row["behind"] is None else row["behind"]
+        if rows:
+            _print_table(_with_zone([key for key in rows[0] if key != "zone"], rows), rows)
+    if (databases := groups[FIRST_GROUP].databases) is not None and databases.summary:
+        click.echo(f"\n{databases.summary}")
+    if jobs:
+        click.echo("\n".join(["", *job_lines(jobs[:JOBS_SHOWN_MAX])]))
+        if len(jobs) > JOBS_SHOWN_MAX:
+            click.echo(f"rayft jobs lists {len(jobs) - JOBS_SHOWN_MAX:,} more.")
+    if whole["transitions"]:
+        click.echo("\n  ".join(["\nSecrets are being changed:", *whole["transitions"]]))
+    if whole["apart"]:
+        click.echo("\nApart from the common Ray cluster, while the database works as usual:")
+        for server_id, reason in whole["apart"].items():
+            click.echo(f"  server {server_id}: {reason}")
+        click.echo("Once the cause is gone, rayft restart --rolling unites the hosts.")
+    if whole["problems"]:
+        click.echo("\nNeeds attention:")
+        for problem in whole["problems"]:
+            click.echo(f"  {problem}")
+        if not all(job["healthy"] for job in jobs or ()):
+            click.echo(FORGET_HINT)
+
+
+@click.command(cls=Subcommand)
+@click.argument("server_id", type=_ID)
+@click.argument("place", metavar="HOST:RPC_PORT", type=HostPort())
+@click.option("--learner", is_flag=True, help="Add it as a read replica, which never votes.")
+@_witness
+@_wait
+@_timeout
+@_in_group
+@address_option
+def add_server(
+    server_id: int,
+    place: str,
+    learner: bool,
+    witness: bool,
+    wait: bool,
+    timeout: float,
+    group: int,
+    address: str,
+) -> None:
+    """Add a server, which must run with --join."""
+    if learner and witness:
+        raise click.UsageError("A server is either a learner or a witness.")
+    with _asking(address, group) as ask:
+        _change(ask, c.AddServer(server_id, place, learner, witness))
+        if wait:
+            _wait_for(ask, server_id, 0, timeout)
+
+
+@click.command(cls=Subcommand)
+@click.argument("old_id", type=_ID)
+@click.argument("server_id", type=_ID)
+@click.argument("place", metavar="HOST:RPC_PORT", type=HostPort())
+@_witness
+@_wait
+@_timeout
+@_in_group
+@address_option
+def replace_server(
+    old_id: int,
+    server_id: int,
+    place: str,
+    witness: bool,
+    wait: bool,
+    timeout: float,
+    group: int,
+    address: str,
+) -> None:
+    """Replace server OLD_ID, which may be dead, by a new one, which must run with --join."""
+    with _asking(address, group) as ask:
+        _change(ask, c.ReplaceServer(old_id, server_id, place, witness))
+        if wait:
+            _wait_for(ask, server_id, old_id, timeout)
+
+
+def _about_one(name: str, statement: Callable[[int], c.ServerAction], help_text: str) -> Subcommand:
+    """Make a subcommand that sends one statement about one server, and prints the answer."""
+
+    @click.command(name, cls=Subcommand, help=help_text)
+    @click.argument("server_id", type=_ID)
+    @_in_group
+    @address_option
+    def _command(server_id: int, group: int, address: str) -> None:
+        with _asking(address, group) as ask:
+            _change(ask, statement(server_id))
+
+    return _command
+
+
+remove_server = _about_one(
+    "remove-server", c.RemoveServer, "Remove a server permanently. Its id is never reused."
+)
+promote_server = _about_one("promote-server", c.PromoteServer, "Let a learner vote.")
+demote_server = _about_one(
+    "demote-server", c.DemoteServer, "Make a voting server a learner, which does not vote."
+)
+
+
+@click.command(cls=Subcommand)
+@click.argument("server_id", type=_ID, required=False)
+@_in_group
+@address_option
+def transfer_leadership(server_id: int | None, group: int, address: str) -> None:
+    """Make SERVER_ID the leader, or by default the most up-to-date follower."""
+    with _asking(address, group) as ask:
+        _change(ask, c.TransferTo(server_id or 0))
+
+
+@click.command(cls=Subcommand)
+@click.argument("server_id", type=_ID, required=False)
+@click.option(
+    "--rolling", is_flag=True, help="Restart all servers, one after another, the leader last."
+)
+@click.option(
+    "--timeout",
+    metavar="SECONDS",
+    type=click.FloatRange(min=1),
+    default=300.0,
+    show_default=True,
+    help="How long to wait for each server to come back and catch up.",
+)
+@address_option
+def restart(server_id: int | None, rolling: bool, timeout: float, address: str) -> None:
+    """Restart SERVER_ID, or all servers with --rolling, while the cluster stays online.
+
+    A leader transfers the leadership first. The command starts only if all servers are up, and
+    stops none that would not start again. With --rolling, each server must have caught up and built
+    its indexes before the next one restarts. If the cluster has several groups, each host restarts
+    its servers in all groups.
+    """
+    if rolling == (server_id is not None):
+        raise click.UsageError("Name a server, or use --rolling to restart all of them.")
+    try:
+        restart_servers(_Running(address), server_id, seconds=timeout, say=click.echo)
+    except NotHealthy as error:
+        raise Failed(str(error)) from None
+
+
+class _Running:
+    """A ``ClusterPort`` over Bolt. It tolerates a restart of the server that it is connected to."""
+
+    def __init__(self, address: str) -> None:
+        self._address = address
+        self._answered = False
+        self._has_items = False  # whether SHOW STORAGE INFO has ever succeeded
+        self._groups: dict[int, int] = {}  # for each host, a group in which it is a member
+
+    def rows(self) -> list[dict[str, Any]] | None:
+        try:
+            with _asking(self._address) as ask:
+                rows, problems = _rows_of_all_groups(ask)
+                if problems:
+                    raise NotNow(problems[0])
+                self._add_items(ask, rows)
+        except Failed, CommandOutcomeUnknown:
+            if self._answered:
+                return None
+            raise
+        self._answered = True
+        members = (row for row in reversed(rows) if row["role"] in MEMBERS)
+        self._groups = {row["id"]: row.get("group", FIRST_GROUP) for row in members}
+        return rows
+
+    def _add_items(self, ask: StatementSender, rows: list[dict[str, Any]]) -> None:
+        """Give each row its server's items of SHOW STORAGE INFO, if the user may see them."""
+        for group in {row.get("group") for row in rows}:
+            ask_group = ask if group is None else partial(ask, group=group)
+            try:
+                storage = ask_group("SHOW STORAGE INFO")
+            except Failed as error:
+                if self._has_items or isinstance(error, NotNow | NoAnswer):
+                    raise
+                return
+            self._has_items = True
+            for row in (row for row in rows if row.get("group") == group):
+                row["items"] = {item: value for one, item, value in storage if one == row["id"]}
+
+    def hosts(self) -> HostReports:
+        storage: list[list[Any]] = []
+        for group in set(self._groups.values()):
+            with suppress(Failed, CommandOutcomeUnknown), _asking(self._address, group) as ask:
+                storage += ask("SHOW STORAGE INFO")
+        return host_reports(storage)
+
+    def restart(self, server_id: int) -> None:
+        # Retry for a while: the server that we contact may reconnect to a restarted peer slightly
+        # later than the leader does.
+        deadline = time.monotonic() + MEETING_SECONDS
+        with _asking(self._address, self._groups.get(server_id, FIRST_GROUP)) as ask:
+            while True:
+                try:
+                    ask(c.RestartServer(server_id))
+                except NotNow:
+                    if time.monotonic() > deadline:
+                        raise
+                    time.sleep(POLL_SECONDS)
+                else:
+                    return
+
+
+# --- Asking ---------------------------------------------------------------------------------------
+
+
+class StatementSender(Protocol):
+    """A function that runs a statement and returns its rows.
+
+    ``group`` selects a Raft group. With None, the statement runs in the home database.
+    """
+
+    def __call__(
+        self, statement: c.ServerAction | str, *, group: int | None = ...
+    ) -> list[list[Any]]: ...
+
+
+@contextmanager
+def _asking(address: str, group: int = FIRST_GROUP) -> Iterator[StatementSender]:
+    """Connect, and yield a function that sends a statement and returns its rows."""
+    with connected(address) as driver:
+
+        def ask(
+            statement: c.ServerAction | str, *, group: int | None = group or None
+        ) -> list[list[Any]]:
+            with driver.session(database=None if group is None else system_of(group)) as session:
+                try:
+                    return [record.values() for record in session.run(str(statement))]
+                except Neo4jError as error:
+                    if error.code == codes.COMMIT_OUTCOME_UNKNOWN:
+                        raise CommandOutcomeUnknown(f"{error.message}") from None
+                    unavailable = error.code == codes.DATABASE_UNAVAILABLE
+                    raise (NotNow if unavailable else Failed)(f"{error.message}") from error
+                except DriverError as error:
+                    raise CommandOutcomeUnknown(
+                        f"the connection to {address} was lost ({error}). It is unknown whether "
+                        "this was done: check with rayft servers."
+                    ) from None
+
+        yield ask
+
+
+def _change(ask: StatementSender, statement: c.ServerAction) -> None:
+    ((result,),) = ask(statement)
+    click.echo(result)
+
+
+def _rows(ask: StatementSender) -> list[dict[str, Any]]:
+    rows = ask("SHOW SERVERS YIELD *")
+    return [dict(zip(YIELDED_SERVER_COLUMNS, row, strict=False)) for row in rows]
+
+
+def _groups(ask: StatementSender) -> list[dict[str, Any]]:
+    """The rows of SHOW GROUPS; none if the cluster has one group."""
+    columns = "group", "servers", "leader", "status"
+    try:
+        # Only a cluster with groups has this column. A gateway answers even without a leader.
+        ask("SHOW DATABASE system YIELD group")
+    except Failed as error:
+        if code_of(error.__cause__) != codes.STATEMENT_SYNTAX_ERROR:
+            raise
+        return []
+    rows = ask(f"SHOW GROUPS YIELD {', '.join(columns)}")
+    return [dict(zip(columns, row, strict=True)) for row in rows] if len(rows) > 1 else []
+
+
+def _groups_after_elections(ask: StatementSender) -> list[dict[str, Any]]:
+    """The rows of SHOW GROUPS, after a short wait for an election if a group has no leader.
+
+    The wait includes the time of the queries, which are slow while servers hang.
+    """
+    deadline = time.monotonic() + LOOKS_FOR_LEADER * POLL_SECONDS
+    groups = _groups(ask)
+    while not all(group["leader"] for group in groups) and time.monotonic() < deadline:
+        time.sleep(POLL_SECONDS)
+        groups = _groups(ask) or groups
+    return groups
+
+
+def _rows_of_all_groups(ask: StatementSender) -> tuple[list[dict[str, Any]], list[str]]:
+    """Return the rows of SHOW SERVERS for all groups, and an error text for each missing group.
+
+    If the cluster has several groups, each row also has the key ``group``.
+    """
+    rows, problems = [], []
+    for group in (groups := _groups_after_elections(ask)):
+        number = group["group"]
+        if not group["leader"]:
+            problems.append(
+                f"group {number}: no server leads. rayft status shows which servers answer."
+            )
+            continue
+        try:
+            rows += [{"group": number, **row} for row in _rows(partial(ask, group=number))]
+        except Failed as error:
+            problems.append(f"group {number}: {error.message.removeprefix(f'Group {number}: ')}")
+    return rows if groups else _rows(ask), problems
+
+
+def _wait_for(ask: StatementSender, server_id: int, old_id: int, timeout: float) -> None:
+    """Wait until a new server has caught up, and the one that it replaces is gone."""
+    deadline = time.monotonic() + timeout
+    said = ""
+    while True:
+        rows = {row["id"]: row for row in _rows(ask)}
+        new = rows.get(server_id)
+        if new is None or new["role"] in ("waiting", "removed"):
+            raise Failed(
+                f"server {server_id} is no longer a member of the cluster: somebody has removed it"
+            )
+        replaced = old_id == 0 or rows.get(old_id, {"role": "removed"})["role"] == "removed"
+        arrived = new["role"] in ("follower", "leader", "witness") or (
+            new["role"] == "learner" and new["lag"] == 0
+        )
+        if arrived and replaced and new["bolt_address"]:
+            # The Bolt address is required above, because clients cannot connect without it.
+            click.echo(f"server {server_id} is a {new['role']} and has caught up")
+            return
+        line = _progress(new, old_id if not replaced else 0)
+        if line != said:
+            said = line
+            click.echo(line)
+        if time.monotonic() > deadline:
+            raise Failed(
+                f"server {server_id} has not caught up within {timeout:g} s. It continues in the "
+                "background; rayft servers shows its progress."
+            )
+        time.sleep(POLL_SECONDS)
+
+
+def _progress(row: dict[str, Any], old_id: int) -> str:
+    behind = "progress not known yet" if row["lag"] is None else f"{row['lag']} entries behind"
+    note = f"; {row['note']}" if row["note"] else ""
+    waits = f"; server {old_id} has not been removed yet" if old_id else ""
+    return f"server {row['id']}: {row['role']}, {row['health']}, {behind}{note}{waits}"
+
+
+def _with_zone(columns: list[str], rows: list[dict[str, Any]]) -> list[str]:
+    """Insert the column ``zone`` after the id, if any server has a zone."""
+    return [columns[0], "zone", *columns[1:]] if any(row["zone"] for row in rows) else columns
+
+
+def _print_table(columns: list[str], rows: list[dict[str, Any]]) -> None:
+    click.echo("\n".join(table_lines(columns, rows)))

@@ -1,0 +1,127 @@
+"""Makes a ``rayft backup`` command a job that its cluster shows."""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from datetime import timedelta
+from functools import partial
+from typing import Any
+
+from msgspec import structs
+from neo4j.exceptions import DriverError
+
+from rayft.actors.database.databases.catalog import FIRST_GROUP
+from rayft.actors.database.jobs.reports import SECONDS_MAX, JobKind, JobReport, JobState
+from rayft.backup.job_progress import JobProgress
+from rayft.backup.locations import Location
+from rayft.backup.remote_directory import system_of
+from rayft.cli.command_client import driver_with
+from rayft.job_reporter import JobReporter
+
+
+def job_name(location: Location) -> str:
+    """The default name of a job: its folder. Hosts' names are left out, since containers' vary."""
+    text = location.describe()
+    return text if "://" in text else os.path.abspath(text)
+
+
+@dataclass(slots=True)
+class BackupStart:
+    """How far a command has come. A mistake in its arguments must not raise an alarm."""
+
+    has_begun: bool = False  # a server has accepted a request
+    is_refused: bool = False  # the file's name is taken, or a server has rejected the request
+
+
+@dataclass(frozen=True, slots=True)
+class BackupJobs:
+    """The jobs of one command. They report to the first of ``addresses`` that answers."""
+
+    addresses: Sequence[str]
+    login: tuple[str, str] | None
+    name: str
+    database: str  # empty for all
+    period: timedelta | None
+    is_named: bool  # whether a flag says that this is a job
+    warn: Callable[[str], None]
+    start: BackupStart = field(default_factory=BackupStart)
+
+    @contextmanager
+    def single(self) -> Iterator[None]:
+        """Report a command that makes one backup within the ``with`` block.
+
+        A person at a terminal sees a failure, and keeps no schedule. So only success is reported.
+        """
+        is_attended = not self.is_named and sys.stderr.isatty()
+        progress = JobProgress(self._first(JobState.RUNNING), is_single=not is_attended)
+
+        def describe() -> JobReport | None:
+            report = progress.report()
+            if is_attended and report.state is not JobState.DONE:
+                return None
+            return self._screened(report)
+
+        with self._reporter(FIRST_GROUP, describe), progress.noting_failure():
+            yield
+            progress.succeed(JobState.DONE)
+
+    @contextmanager
+    def schedule(self) -> Iterator[JobProgress]:
+        """Report a command that makes backups within the ``with`` block, until it is stopped."""
+        progress = JobProgress(self._first(JobState.IDLE, only_if_known=True))
+        reporter = self._reporter(FIRST_GROUP, lambda: self._screened(progress.report()))
+        with reporter, progress.noting_failure():
+            yield progress
+            progress.stop()
+
+    @contextmanager
+    def archive(self, group: int) -> Iterator[JobProgress]:
+        """Report the archive of a group's log, which runs within the ``with`` block."""
+        progress = JobProgress(JobReport(JobKind.ARCHIVE, self.name, JobState.RUNNING))
+        with self._reporter(group, progress.report), progress.noting_failure():
+            yield progress
+            progress.stop()
+
+    def _screened(self, report: JobReport) -> JobReport | None:
+        """Keep a command that has begun no backup from becoming a job by a mistake."""
+        if self.start.has_begun:
+            return report
+        is_declared = self.is_named or self.period is not None
+        may_be_mistake = self.start.is_refused or report.state is JobState.RUNNING
+        if may_be_mistake and not is_declared:
+            return None  # a known schedule still becomes overdue
+        # A folder that cannot be used is an alarm for a whole cluster's backup, but not a tenant's.
+        if may_be_mistake or (self.database and not is_declared):
+            return structs.replace(report, only_if_known=True)
+        return report
+
+    def _first(self, state: JobState, *, only_if_known: bool = False) -> JobReport:
+        return JobReport(
+            JobKind.BACKUP,
+            self.name,
+            state,
+            self.database,
+            period_seconds=min(self.period.total_seconds(), SECONDS_MAX) if self.period else 0.0,
+            only_if_known=only_if_known,
+        )
+
+    def _reporter(self, group: int, describe: Callable[[], JobReport | None]) -> JobReporter:
+        return JobReporter(partial(self._run, group), describe, self.warn)
+
+    def _run(self, group: int, text: str, parameters: dict[str, Any]) -> None:
+        addresses = list(self.addresses)
+        for address in addresses:
+            try:
+                with (
+                    driver_with(address, self.login) as driver,
+                    driver.session(database=system_of(group)) as session,
+                ):
+                    session.run(text, parameters).consume()
+                    return
+            except DriverError:
+                if address == addresses[-1]:
+                    raise

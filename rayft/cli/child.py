@@ -1,0 +1,30 @@
+"""``rayft`` as the child of a program that embeds it: it ends when the program does.
+
+    python -m rayft.cli.child PARENT_PROCESS_ID FLAG...
+
+The child polls its parent's process id, which changes when the parent exits. That works however the
+parent ended, and whichever of its threads had started the child.
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+import sys
+import threading
+import time
+
+from rayft.cli.main import main
+
+POLL_SECONDS = 0.2
+
+
+def _end_with(parent: int) -> None:
+    while os.getppid() == parent:
+        time.sleep(POLL_SECONDS)
+    os.kill(os.getpid(), signal.SIGTERM)
+
+
+if __name__ == "__main__":
+    threading.Thread(target=_end_with, args=(int(sys.argv[1]),), daemon=True).start()
+    main(sys.argv[2:])

@@ -1,0 +1,385 @@
+"""Computes the report of ``rayft status``: the leader, lagging servers, and fault tolerance.
+
+This is a pure function of the results of SHOW SERVERS, SHOW STORAGE INFO and other statements.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import asdict, dataclass, field, replace
+from types import MappingProxyType
+from typing import Any
+
+from rayft.actors.base.host_report import (
+    FOREIGN_SERVERS,
+    QUARANTINES,
+    REBUILDING_INDEX,
+    START_PROBLEM,
+    host_reports,
+    hosts_apart,
+)
+from rayft.actors.base.server_notes import NoteKind, notes_of_row
+from rayft.actors.base.zones import ZoneTolerance, worst_of, zone_tolerance
+from rayft.actors.database.statements.refused_writes import refusal_text
+from rayft.backup.remote_directory import listed
+
+# The most log entries that an up-to-date server may lack. Under load a server lags by some
+# hundreds; one beyond this limit could not take part in a majority at once.
+LAG_MAX = 1_000
+VOTERS = ("leader", "follower", "witness")
+_NO_MEMBERS = ("removed", "waiting")
+
+_ALL_WELL = "All servers are up to date."
+
+Row = Mapping[str, Any]
+
+
+@dataclass(frozen=True, slots=True)
+class ServerStatus:
+    """One server's row of ``rayft status``, with its fields in the columns' order."""
+
+    id: int
+    role: str
+    health: str
+    behind: int | None  # log entries that it lacks; None: unknown
+    memory_mib: int | None
+    memory_limit_mib: int | None
+    disk_mib: int | None
+    clients: int | None  # Bolt connections
+    waiting: int | None  # queued queries and writes
+    readers: int | None  # reader processes that take reads
+    may_be_stopped: bool  # a majority remains without this server
+    bolt_address: str
+    note: str
+    zone: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class DatabasesStatus:
+    """The number of databases that the user can see, and the stopped and read-only ones."""
+
+    count: int
+    stopped: tuple[str, ...]
+    read_only: tuple[str, ...]
+
+    @property
+    def summary(self) -> str:
+        """Describe the databases; empty if there is only one, and it accepts writes."""
+        states = ("Stopped", self.stopped), ("Read-only", self.read_only)
+        told = [f"{state}: {listed(names)}." for state, names in states if names]
+        return " ".join([f"There are {self.count:,} databases."] * (self.count > 1) + told)
+
+
+def databases_of(rows: Sequence[Sequence[Any]]) -> DatabasesStatus | None:
+    """Sum up rows of (name, access, requestedStatus) from SHOW DATABASES; None without any."""
+    stopped = tuple(name for name, _, status in rows if status != "online")
+    read_only = tuple(name for name, access, _ in rows if access == "read-only")
+    return DatabasesStatus(len(rows), stopped, read_only) if rows else None
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterStatus:
+    """The status of all servers, and what it means for the cluster's fault tolerance."""
+
+    servers: tuple[ServerStatus, ...]
+    leader: int | None
+    can_lose: int  # the number of further server failures that the cluster tolerates
+    problems: tuple[str, ...]
+    # The term known to the server that was asked; None if that server does not answer.
+    term: int | None = None
+    # Which writes the leader refuses: "all", "adding", "large", or "" for none.
+    refused_writes: str = ""
+    databases: DatabasesStatus | None = None  # None: unknown
+    slow: tuple[int, ...] = ()  # the servers whose disk, host or network is slow
+    zone_tolerance: ZoneTolerance | None = None  # None without zones, a leader or a working voter
+    blocked: tuple[int, ...] = ()  # the servers to or from which messages are held up
+    # The servers that get more work than they can do. They are healthy, so this is no problem.
+    overloaded: tuple[int, ...] = ()
+    # Why a server's host is outside the common Ray cluster, which is no problem either.
+    apart: dict[int, str] = field(default_factory=dict)
+    transitions: tuple[str, ...] = ()  # the unfinished changes of secrets, which are no problems
+
+    @property
+    def summary(self) -> str:
+        """Describe the leader, any lagging servers, and how many servers can be stopped safely."""
+        if self.leader is None:
+            return self.state()
+        fragile = "If a server that is up to date stops, nothing can be written."
+        return _sentences(self.state(), self.tolerance() or fragile, self.zone_loss())
+
+    def zone_loss(self, whole: str = "the cluster") -> str:
+        """Say whether the loss of one zone would stop writes; empty if no server has a zone."""
+        found = self.zone_tolerance
+        if found is None:
+            return ""
+        if found.survives:
+            return f"{whole.capitalize()} survives the loss of any one zone."
+        if found.needed:
+            zones = " or ".join(found.needed)
+            return f"{whole.capitalize()} does not survive the loss of zone {zones}."
+        return (
+            f"{_named(found.unplaced)} without --zone, so it is unknown whether {whole} survives "
+            "the loss of a zone."
+        )
+
+    def tolerance(self) -> str:
+        """Say how many servers can be stopped safely; empty if none can."""
+        if not self.can_lose:
+            return ""
+        allowed = f"You may stop {_count(self.can_lose)} now"
+        if self.slow:
+            return f"{allowed}, but writes may then have to wait for a slow one."
+        return f"{allowed}, whichever you choose."
+
+    def state(self, whole: str = "the cluster") -> str:
+        """Describe which server leads, and which servers are down or behind.
+
+        ``whole`` is the text's name for the set of servers, such as "group 2".
+        """
+        voters = [server for server in self.servers if server.role in VOTERS]
+        if self.leader is None:
+            up = sum(server.health == "up" for server in voters)
+            return (
+                f"No server leads: nothing can be written now. Of {whole}'s "
+                f"{_count(len(voters))}, {len(voters) // 2 + 1} must work together; {up} "
+                f"{'answers' if up == 1 else 'answer'}."
+            )
+        down = [server.id for server in self.servers if server.health == "down"]
+        behind = [server.id for server in self.servers if (server.behind or 0) > LAG_MAX]
+        hung = [server.id for server in self.servers if server.health == "hung"]
+        behind = [server for server in behind if server not in (*hung, *self.blocked)]
+        down, hung = ([s for s in ids if s not in self.blocked] for ids in (down, hung))
+        problems = ((down, "down"), (hung, "hung"), (self.slow, "slow"), (behind, "behind"))
+        told = [f"{_named(ids)} {what}." for ids, what in problems if ids]
+        told += [f"Messages to or from server {server} are held up." for server in self.blocked]
+        if self.refused_writes:
+            told.insert(0, refusal_text(self.refused_writes))
+        elif self.problems and not told:
+            told.append("Something needs attention.")
+        state = _sentences(" ".join(told) or _ALL_WELL, _overload_text(self.overloaded))
+        term = "" if self.term is None else f" (term {self.term})"
+        return f"Server {self.leader} leads{term}. {state}"
+
+    def as_json(self) -> dict[str, Any]:
+        """The status as the JSON object that ``--json`` prints."""
+        return {"summary": self.summary, "well": not self.problems, **asdict(self)}
+
+
+def status_of(
+    servers: Sequence[Row],
+    storage: Iterable[Sequence[Any]],
+    term: int | None = None,
+    clients: Mapping[int, int] = MappingProxyType({}),
+) -> ClusterStatus:
+    """Compute a cluster's status from the rows of SHOW SERVERS and SHOW STORAGE INFO."""
+    members = [row for row in servers if row["role"] not in _NO_MEMBERS]
+    voters = [row for row in members if row["role"] in VOTERS]
+    current = {row["id"] for row in voters if _is_current(row)}
+    serving = {row["id"] for row in voters if row["role"] != "witness"} & current
+    spare = min(len(current) - (len(voters) // 2 + 1), len(serving) - 1)
+    leader = next((row["id"] for row in voters if row["role"] == "leader"), None)
+    used = {(server, item): value for server, item, value in storage}
+    shown = tuple(
+        ServerStatus(
+            id=row["id"],
+            role=row["role"],
+            health=row["health"],
+            behind=row["lag"],
+            memory_mib=_mebibytes(used.get((row["id"], "memory_usage"))),
+            memory_limit_mib=_mebibytes(used.get((row["id"], "memory_limit"))),
+            disk_mib=_mebibytes(used.get((row["id"], "disk_usage"))),
+            clients=clients.get(row["id"]),
+            waiting=_waiting(used, row["id"]),
+            readers=used.get((row["id"], "readers")),
+            may_be_stopped=leader is not None and spare >= (row["id"] in current),
+            bolt_address=row["bolt_address"] or "",
+            note="; ".join(filter(None, [row["note"], *_remarks(used, row["id"])])),
+            zone=row.get("zone") or "",
+        )
+        for row in servers
+    )
+    refused = used.get((leader, "refused_writes"), "")
+    problems = tuple(_problems(members, leader)) or (("writes are refused",) if refused else ())
+    problems += tuple(f"server {one}: {text}" for one, text in _texts(used, "secret_problems"))
+    problems += tuple(dict.fromkeys(text for _, text in _texts(used, FOREIGN_SERVERS)))
+    if leader is None:  # else the leader's notes have these texts
+        problems += tuple(
+            f"server {one}: {used[one, item]}" for one, item in used if item == "health"
+        )
+    transitions = (f"server {one} {text}" for one, text in _texts(used, "secret_transitions"))
+    slow = tuple(row["id"] for row in members if _is_slow(row))
+    blocked = tuple(row["id"] for row in members if _is_blocked(row))
+    status = ClusterStatus(
+        shown, leader, max(0, spare), problems, term, refused, slow=slow, blocked=blocked
+    )
+    status = replace(status, overloaded=tuple(s.id for s in shown if (s.id, "overload") in used))
+    status = replace(status, transitions=tuple(transitions))
+    status = _with_hosts(status, used)
+    if leader is None or not current or not any(server.zone for server in shown):
+        return status
+    working = {server.id: server.zone for server in shown if server.id in current}
+    return replace(status, zone_tolerance=zone_tolerance(working, len(voters), current - serving))
+
+
+def _with_hosts(status: ClusterStatus, used: Mapping[tuple[int, str], Any]) -> ClusterStatus:
+    """Add what the supervisors report about their hosts."""
+    reports = host_reports((*key, value) for key, value in used.items())
+    found = [
+        f"server {server_id}: {report[item]}"
+        for server_id, report in reports.items()
+        for item in ("host_problem", START_PROBLEM)
+        if item in report
+    ]
+    found += [
+        f"server {server_id} {text}, and cannot search it yet"
+        for (server_id, item), text in used.items()
+        if item == REBUILDING_INDEX
+    ]
+    problems = tuple(dict.fromkeys([*status.problems, *found]))  # secrets report some, too
+    return replace(status, problems=problems, apart=hosts_apart(reports))
+
+
+def together(groups: Mapping[int, ClusterStatus]) -> dict[int, ClusterStatus]:
+    """Adjust the status of each Raft group for the hosts that it shares with other groups.
+
+    Stopping a host stops its servers in all groups, so every group must be able to spare it.
+    """
+    if len(groups) == 1:
+        return dict(groups)
+    members = [s for one in groups.values() for s in one.servers if s.role not in _NO_MEMBERS]
+    hosts, needed = {s.id for s in members}, {s.id for s in members if not s.may_be_stopped}
+    can_lose = min(one.can_lose for one in groups.values())
+    return {
+        number: replace(
+            status,
+            servers=tuple(
+                replace(server, may_be_stopped=server.id not in needed)
+                for server in status.servers
+                if server.role != "waiting" or server.id not in hosts
+            ),
+            can_lose=can_lose,
+            problems=tuple(f"group {number}: {problem}" for problem in status.problems),
+        )
+        for number, status in groups.items()
+    }
+
+
+def json_of_groups(groups: Mapping[int, ClusterStatus]) -> dict[str, Any]:
+    """Return the first group's status as JSON, extended by all groups' problems and statuses."""
+    first = next(iter(groups.values()))
+    if len(groups) == 1:
+        return first.as_json()
+    problems = tuple(problem for status in groups.values() for problem in status.problems)
+    whole = replace(first, problems=problems).as_json()
+    leaderless = [str(number) for number, status in groups.items() if status.leader is None]
+    state = "Something needs attention." if problems else _ALL_WELL
+    if leaderless:
+        state = f"No server leads group {listed(leaderless)}: nothing can be written there."
+    slow = tuple(sorted({server for status in groups.values() for server in status.slow}))
+    careful = "Stop only a server whose field may_be_stopped is true."
+    future = replace(first, slow=slow).tolerance() or careful
+    whole["overloaded"] = sorted({one for status in groups.values() for one in status.overloaded})
+    state = _sentences(state, _overload_text(whole["overloaded"]))
+    whole["summary"] = f"There are {len(groups)} groups. {state} {future}"
+    judged = [status.zone_tolerance for status in groups.values()]
+    whole["zone_tolerance"] = asdict(worst_of(judged)) if any(judged) else None
+    whole["transitions"] = sorted({one for status in groups.values() for one in status.transitions})
+    whole["apart"] = {host: why for one in groups.values() for host, why in one.apart.items()}
+    whole["groups"] = []
+    for number, status in groups.items():
+        summary = _sentences(status.state(f"group {number}"), status.zone_loss(f"group {number}"))
+        whole["groups"].append({"group": number, **status.as_json(), "summary": summary})
+    return whole
+
+
+def _texts(used: Mapping[tuple[Any, Any], Any], item: str) -> list[tuple[int, str]]:
+    """Each text of an item of SHOW STORAGE INFO that lists texts, with its server's id."""
+    return [(server, text) for server, name in used if name == item for text in used[server, name]]
+
+
+def _remarks(used: Mapping[tuple[Any, Any], Any], server: int) -> list[str]:
+    """What a server says about itself that is no problem."""
+    return [used.get((server, item), "") for item in ("overload", QUARANTINES)]
+
+
+def _sentences(*texts: str) -> str:
+    return " ".join(filter(None, texts))
+
+
+def _overload_text(servers: Sequence[int]) -> str:
+    return f"{_named(servers)} overloaded." if servers else ""
+
+
+def _is_slow(row: Row) -> bool:
+    return row["health"] == "up" and any(note.kind == NoteKind.SLOW for note in notes_of_row(row))
+
+
+def _is_blocked(row: Row) -> bool:
+    return any(note.kind == NoteKind.BLOCKED for note in notes_of_row(row))
+
+
+def _waiting(used: Mapping[tuple[Any, Any], Any], server: int) -> int | None:
+    queries = used.get((server, "waiting_queries"))
+    return None if queries is None else int(queries + used.get((server, "waiting_writes"), 0))
+
+
+def rows_without_leader(
+    databases: Iterable[Sequence[Any]], storage: Iterable[Sequence[Any]]
+) -> list[Row]:
+    """Build the rows of SHOW SERVERS from a gateway's own knowledge, when there is no leader.
+
+    ``databases``: (server id, Bolt address) as SHOW DATABASES has them; ``storage`` is SHOW STORAGE
+    INFO, which has rows for each server that answers.
+    """
+    addresses: dict[int, str | None] = {int(server): address for server, address in databases}
+    answering = {server for server, _, _ in storage}
+    return [
+        {
+            "id": server,
+            "role": "follower",
+            "health": "up" if server in answering else "down",
+            "lag": None,
+            "bolt_address": addresses.get(server),
+            "note": "",
+        }
+        for server in sorted(answering | addresses.keys())
+    ]
+
+
+def _named(ids: Sequence[int]) -> str:
+    """The start of a sentence about servers: "Server 1 is", or "Servers 1 and 2 are"."""
+    if len(ids) == 1:
+        return f"Server {ids[0]} is"
+    return f"Servers {', '.join(map(str, ids[:-1]))} and {ids[-1]} are"
+
+
+def _count(servers: int) -> str:
+    return "one server" if servers == 1 else f"{servers} servers"
+
+
+def _is_current(row: Row) -> bool:
+    return row["health"] == "up" and not _is_behind(row) and not _is_blocked(row)
+
+
+def _is_behind(row: Row) -> bool:
+    return bool((row["lag"] or 0) > LAG_MAX)
+
+
+def _problems(members: Iterable[Row], leader: int | None) -> Iterable[str]:
+    if leader is None:
+        yield "no server leads"
+    for row in members:
+        server = f"server {row['id']}"
+        if row["health"] != "up":
+            yield f"{server} is {row['health']}"
+        elif _is_behind(row):
+            yield f"{server} is {row['lag']:,} log entries behind"
+        elif row["role"] == "joining":
+            yield f"{server} is joining"
+        for note in notes_of_row(row):
+            if note.kind not in (NoteKind.AUTHENTICATION, NoteKind.PROGRESS):
+                yield f"{server}: {note.text}"
+
+
+def _mebibytes(value: Any) -> int | None:
+    return None if value is None else round(value / 2**20)

@@ -1,0 +1,467 @@
+"""``rayft start`` and ``stop``: this host's server in the background.
+
+``start`` takes the flags of ``rayft`` itself and returns when the server has started. It leaves
+behind a *daemon*, a small process that belongs to no terminal and no ssh session: it runs the
+foreground command, and restarts it after any exit other than a clean stop or a bad configuration.
+Where ``--server_id`` is not given, the server is the one that the coordination file has for an
+address of this host, so that one line will do for all hosts. Without flags, both commands
+refer to the host's last start (``last_start.py``).
+
+Two files beside the data directory of server N record its state: ``server_N.keeper`` is locked for
+as long as the daemon lives (so neither a crash nor a reboot leaves a stale lock) and holds its
+process id and flags; ``server_N.log`` has the command's output, and ``server_N.log.old`` that of
+the previous run.
+
+``ray stop`` also stops this host's database, because it ends all processes whose names begin with
+``ray::``, as the daemon's name does. ``ray down`` only runs ``ray stop`` on the host of Ray's head.
+So after ``ray stop``, that host's daemon stops the other hosts (``hosts.py``). After a shutdown or
+``rayft stop``, it leaves them running.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import json
+import os
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import click
+import psutil
+
+from rayft.actors.base.config import ConfigurationError, is_loopback, load_coordination
+from rayft.actors.launch.help_page import program_name
+from rayft.actors.launch.hint_files import read_hints
+from rayft.actors.launch.log_relay import as_text
+from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, check, parse
+from rayft.actors.launch.preflight import check_room
+from rayft.actors.launch.ray_token import put_token_back
+from rayft.actors.launch.successor import WAITS
+from rayft.actors.platform.prctl import end_with_parent, set_name
+from rayft.cli.deployment import at_boot, last_start
+from rayft.cli.deployment.host_probe import is_of_this_host
+from rayft.cli.deployment.hosts import stop_workers_in_background
+from rayft.cli.subcommand import NOT_DONE_STATUS, PASSES_FLAGS, PROGRAM, Subcommand
+
+# How long ``start`` waits for the server. After that, the startup continues in the background.
+START_SECONDS_MAX = 300.0
+# The time for a server to transfer leadership and finish its requests before it is killed.
+STOP_SECONDS_MAX = 45.0
+# The shorter stop timeout after ``ray stop``, which kills the remaining processes after about 5 s.
+STOP_WITHOUT_RAY_SECONDS = 2.0
+# The delays before successive restarts of a command that keeps exiting early.
+BACKOFF_SECONDS = (0.5, 1.0, 2.0, 5.0, 10.0)
+STABLE_UPTIME_SECONDS = 60.0
+# The interval for polling the child process. On macOS, waiting for signals does not report a
+# child's exit.
+WAKE_SECONDS = 1.0
+POLL_SECONDS = 0.1
+_MAY_RUN = "Stopped waiting. The server may go on starting; rayft stop ends it."
+NAME = b"ray::rayft"  # the process name (at most 15 characters). ``ray stop`` matches its prefix
+ENDED = "the server's command has ended"
+_HEARD = {signal.SIGTERM, signal.SIGINT, signal.SIGCHLD}
+
+
+@dataclass(frozen=True, slots=True)
+class DaemonFiles:
+    """The record file and the log file of one server's daemon."""
+
+    record: Path
+    log: Path
+
+    @staticmethod
+    def of(root: Path, server_id: int) -> DaemonFiles:
+        return DaemonFiles(root / f"server_{server_id}.keeper", root / f"server_{server_id}.log")
+
+    def lock(self) -> int | None:
+        """Lock the daemon's record, and return its descriptor; None if a daemon holds it."""
+        self.record.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        file = os.open(self.record, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+        try:
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            os.close(file)
+            return None
+        return file
+
+    def is_kept(self) -> bool:
+        """Whether the daemon is running, judged by the lock on its record."""
+        if not self.record.exists():
+            return False
+        file = self.lock()
+        if file is not None:
+            os.close(file)
+        return file is None
+
+    def clear(self) -> bool:
+        """Empty the record of a dead daemon. Returns False if a daemon is running."""
+        file = self.lock()
+        if file is None:
+            return False
+        os.ftruncate(file, 0)
+        os.close(file)
+        return True
+
+    def read(self) -> dict[str, Any]:
+        """The running daemon's record, with ``pid`` and ``arguments``; empty until written."""
+        return read_hints(self.record)
+
+    def said(self) -> str:
+        """The output of the daemon's current command so far."""
+        try:
+            return self.log.read_text("utf-8", "replace")
+        except OSError:
+            return ""
+
+
+# --- start and stop -------------------------------------------------------------------------------
+
+
+@click.command(cls=Subcommand, context_settings=PASSES_FLAGS, aborted=_MAY_RUN)
+@click.option(
+    at_boot.FLAG,
+    "always",
+    is_flag=True,
+    help="Start the server also when this host boots (a line in the crontab).",
+)
+@click.argument("given", metavar="[FLAGS OF RAYFT]", nargs=-1, type=click.UNPROCESSED)
+def start(always: bool, given: Sequence[str]) -> int:
+    """Start this host's server in the background, and return when it is ready.
+
+    It takes all flags of rayft itself: see rayft --help. The server is started again if it dies.
+    Without --server_id, it is the one that the coordination file lists with an address of this
+    host. Its output is in server_N.log in the durability directory. Without flags, this repeats the
+    host's last start, with its variables unless the shell sets them. Only those of Rayft, Ray and
+    Python are saved, and those listed in RAYFT_SAVE_VARIABLES.
+
+    Exit status: 0 if the server has started or was already running, 1 if it has failed or is still
+    starting.
+    """
+    arguments = _with_last_flags(given)
+    always = always or at_boot.FLAG in arguments
+    arguments = _with_own_id([word for word in arguments if word != at_boot.FLAG])
+    plan = check(parse(arguments))
+    if plan.mode != "one":
+        print(
+            "rayft start: there is no server to start, and no earlier start to repeat. Give "
+            "--coordination_config_file.",
+            file=sys.stderr,
+        )
+        return BAD_CONFIGURATION_STATUS
+    server_id = plan.listed_id
+    files = DaemonFiles.of(plan.durability_directory, server_id)
+    flags = [*[at_boot.FLAG] * always, *arguments]
+    if dropped := last_start.remember(flags, plan.durability_directory):
+        print(
+            f"warning: these variables are no longer saved for later starts: {', '.join(dropped)}. "
+            f"If your functions need some, list them in {last_start.NAMED_VARIABLES}, set them, "
+            "and run rayft start again."
+        )
+    if always and (problem := at_boot.remember(arguments, plan.durability_directory)):
+        print(f"warning: it will not start when this host boots: {problem}")
+    if put_token_back(plan.durability_directory):
+        print(
+            "~/.ray/auth_token had the token of another cluster, so it was overwritten with this "
+            "cluster's token"
+        )
+    new = files.clear()
+    if not new:
+        _compare(files, server_id, arguments)
+    else:
+        check_room(plan.durability_directory)  # check here, since the daemon cannot print an error
+        daemon = [*PROGRAM, "keep", *arguments]
+        subprocess.Popen(  # noqa: S603  # our own argument list, no shell
+            daemon,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL,
+            start_new_session=True,
+        )
+    # ``ray up`` starts the other servers only after the first one. So wait only until the first
+    # server listens, not until the cluster is ready.
+    first = plan.servers[0].member == plan.coordination.members[0]
+    there: tuple[str, ...] = (
+        (f"server {plan.servers[0].member.server_id}: Bolt on ",) if first else ("ready: ",)
+    )
+    return _wait_until_there(files, (*there, "ready: ", WAITS), show=new)
+
+
+def _with_last_flags(arguments: Sequence[str]) -> list[str]:
+    """``arguments``, or the flags of the last start if they name at most its directory."""
+    if _has_flag(arguments, "coordination_config_file"):
+        return list(arguments)
+    options = parse(arguments)
+    if options != parse([f"--durability_directory={options.durability_directory}"]):
+        return list(arguments)
+    root = _root_of(arguments)
+    last = last_start.read_start(root)
+    if last is None:
+        return list(arguments)
+    last.restore_environment()
+    repeated = list(last.arguments)
+    recorded = parse([word for word in repeated if word != at_boot.FLAG]).durability_directory
+    if recorded != root:  # the directory was moved; of two equal flags, the last one counts
+        repeated.append(f"--durability_directory={root}")
+    return repeated
+
+
+def _has_flag(arguments: Sequence[str], name: str) -> bool:
+    return any(word.partition("=")[0].replace("-", "_") == f"__{name}" for word in arguments)
+
+
+def _root_of(arguments: Sequence[str]) -> Path:
+    """The durability directory that is named, or is in use here, or else that of the last start."""
+    root = parse(arguments).durability_directory
+    if _has_flag(arguments, "durability_directory") or os.environ.get("RAYFT_DURABILITY_DIRECTORY"):
+        return root
+    roots = filter(None, [root, last_start.last_directory(), at_boot.boot_directory()])
+    used = [one for one in roots if _daemons(one)]
+    running = [one for one in used if any(files.is_kept() for files in _daemons(one).values())]
+    return (*running, *used, last_start.last_directory() or root)[0]
+
+
+def _daemons(root: Path) -> dict[int, DaemonFiles]:
+    """The files of each server that was ever started in the background there, by server id."""
+    ids = (int(record.stem.removeprefix("server_")) for record in root.glob("server_*.keeper"))
+    return {server_id: DaemonFiles.of(root, server_id) for server_id in sorted(ids)}
+
+
+def _with_own_id(arguments: Sequence[str]) -> list[str]:
+    """``arguments`` with a ``--server_id``: the one given, or that of this host.
+
+    Exits with status 2 unless the coordination file has exactly one server for this host.
+    """
+    if _has_flag(arguments, "server_id") or not _has_flag(arguments, "coordination_config_file"):
+        return list(arguments)
+    options = parse(["--server_id=1", *arguments])  # flags such as --join need some id
+    assert options.coordination_config_file is not None
+    try:
+        members = load_coordination(options.coordination_config_file, gaps=True).members
+    except ConfigurationError:
+        return list(arguments)  # the check of the flags reports it
+    here = [m for m in members if is_of_this_host(m.host)]
+    if len(here) == 1:
+        return [*arguments, f"--server_id={here[0].server_id}"]
+    listed = ", ".join(dict.fromkeys(m.host for m in members))
+    file = options.coordination_config_file
+    if not here:
+        problem = f"none of its addresses ({listed}) belongs to this host"
+        remedy = "list the address at which the other hosts reach this one"
+    elif all(is_loopback(m.host) for m in members):
+        problem = f"its addresses ({listed}) can only be reached from their own machine"
+        remedy = "write the addresses of the hosts there, or run rayft without start"
+    else:
+        ids = ", ".join(str(m.server_id) for m in here)
+        problem = f"it has several servers for this host ({ids})"
+        remedy = "say which one with --server_id"
+    print(f"{program_name()}: {file}: {problem}\n  To fix this, {remedy}.", file=sys.stderr)
+    raise SystemExit(BAD_CONFIGURATION_STATUS)
+
+
+def _compare(files: DaemonFiles, server_id: int, arguments: Sequence[str]) -> None:
+    """Print that a server is already running, and whether its flags differ."""
+    record = files.read()
+    print(
+        f"server {server_id} is already running (process {record.get('pid')}): nothing was changed"
+    )
+    if record.get("arguments", list(arguments)) != list(arguments):
+        print(
+            "  It was started with other flags. To use the new ones, run rayft stop and then start."
+        )
+
+
+def _wait_until_there(files: DaemonFiles, there: tuple[str, ...], *, show: bool) -> int:
+    """Wait until the command prints one of ``there`` or fails. ``show`` echoes its output."""
+    deadline = time.monotonic() + START_SECONDS_MAX
+    shown = 0
+    while True:
+        begun = bool(files.read())
+        # Test the lock only once the daemon has written its record. The test takes the lock
+        # briefly, which could make a starting daemon give up.
+        gone = begun and not files.is_kept()
+        lines = files.said().splitlines() if begun else []
+        for line in lines[shown:] if show else ():
+            print(line, flush=True)
+        shown = len(lines)
+        if any(as_text(line).startswith(there) for line in lines):
+            return 0
+        if any(line.startswith(ENDED) for line in lines) or gone:
+            return NOT_DONE_STATUS
+        if time.monotonic() > deadline:
+            print(
+                f"the server has not started within {START_SECONDS_MAX:.0f} s. It is still "
+                f"starting in the background: see {files.log}. To end it, run rayft stop.",
+                file=sys.stderr,
+            )
+            return NOT_DONE_STATUS
+        time.sleep(POLL_SECONDS)
+
+
+def stop(arguments: Sequence[str]) -> int:
+    """Run ``rayft stop``: stop this host's background servers, and return the exit status."""
+    root = _root_of(arguments)
+    if not (daemons := _daemons(root)):
+        print(
+            f"rayft stop: rayft start has started no server in {root}, so nothing was changed. "
+            "Name the server's --durability_directory.",
+            file=sys.stderr,
+        )
+        # Scripts also run "rayft stop && rayft start" on a new host.
+        others = filter(None, [last_start.last_directory(), at_boot.boot_directory()])
+        return NOT_DONE_STATUS if any(map(_daemons, others)) else 0
+    status = 0
+    last_start.point_to(root)
+    if (booted := at_boot.boot_directory()) and booted.resolve() == root.resolve():
+        at_boot.forget()
+        print("the server does not start at boot until the next rayft start")
+    for server_id, files in daemons.items():
+        if not files.is_kept():
+            print(f"server {server_id} is not running")
+            continue
+        os.kill(int(files.read()["pid"]), signal.SIGTERM)
+        deadline = time.monotonic() + STOP_SECONDS_MAX + 15
+        while files.is_kept() and time.monotonic() < deadline:
+            time.sleep(POLL_SECONDS)
+        if files.is_kept():
+            print(f"server {server_id} is still stopping; see {files.log}", file=sys.stderr)
+            status = NOT_DONE_STATUS
+        else:
+            print(f"server {server_id} has stopped")
+    return status
+
+
+# --- The daemon -----------------------------------------------------------------------------------
+
+
+@click.command(cls=Subcommand, context_settings=PASSES_FLAGS)
+@click.argument("arguments", nargs=-1, type=click.UNPROCESSED)
+def keep(arguments: Sequence[str]) -> int:
+    """Run the daemon of ``rayft start``, which keeps the foreground command running."""
+    plan = check(parse(arguments))
+    files = DaemonFiles.of(plan.durability_directory, plan.listed_id)
+    lock = files.lock()
+    if lock is None:
+        return 0  # another process has started the server first
+    signal.pthread_sigmask(signal.SIG_BLOCK, _HEARD)
+    set_name(NAME)
+    daemon = _Daemon(list(arguments), files)
+    child = daemon.begin()
+    # The record is written after the log was rotated, so its readers see the log of this run.
+    os.pwrite(lock, json.dumps({"pid": os.getpid(), "arguments": list(arguments)}).encode(), 0)
+    return daemon.run(child)
+
+
+class _Daemon:
+    """Runs the server's command, and restarts it when it fails. It waits for signals."""
+
+    def __init__(self, arguments: list[str], files: DaemonFiles) -> None:
+        self._arguments = arguments
+        self._files = files
+
+    def begin(self) -> subprocess.Popen[bytes]:
+        """Start the command, with a new log."""
+        log = self._files.log
+        try:
+            if log.exists():
+                os.replace(log, log.with_name(log.name + ".old"))
+            output = log.open("wb")
+        except OSError:  # the disk is full; the command must run again when there is room
+            output = open(os.devnull, "wb")  # noqa: SIM115
+        with output:
+            return subprocess.Popen(  # noqa: S603  # our own argument list, no shell
+                [*PROGRAM, *self._arguments],
+                stdin=subprocess.DEVNULL,
+                stdout=output,
+                stderr=output,
+                preexec_fn=_as_child_of_daemon,
+            )
+
+    def run(self, child: subprocess.Popen[bytes]) -> int:
+        """Restart the command until the daemon should end, and return the exit status."""
+        failures = 0
+        while True:
+            born_at = time.monotonic()
+            sender = self._wait_for(child)
+            if sender is not None:
+                self._end(child, by_ray=is_ray_stop(sender))
+                return 0
+            if child.returncode in (0, BAD_CONFIGURATION_STATUS):
+                self._say(f"{ENDED} with status {child.returncode}")
+                return child.returncode
+            failures = 0 if time.monotonic() - born_at > STABLE_UPTIME_SECONDS else failures
+            wait = BACKOFF_SECONDS[min(failures, len(BACKOFF_SECONDS) - 1)]
+            failures += 1
+            self._say(f"{ENDED} with status {child.returncode}; starting it again in {wait:g} s")
+            if _next_signal(wait, {signal.SIGTERM, signal.SIGINT}) is not None:
+                return 0
+            child = self.begin()
+
+    def _wait_for(self, child: subprocess.Popen[bytes]) -> int | None:
+        """Return None when the command exits, or the sender's process id on a stop signal."""
+        while child.poll() is None:
+            heard = _next_signal(WAKE_SECONDS, _HEARD)
+            if heard is not None and heard[0] != signal.SIGCHLD:
+                return heard[1]
+        return None
+
+    def _end(self, child: subprocess.Popen[bytes], *, by_ray: bool) -> None:
+        """Stop the command. After ``ray stop``, wait only briefly: no handover is possible."""
+        if by_ray:
+            at_boot.forget()
+            stop_workers_in_background(self._files.log)
+        child.terminate()
+        try:
+            child.wait(STOP_WITHOUT_RAY_SECONDS if by_ray else STOP_SECONDS_MAX)
+        except subprocess.TimeoutExpired:
+            child.terminate()  # a second signal ends it at once
+        try:
+            child.wait(1)
+        except subprocess.TimeoutExpired:
+            child.kill()
+            child.wait()
+
+    def _say(self, line: str) -> None:
+        with suppress(OSError), self._files.log.open("a", encoding="utf-8") as log:
+            log.write(line + "\n")
+
+
+def _next_signal(seconds: float, wanted: set[signal.Signals]) -> tuple[int, int] | None:
+    """The next signal, with the process id of its sender (0 if that is not known).
+
+    The signals that are wanted must be blocked. ``sigtimedwait`` is of no use: macOS lacks it, and
+    Python returns an arbitrary signal if the process is paused beyond the timeout.
+    """
+    deadline = time.monotonic() + seconds
+    while not signal.sigpending() & wanted:  # sigwait has no time limit
+        if time.monotonic() > deadline:
+            return None
+        time.sleep(POLL_SECONDS)
+    if sys.platform != "darwin":
+        heard = signal.sigwaitinfo(wanted)
+        return heard.si_signo, heard.si_pid
+    return signal.sigwait(wanted), 0
+
+
+def is_ray_stop(process: int) -> bool:
+    """Whether a living process is the command ``ray stop``."""
+    try:
+        words = psutil.Process(process).cmdline()
+    except psutil.Error:
+        return False
+    names = [os.path.basename(word) for word in words]
+    # A later "ray" is an argument, as in: rayft stop --durability_directory /data/ray
+    program = names[: names.index("stop")] if "stop" in names else []
+    return "ray" in program or "ray.scripts.scripts" in program
+
+
+def _as_child_of_daemon() -> None:
+    """In the child process: unblock signals, and arrange to stop if the daemon dies."""
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, _HEARD)
+    end_with_parent()

@@ -1,0 +1,33 @@
+"""Gives a handle the rights of an agent, which the database enforces (``auth/confinement.py``)."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from rayft.actors.database.auth.confinement import Confinement
+from rayft.actors.database.databases.positions import split_position
+from rayft.client.handle import Database
+
+
+@dataclass(frozen=True, slots=True)
+class Grants:
+    """What an agent may do beyond the data and schema of its database."""
+
+    files: bool = False  # LOAD CSV
+    functions: bool = False  # registered functions and procedures
+
+
+NO_GRANTS = Grants()
+
+
+def confine(db: Database, grants: Grants) -> Database:
+    """Narrow the rights of a handle that nothing else uses, and return it.
+
+    Raises ``RayftError`` if its database cannot be used.
+    """
+    result = db.query("RETURN 1", read=True)
+    result.consume()
+    name, _ = split_position(result.summary["db"])
+    db._runner.impersonated = Confinement(name, grants.files, grants.functions).name
+    db.query("RETURN 1", read=True).consume()
+    return db

@@ -1,0 +1,182 @@
+"""``rayft import --follow`` and ``--unfollow``: keeps the graph equal to tables of PostgreSQL."""
+
+from __future__ import annotations
+
+import math
+import signal
+import sys
+import threading
+import time
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import Future, wait
+from contextlib import contextmanager, suppress
+from functools import partial
+from typing import Any, Final
+
+import click
+
+from rayft.actors.launch.flags import flags as with_options
+from rayft.cli.command_client import NoAnswer
+from rayft.cli.transfer.import_plan import check_mapping_flags
+from rayft.cli.transfer.import_source import source_login
+from rayft.transfer.cluster import Cluster
+from rayft.transfer.files import Location
+from rayft.transfer.follow.job import FollowJob
+from rayft.transfer.follow.planning import FollowRequest
+from rayft.transfer.follow.slots import unfollow
+from rayft.transfer.mapping.options import MappingOptions
+from rayft.transfer.refresh.run import RefreshOptions
+
+_STATUS_SECONDS: Final = 10.0
+_RETRY_SECONDS: Final = 1.0
+# A job that waits for a lost server is abandoned after this time, which is as safe as a kill.
+_STOP_SECONDS_MAX: Final = 8.0
+_OTHER_JOBS: Final = (
+    "append",
+    "check_only",
+    "forget",
+    "keep_nodes",
+    "refresh",
+    "save_graph_type",
+    "save_mapping",
+    "undo",
+)
+
+
+follow_options = with_options(
+    click.option(
+        "--follow",
+        is_flag=True,
+        help="Import from PostgreSQL, and then apply its changes until the command is stopped. "
+        "Waits for a database that is not running yet. Takes --max-removed.",
+    ),
+    click.option(
+        "--unfollow",
+        is_flag=True,
+        help="Remove the replication slot of --follow, so that PostgreSQL stops keeping its "
+        "log for it. The graph keeps its data.",
+    ),
+    click.option(
+        "--slot",
+        metavar="NAME",
+        default="",
+        help="Name of the replication slot and of its publication.  [default: "
+        "rayft_SOURCE_TARGET, after the two databases]",
+    ),
+)
+
+
+def check_follow_flags(flags: dict[str, Any], *, copies: bool) -> None:
+    """Raise ``UsageError`` for flags that do not go with ``--follow`` or ``--unfollow``."""
+    if not (flags["follow"] or flags["unfollow"]):
+        if flags["slot"]:
+            raise click.UsageError("--slot needs --follow or --unfollow.")
+        return
+    if copies:
+        raise click.UsageError("Only PostgreSQL can be followed, not a graph database.")
+    others = [name for name in _OTHER_JOBS if flags[name]]
+    others += [name for name in ("bad_tolerance", "skip_existing") if flags[name]]
+    others += ["unfollow"] * (flags["follow"] and flags["unfollow"])
+    if others:
+        own = "--follow" if flags["follow"] else "--unfollow"
+        raise click.UsageError(f"{own} cannot be combined with --{others[0].replace('_', '-')}.")
+
+
+def follow(
+    connect: Callable[[], Cluster | None],
+    paths: Sequence[Location],
+    flags: dict[str, Any],
+    options: MappingOptions,
+) -> None:
+    """Follow until a signal arrives, or unfollow, for which ``connect`` may return None."""
+    check_mapping_flags(flags, options)
+    named = flags["nodes"], flags["relationships"]
+    request = FollowRequest(paths, *named, options, flags["mapping"], source_login(flags))
+    address = request.address()
+    if flags["unfollow"]:
+        click.echo(unfollow(address, flags["slot"], connect()))
+        return
+    guards = RefreshOptions(False, flags["max_removed"], has_flags=True)
+    report = partial(click.echo, err=True)
+    with _terminated_as_interrupted():
+        if cluster := _when_up(connect):
+            job = FollowJob(
+                cluster,
+                request,
+                flags["slot"],
+                guards,
+                report,
+                shows_values=sys.stderr.isatty(),
+                connect_timeout=math.inf,
+            )
+            _run_until_interrupted(job)
+    report("Stopped. Run the same command to continue.")
+
+
+def _when_up(connect: Callable[[], Cluster | None]) -> Cluster | None:
+    """Wait for the graph's servers. Returns None if a signal ends that."""
+    reported = ""
+    with suppress(KeyboardInterrupt):
+        while True:
+            try:
+                return connect()
+            except NoAnswer as failure:
+                if reported != failure.message:
+                    click.echo(
+                        f"waiting: {failure.message.removesuffix(' Nothing was done.')}", err=True
+                    )
+                reported = failure.message
+            time.sleep(_RETRY_SECONDS)
+    return None
+
+
+def _run_until_interrupted(job: FollowJob) -> None:
+    """Run the job in a thread, which no signal interrupts. Raises what the job raises.
+
+    A ``KeyboardInterrupt`` within the graph's driver breaks its connection. The driver's rollback
+    then raises a connection error in its place, after which the job would reconnect.
+    """
+    outcome: Future[None] = Future()
+
+    def run() -> None:
+        try:
+            job.run()
+            outcome.set_result(None)
+        except BaseException as error:
+            outcome.set_exception(error)
+
+    try:
+        threading.Thread(target=run, name="rayft-follow", daemon=True).start()
+        _print_status(job, outcome)
+        outcome.result()
+    except KeyboardInterrupt:
+        job.stop()
+        if wait([outcome], _STOP_SECONDS_MAX).not_done:
+            job.progress.report(job.slot_warning())
+
+
+def _print_status(job: FollowJob, outcome: Future[None]) -> None:
+    """Print the job's status at intervals until it ends, unless it is idle."""
+    job.progress.has_begun.wait()
+    shown = None
+    while not outcome.done():
+        status = job.progress.status()
+        if (
+            status.state,
+            status.transactions,
+            status.set_aside,
+        ) != shown or status.lag_seconds > _STATUS_SECONDS:
+            if status.state not in ("stopped", "waiting"):
+                click.echo(str(status))
+            shown = status.state, status.transactions, status.set_aside
+        wait([outcome], _STATUS_SECONDS)
+
+
+@contextmanager
+def _terminated_as_interrupted() -> Iterator[None]:
+    """Let SIGTERM, with which service managers stop a command, end it as Ctrl-C does."""
+    previous = signal.signal(signal.SIGTERM, signal.default_int_handler)
+    try:
+        yield
+    finally:
+        signal.signal(signal.SIGTERM, previous)

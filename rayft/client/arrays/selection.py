@@ -1,0 +1,112 @@
+"""Calls ``rayft.arrays.*`` for some labels, types and features, and joins the pages of arrays."""
+
+from __future__ import annotations
+
+import time
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from typing import Any
+
+import numpy as np
+
+from rayft.bolt import status as codes
+from rayft.client.errors import QueryError
+from rayft.client.query_runner import (
+    RECONNECT_SECONDS_MAX,
+    QueryOptions,
+    QueryRunner,
+    retry_pauses,
+)
+from rayft.frames.subgraphs import Features, Subgraph, defaults_of, filled_feature
+from rayft.graph.cypher.syntax.literals import quoted_name
+from rayft.graph.values.feature_arrays import Array
+
+Names = str | Sequence[str] | None
+Pages = Mapping[str, list[Array]]
+
+
+class Selection:
+    """Selects the labels, types and features to read as arrays, and holds each call's timeout."""
+
+    def __init__(
+        self,
+        labels: Names,
+        types: Names,
+        features: Features,
+        edge_features: Features,
+        timeout: float | None,
+    ) -> None:
+        self._defaults = {"node": defaults_of(features), "relationship": defaults_of(edge_features)}
+        self._timeout = timeout
+        self._options = {
+            "labels": [labels] if isinstance(labels, str) else labels,
+            "types": [types] if isinstance(types, str) else types,
+            **{f"{entity}Features": list(names) for entity, names in self._defaults.items()},
+        }
+
+    def warn_of_unknown_names(self, runner: QueryRunner) -> None:
+        """Pass on the warnings that a query with these labels, types and properties would get."""
+        names = {
+            option: [quoted_name(one) for one in given if isinstance(one, str) and one]
+            for option, given in self._options.items()
+            if given is not None
+        }
+        labels, types = ("|".join(names.pop(option, ())) for option in ("labels", "types"))
+        keys = ", ".join(f"n.{key}" for keys in names.values() for key in keys)
+        if labels or types or keys:
+            pattern = f"(n{labels and ':'}{labels})-[{types and ':'}{types}]->()"
+            text = f"EXPLAIN MATCH {pattern} RETURN [{keys}]"
+            with suppress(QueryError):  # the actual procedure call reports any error
+                runner.run(text, {}, QueryOptions(True, timeout=self._timeout))._report(text, None)
+
+    def read(self, runner: QueryRunner, level: bool | str, procedure: str, **more: Any) -> Pages:
+        """Call a procedure, and retry if its server is lost in the middle of the answer."""
+        text, values = f"CALL rayft.arrays.{procedure}($o)", {"o": {**self._options, **more}}
+        pauses = retry_pauses(time.monotonic() + (self._timeout or RECONNECT_SECONDS_MAX))
+        while True:
+            pages = defaultdict[str, list[Array]](list)
+            try:
+                for name, *page in runner.run(
+                    text, values, QueryOptions(level, timeout=self._timeout)
+                ):
+                    pages[name].append(_decoded(*page))
+                return pages
+            except QueryError as error:
+                if error.code == codes.MEMORY_POOL_OUT_OF_MEMORY:  # a retry needs the same memory
+                    raise
+                is_passing = error.retryable or error.code == codes.COMMIT_OUTCOME_UNKNOWN
+                if not is_passing or (pause := next(pauses, None)) is None:
+                    raise
+            time.sleep(pause)
+
+    def subgraph(self, pages: Pages, batch_size: int | None = None) -> Subgraph:
+        """Build a ``Subgraph`` from pages of ``subgraph`` or ``sample``. Raises ``FrameError``."""
+        nodes, edges = joined_ids(pages["nodes"]), joined_ids(pages["edges"])
+        return Subgraph(
+            nodes,
+            edges,
+            joined_ids(pages["sources"] + pages["targets"]).reshape(2, len(edges)),
+            self._features(pages, "node", nodes),
+            self._features(pages, "relationship", edges),
+            batch_size,
+        )
+
+    def _features(self, pages: Pages, entity: str, ids: Array) -> dict[str, Array]:
+        found = {}
+        for name, default in self._defaults[entity].items():
+            is_present = np.concatenate([np.empty(0, np.bool_), *pages[f"has {entity} {name}"]])
+            values = pages[f"{entity} {name}"]
+            found[name] = filled_feature(name, default, entity, ids, is_present, values)
+        return found
+
+
+def joined_ids(pages: Sequence[Array]) -> Array:
+    """Concatenate pages of ids or positions into a new int64 array."""
+    return np.concatenate(pages, dtype=np.int64)
+
+
+def _decoded(dtype: str, shape: list[int], data: Any) -> Array:
+    if isinstance(data, list):
+        return np.fromiter(data, object, len(data))
+    return np.frombuffer(data, dtype).reshape(shape)

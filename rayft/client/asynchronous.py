@@ -1,0 +1,238 @@
+"""Runs a handle's blocking methods in threads, for ``await``.
+
+A handle uses blocking sockets, which are fastest for a program that waits for one query at a time.
+A coroutine therefore runs its query in a thread, so that the event loop is not blocked. If the
+coroutine is cancelled, its statement is terminated before the cancellation propagates
+(``interruption.py``).
+
+The number of concurrent queries and transactions is limited, so that a thousand coroutines do not
+need a thousand threads. A ``ConcurrencyLimit`` is also called a *lane*, and a slot in it a *turn*.
+
+An open transaction must not queue behind the handle's other calls, because all of them may be
+waiting for its locks. So it has one lane for its own statements, and one for the other calls that
+its block awaits. Its statements still count towards the handle's limit, which keeps new
+transactions from piling up.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+from collections import deque
+from collections.abc import AsyncIterator, Awaitable, Callable
+from concurrent.futures import Future
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from functools import cached_property
+from typing import Any
+from weakref import WeakKeyDictionary
+
+from rayft.actors.base.thread_pool import ThreadPool
+from rayft.client.cancellation import WORK, CancellableWork
+from rayft.client.interruption import COMMITTED, ENDING_SECONDS_MAX, UNKNOWN
+
+# The limit on one handle's concurrent calls on each event loop. Further calls are queued.
+CALLS_MAX = 64
+# The limit on concurrent calls inside a transaction's block, apart from its own statements.
+NESTED_CALLS_MAX = 16
+# Transactions retry one at a time. This limits the wait in that queue, because the transactions
+# ahead may be unrelated to the waiting one.
+RETRY_QUEUE_SECONDS_MAX = 3.0
+
+
+# The concurrency limit for calls inside the block of the innermost open transaction.
+_NESTED: contextvars.ContextVar[ConcurrencyLimit | None] = contextvars.ContextVar(
+    "nested", default=None
+)
+
+
+class _Turns:
+    """A first-in, first-out semaphore for one ``ConcurrencyLimit`` on one event loop."""
+
+    def __init__(self, calls_max: int) -> None:
+        self.calls = 0
+        self._calls_max = calls_max
+        self._waiting: deque[asyncio.Future[None]] = deque()
+
+    async def take(self) -> None:
+        if self.calls < self._calls_max and not self._waiting:
+            self.calls += 1
+            return
+        self._waiting.append(turn := asyncio.get_running_loop().create_future())
+        try:
+            await turn
+        except asyncio.CancelledError:
+            if not turn.cancelled():
+                self.give()
+            raise
+
+    def give(self) -> None:
+        self.calls -= 1
+        # Defer waking the next waiter, because the caller's transaction may continue at once.
+        if self._waiting:
+            with suppress(RuntimeError):  # the loop is closed
+                self._waiting[0].get_loop().call_soon(self._admit)
+
+    def _admit(self) -> None:
+        while self._waiting and self.calls < self._calls_max:
+            if not (turn := self._waiting.popleft()).cancelled():
+                self.calls += 1
+                turn.set_result(None)
+
+
+class ConcurrencyLimit:
+    """Limits the concurrent calls on each event loop. They also count towards ``outer``."""
+
+    def __init__(
+        self, threads: ThreadPool, calls_max: int, outer: ConcurrencyLimit | None = None
+    ) -> None:
+        self.threads = threads
+        self._calls_max = calls_max
+        self._outer = outer
+        self._turns: WeakKeyDictionary[asyncio.AbstractEventLoop, _Turns] = WeakKeyDictionary()
+        self._before: ConcurrencyLimit | None = None
+        self._is_closed = False
+
+    @asynccontextmanager
+    async def turn(self, *, at_once: bool = False) -> AsyncIterator[None]:
+        """Hold a slot during a ``with`` block. ``at_once`` exceeds the limit instead of waiting."""
+        held = [self._turns_here()]
+        if at_once:
+            held[0].calls += 1
+        else:
+            await held[0].take()
+        if self._outer is not None:
+            held.append(self._outer._turns_here())
+            held[1].calls += 1
+        try:
+            yield
+        finally:
+            for turns in held:
+                turns.give()
+
+    def _turns_here(self) -> _Turns:
+        loop = asyncio.get_running_loop()
+        return self._turns.get(loop) or self._turns.setdefault(loop, _Turns(self._calls_max))
+
+    async def aside[T](self, work: Callable[[], T], *, at_once: bool = False) -> T:
+        """Run ``work`` in a thread and return its result, without blocking the event loop."""
+        async with self.turn(at_once=at_once):
+            return await _in_thread(self.threads, work)
+
+    @asynccontextmanager
+    async def retries(self) -> AsyncIterator[Callable[[float], Awaitable[None]]]:
+        """Yield a backoff function, which a transaction awaits before each of its retries.
+
+        Transactions retry one at a time, each until it is done, and new ones wait meanwhile. If all
+        conflicting transactions retried at once, only one would win each time, and some never
+        would.
+        """
+        is_first = True
+
+        async def before_retry(pause: float) -> None:
+            nonlocal is_first
+            async with self.turn(at_once=True):
+                await asyncio.sleep(pause)
+                if is_first:
+                    is_first = False
+                    with suppress(TimeoutError):
+                        async with asyncio.timeout(RETRY_QUEUE_SECONDS_MAX):
+                            await held.enter_async_context(self._retrying.turn())
+
+        async with AsyncExitStack() as held:
+            yield before_retry
+
+    @cached_property
+    def _retrying(self) -> ConcurrencyLimit:
+        return ConcurrencyLimit(self.threads, 1)
+
+    def for_transaction(self) -> ConcurrencyLimit:
+        """Create the limit that runs the statements of an admitted transaction one at a time."""
+        return ConcurrencyLimit(self.threads, 1, self)
+
+    def open_nested(self) -> ConcurrencyLimit:
+        """Create a separate limit for the calling task and its children, used until ``close``."""
+        nested = ConcurrencyLimit(self.threads, NESTED_CALLS_MAX)
+        nested._before = _open_nested()
+        _NESTED.set(nested)
+        return nested
+
+    def close(self) -> None:
+        self._is_closed = True
+
+
+def _open_nested() -> ConcurrencyLimit | None:
+    lane = _NESTED.get()
+    while lane is not None and lane._is_closed:
+        lane = lane._before
+    return lane
+
+
+class Aside:
+    """The thread pool of one handle, and its limit on concurrent calls."""
+
+    def __init__(self) -> None:
+        self._lane = ConcurrencyLimit(ThreadPool(), CALLS_MAX)
+
+    def lane(self) -> ConcurrencyLimit:
+        """The limit that applies to the calling task's new queries and transactions."""
+        return _open_nested() or self._lane
+
+    async def aside[T](self, work: Callable[[], T], *, at_once: bool = False) -> T:
+        """Run ``work`` in a thread and return its result, without blocking the event loop."""
+        return await self.lane().aside(work, at_once=at_once)
+
+    def close(self) -> None:
+        """Shut down the thread pool, without waiting for running work."""
+        self._lane.threads.shutdown(wait=False)
+
+
+def _awaitable[T](running: Future[T]) -> asyncio.Future[T]:
+    """Like ``asyncio.wrap_future``, but also for the threads of gevent.
+
+    Those are greenlets in the event loop's own thread, so newer versions of asyncio see no need to
+    wake the loop.
+    """
+    loop, wrapped = asyncio.get_running_loop(), asyncio.wrap_future(running)
+
+    def wake(_: Future[T]) -> None:
+        with suppress(RuntimeError):  # a real thread has no running loop
+            if asyncio.get_running_loop() is loop:
+                loop.call_soon_threadsafe(lambda: None)
+
+    running.add_done_callback(wake)
+    return wrapped
+
+
+async def _in_thread[T](threads: ThreadPool, work: Callable[[], T]) -> T:
+    doing = CancellableWork(asyncio.current_task())
+
+    def run() -> T:
+        WORK.set(doing)
+        return work()
+
+    running = threads.submit(contextvars.copy_context().run, run)
+    try:
+        return await _awaitable(running)
+    except asyncio.CancelledError as cancellation:
+        doing.give_up()
+        if doing.may_have_written:
+            for note in await _outcome_notes(running):
+                cancellation.add_note(note)
+        raise
+
+
+async def _outcome_notes(running: Future[Any]) -> list[str]:
+    """Wait for cancelled work to end, and return notes on the outcome of its writes."""
+    ended = _awaitable(running)
+    try:
+        await asyncio.wait([ended], timeout=ENDING_SECONDS_MAX)
+    except asyncio.CancelledError as again:
+        again.add_note(UNKNOWN)
+        raise
+    finally:
+        ended.cancel()
+    if ended.cancelled():
+        return [UNKNOWN]
+    if (error := ended.exception()) is None:
+        return [COMMITTED]
+    return [*([f"Rayft: {error}"] if str(error) else []), *getattr(error, "__notes__", ())]

@@ -1,0 +1,193 @@
+"""Runs the subscriber of ``rayft import --follow`` in a thread, on a handle's connections."""
+
+from __future__ import annotations
+
+import logging
+import threading
+import warnings
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass
+from typing import Any, Final
+
+from rayft.client.bulk.batch_writer import BatchWriter, Refusal
+from rayft.client.bulk.file_import import follow_request, public_errors
+from rayft.client.cancellation import check_not_given_up
+from rayft.client.errors import NotReachable, QueryError
+from rayft.client.query_runner import QueryOptions, QueryRunner
+from rayft.client.transaction import Transaction
+from rayft.frames.frame import FrameError
+from rayft.transfer.cluster import ImportTarget
+from rayft.transfer.entities import FileProblem
+from rayft.transfer.follow.errors import Interrupted
+from rayft.transfer.follow.job import FollowJob
+from rayft.transfer.follow.pgoutput import lsn_number
+from rayft.transfer.follow.position import StoredPosition
+from rayft.transfer.follow.slots import (
+    LogMarker,
+    unfollow,
+    wait_for_position,
+)
+from rayft.transfer.refresh.run import RefreshOptions
+
+_POLL_SECONDS: Final = 0.1
+# A statement that waits for a lost cluster ends later. The thread then writes nothing more.
+_STOP_SECONDS_MAX: Final = 30.0
+
+_log = logging.getLogger("rayft.follow")
+
+
+class _FollowedHandle(BatchWriter):
+    """The ``FollowTarget`` on a handle."""
+
+    def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
+        with _pipeline_errors():
+            return super().run(text, parameters, name)
+
+    @contextmanager
+    def transaction(self) -> Iterator[ImportTarget]:
+        with _pipeline_errors(), Transaction._made(self._runner, QueryOptions()) as transaction:
+            yield _OpenTransaction(transaction)
+
+
+@dataclass(frozen=True, slots=True)
+class _OpenTransaction:
+    transaction: Transaction
+
+    def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
+        with _pipeline_errors():
+            return [row.values() for row in self.transaction.query(text, parameters)]
+
+
+@contextmanager
+def _pipeline_errors() -> Iterator[None]:
+    try:
+        yield
+    except (NotReachable, QueryError) as error:
+        if isinstance(error, QueryError) and error.outcome != "unknown":
+            raise Refusal(error) from None
+        raise Interrupted(f"the graph: {error}") from None
+
+
+class FollowThread:
+    """A ``FollowJob`` in a thread, which keeps the error that ends the job."""
+
+    def __init__(self, runner: QueryRunner, job: FollowJob, *, warns: bool) -> None:
+        self._runner, self.job, self._warns = runner, job, warns
+        self._error: Exception | None = None
+        self._thread = threading.Thread(target=self._run, name="rayft-follow", daemon=True)
+
+    def _run(self) -> None:
+        try:
+            with public_errors():
+                self.job.run()
+        except Exception as error:  # it is raised in the user's thread
+            self._error = error
+            _log.error("the subscriber has stopped: %s", error)
+
+    def start(self) -> None:
+        self._thread.start()
+        try:
+            while not self.job.progress.has_begun.wait(_POLL_SECONDS):
+                check_not_given_up()
+        except BaseException:
+            self.job.stop()
+            raise
+        if self.job.progress.status().state == "stopped":
+            self.stop()
+
+    def stop(self) -> None:
+        self.job.stop()
+        self._thread.join(_STOP_SECONDS_MAX)
+        error, self._error = self._error, None
+        if error is not None:
+            raise error
+
+    def catch_up(self, timeout: float) -> int:
+        def check() -> None:
+            check_not_given_up()
+            if self.job.progress.status().state == "stopped":
+                self.stop()
+                raise FrameError("the subscriber has stopped. Call follow again to continue")
+
+        slot, graph = self.job.progress.status().slot, _Poller(self._runner)
+        with public_errors():
+            marker = LogMarker(self.job.address, slot)
+
+        def is_confirmed() -> bool:
+            return marker.is_confirmed() and self.job.progress.status().state != "refreshing"
+
+        with marker:
+            stored = wait_for_position(graph, marker.position, slot, timeout, check, is_confirmed)
+        return _set_aside(stored) if self._warns else stored.set_aside
+
+
+def _set_aside(stored: StoredPosition) -> int:
+    """Warn of what the graph lacks although it has reached a position, and return its number."""
+    if stored.set_aside:
+        heading = (
+            f"the graph lacks {stored.set_aside:,} rows, references or tables that are set aside:"
+        )
+        warnings.warn("\n  ".join([heading, *stored.set_aside_names]), stacklevel=4)
+    return stored.set_aside
+
+
+@dataclass(frozen=True, slots=True)
+class _Reader:
+    runner: QueryRunner
+
+    def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
+        return [row.values() for row in self.runner.run(text, parameters, QueryOptions())]
+
+
+class _Poller(_Reader):
+    """Raises ``Interrupted`` for a failure that a later attempt may not have."""
+
+    def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
+        try:
+            return super().run(text, parameters)
+        except (NotReachable, QueryError) as error:
+            if isinstance(error, QueryError) and not error.retryable:
+                raise
+            raise Interrupted(str(error)) from None
+
+
+def _report(line: str) -> None:
+    is_warning = line.startswith(("warning: ", "reconnecting: ", "waiting: "))
+    _log.log(logging.WARNING if is_warning else logging.INFO, "%s", line)
+
+
+def start_following(
+    runner: QueryRunner,
+    source: str,
+    slot: str,
+    given: Mapping[str, Any],
+    guards: RefreshOptions,
+    connect_timeout: float,
+) -> FollowThread:
+    """Start a subscriber, for ``Database.follow``."""
+    with public_errors():
+        request = follow_request("follow", source, given)
+        target = _FollowedHandle(runner, "follow")
+        job = FollowJob(target, request, slot, guards, _report, connect_timeout=connect_timeout)
+    thread = FollowThread(runner, job, warns=not guards.skip_missing_nodes)
+    thread.start()
+    return thread
+
+
+def end_following(runner: QueryRunner, source: str, slot: str, given: Mapping[str, Any]) -> str:
+    """Remove a slot, for ``Database.unfollow``."""
+    with public_errors():
+        return unfollow(follow_request("unfollow", source, given).address(), slot, _Reader(runner))
+
+
+def wait_for_lsn(runner: QueryRunner, lsn: str, slot: str, timeout: float) -> int:
+    try:
+        position = lsn_number(str(lsn))
+    except ValueError:
+        raise FrameError(f"lsn must be a position such as '0/16B3748', not {lsn!r}") from None
+    try:
+        stored = wait_for_position(_Poller(runner), position, slot, timeout, check_not_given_up)
+    except FileProblem as problem:
+        raise FrameError(str(problem)) from None
+    return _set_aside(stored)

@@ -1,0 +1,68 @@
+"""Lets a cancelled coroutine stop the blocking call that a worker thread runs for it."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from contextvars import ContextVar
+from typing import Any
+
+from rayft.client.bolt_connection import BoltConnection
+
+
+class GivenUp(BaseException):
+    """Raised in a worker thread whose coroutine was cancelled, like ``KeyboardInterrupt``."""
+
+
+class CancellableWork:
+    """Blocking work that a coroutine waits for, and may cancel. Thread-safe."""
+
+    def __init__(self, task: asyncio.Task[Any] | None) -> None:
+        self.task = task
+        self.given_up = False
+        self.may_have_written = False  # if set, a cancelled coroutine waits for the outcome
+        self._connection: BoltConnection | None = None
+        # The lock is reentrant, because a result's finalizer may run in the thread that holds it.
+        self._lock = threading.RLock()
+
+    def attach(self, connection: BoltConnection | None, *, writes: bool) -> None:
+        """Register a request's connection for cancellation before sending. Raises ``GivenUp``."""
+        with self._lock:
+            if self.given_up:
+                raise GivenUp
+            self._connection = connection
+            self.may_have_written |= writes
+
+    def detach(self, connection: BoltConnection) -> None:
+        """Unregister a connection, so that a later cancellation does not affect its next user."""
+        with self._lock:
+            if self._connection is connection:
+                self._connection = None
+
+    def give_up(self) -> None:
+        """Cancel the running request, which wakes the worker thread, and refuse further ones."""
+        with self._lock:
+            self.given_up = True
+            if self._connection is not None:
+                self._connection.hang_up()
+
+
+WORK: ContextVar[CancellableWork | None] = ContextVar("work", default=None)
+
+
+def attach(connection: BoltConnection | None, *, writes: bool = False) -> None:
+    """Call ``CancellableWork.attach``, if a coroutine waits for this thread."""
+    if (work := WORK.get()) is not None:
+        work.attach(connection, writes=writes)
+
+
+def detach(connection: BoltConnection) -> None:
+    """Call ``CancellableWork.detach``, if a coroutine waits for this thread."""
+    if (work := WORK.get()) is not None:
+        work.detach(connection)
+
+
+def check_not_given_up() -> None:
+    """Raise ``GivenUp`` if the coroutine that waits for this thread was cancelled."""
+    if (work := WORK.get()) is not None and work.given_up:
+        raise GivenUp

@@ -1,0 +1,240 @@
+"""A handle's pool of connections, which opens new ones to any gateway that is up.
+
+Connections break when a gateway dies or the database restarts. To open a new one, the pool tries
+all known gateways in turn, until one answers or the timeout passes.
+"""
+
+from __future__ import annotations
+
+import random
+import time
+from collections import deque
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, Protocol, runtime_checkable
+from weakref import WeakSet
+
+from rayft.actors.base.addresses import parse_address
+from rayft.actors.base.config import ConfigurationError
+from rayft.actors.base.errors import RayftError
+from rayft.actors.database.rpc.local_sockets import port_of
+from rayft.client.begun import Begun
+from rayft.client.bolt_connection import (
+    BoltConnection,
+    ConnectionLost,
+    Endpoint,
+    Refused,
+)
+from rayft.client.discovery import AnyOf, Fixed, Place, refused
+from rayft.client.errors import NotReachable
+from rayft.client.handle_result import RowStream
+from rayft.client.seen_states import SeenStates
+
+IDLE_MAX = 64
+CONNECT_SECONDS_MAX = 2.0
+RETRY_SECONDS_MIN, RETRY_SECONDS_MAX = 0.05, 0.5
+_PASSWORD_CHARS_MAX = 1_000
+
+
+def check_password(password: object) -> None:
+    """Raise ``ConfigurationError`` unless this can be the password of a port."""
+    is_text = isinstance(password, str) and password.isprintable()
+    if not (is_text and 0 < len(str(password)) <= _PASSWORD_CHARS_MAX):
+        problem = f"it must be a text of 1 to {_PASSWORD_CHARS_MAX} printable characters"
+        raise ConfigurationError("serve", "password", problem, "use secrets.token_urlsafe()")
+
+
+@runtime_checkable
+class DirectoryPlace(Protocol):
+    """The place of a directory from ``rayft.open``, which has no gateways."""
+
+    def new_pool(self) -> ConnectionPool: ...
+
+
+class ConnectionPool:
+    """The connections of one handle. Threads may share it."""
+
+    fails_over = True  # whether another gateway may answer while one hangs
+
+    def __init__(self, place: Place, first: BoltConnection | None = None) -> None:
+        self.place = place
+        self.closed = False
+        self.seen = SeenStates()
+        self.begun = Begun()
+        self.transactions: WeakSet[object] = WeakSet()  # the open transactions
+        self.handle: Callable[[], object] | None = None  # a weak reference to the pool's owner
+        self._idle: deque[BoltConnection] = deque()
+        self._learnt: tuple[Endpoint, ...] = ()
+        self._last: Endpoint | None = None
+        # The cached result of ``portable_place``, and the gateway that supplied it.
+        self._portable: tuple[Endpoint | None, Place] | None = None
+        self._wanted: tuple[Endpoint, ...] = ()  # the gateways in the zone of the address's policy
+        if first is not None:
+            self._met(first)
+            self._idle.append(self._in_wanted_zone(first))
+
+    def take(self, seconds: float) -> BoltConnection:
+        """Take an idle connection, or open a new one within ``seconds``.
+
+        Raises:
+            NotReachable: no gateway answered in time.
+            QueryError: the database rejected the login.
+        """
+        self.check_open()
+        return self._take_idle() or self._connect(time.monotonic() + seconds)
+
+    def _take_idle(self) -> BoltConnection | None:
+        while self._idle:
+            try:
+                connection = self._idle.pop()
+            except IndexError:  # another thread was faster
+                break
+            if not connection.is_stale:
+                return connection
+            connection.abort()
+        return None
+
+    def own_server(self) -> object | None:
+        """The in-process database that this pool connects to, or None if there is none."""
+        return None
+
+    def read_directly(
+        self, text: str, parameters: Mapping[str, Any], database: str | None, timeout_ms: int
+    ) -> tuple[list[str], RowStream] | None:
+        """Run a small read without a connection. Return its fields and rows, or None if unable."""
+        return None
+
+    def give(self, connection: BoltConnection) -> None:
+        """Return a connection to the pool. It must have no open result or transaction."""
+        if connection.lost or self.closed or len(self._idle) >= IDLE_MAX:
+            connection.close()
+            return
+        self._idle.append(connection)
+
+    def close(self) -> None:
+        """Close the idle connections. Those in use are closed when they are returned."""
+        self.closed = True
+        self.begun.roll_back()
+        while self._idle:
+            self._idle.pop().close()
+
+    def portable_place(self, access: Callable[[], Endpoint | None]) -> Place:
+        """Return a ``Place`` (a picklable database location) that also works on other hosts.
+
+        ``access`` requests an endpoint with credentials that are valid from other hosts.
+        """
+        if isinstance(self.place, Fixed):
+            return replace(self.place, known=tuple(dict.fromkeys(self._endpoints([]))))
+        if isinstance(self.place, AnyOf):
+            return self.place
+        if self._portable is None or self._portable[0] != self._last:
+            endpoint = access()
+            places = (self.place, Fixed((endpoint,))) if endpoint is not None else (self.place,)
+            self._portable = self._last, AnyOf(places)
+        return self._portable[1]
+
+    @property
+    def location(self) -> str:
+        """The database's address for display; empty before the first connection."""
+        last = self._last
+        if last is None:
+            return ""
+        return f"bolt://{last}" if last.port else f"port {port_of(Path(last.host))} of this host"
+
+    def serve(self, port: int, password: str) -> str:
+        """Make an in-process database listen on a port, and return its address."""
+        raise RayftError(
+            "serve() works only on a database from rayft.open. This handle's servers have their "
+            "Bolt ports already: servers() shows each bolt_address."
+        )
+
+    def check_open(self) -> None:
+        """Raise ``RayftError`` if the pool has been closed."""
+        if self.closed:
+            raise RayftError("this handle is closed: connect again")
+
+    def _connect(self, deadline: float) -> BoltConnection:
+        wait = RETRY_SECONDS_MIN
+        while True:
+            reasons: list[str] = []
+            for endpoint in self._endpoints(reasons):
+                try:
+                    connection = BoltConnection(endpoint, CONNECT_SECONDS_MAX)
+                except ConnectionLost as error:
+                    reasons.append(f"{endpoint}: {error}")
+                except Refused as error:
+                    if not _may_pass(error, endpoint):
+                        raise refused(error, endpoint) from None
+                    reasons.append(f"{endpoint}: {error}")
+                else:
+                    self._met(connection)
+                    return connection
+            if time.monotonic() + wait > deadline:
+                tried = "; ".join(reasons) or "none of its gateways answers any more"
+                raise NotReachable(
+                    f"The database does not answer ({tried}). Nothing was done. Check that it runs."
+                )
+            time.sleep(wait)
+            wait = min(2 * wait, RETRY_SECONDS_MAX)
+
+    def _in_wanted_zone(self, first: BoltConnection) -> BoltConnection:
+        """Exchange the first connection for one in the zone of the policy, if that is possible."""
+        if first.endpoint in self._wanted:
+            return first
+        for endpoint in random.sample(self._wanted, len(self._wanted)):
+            with suppress(ConnectionLost, Refused):
+                connection = BoltConnection(endpoint, CONNECT_SECONDS_MAX)
+                first.close()
+                self._last = endpoint
+                return connection
+        return first
+
+    def _endpoints(self, reasons: list[str]) -> list[Endpoint]:
+        """Return all known endpoints, beginning with the one that answered most recently.
+
+        Errors are added to ``reasons``.
+        """
+        try:
+            found = list(self.place.endpoints())
+        except Exception as error:  # Ray raises nothing more specific
+            reasons.append(str(error))
+            found = []
+        found = list(dict.fromkeys((*self._wanted, *found, *self._learnt)))
+        if self._last in found:
+            found.remove(self._last)
+            found.insert(0, self._last)
+        return found
+
+    def _met(self, connection: BoltConnection) -> None:
+        """Remember a new connection's endpoint.
+
+        For a routed address, also fetch the routing table.
+        """
+        endpoint = self._last = connection.endpoint
+        if not (isinstance(self.place, Fixed) and self.place.routed):
+            return
+        context = {"address": str(self.place.known[0])}
+        if self.place.policy:
+            context["policy"] = self.place.policy
+        try:
+            table = connection.route(context)["rt"]
+        except Refused, ConnectionLost:
+            return
+        # The readers come first, because they are the nearest.
+        self._learnt = _gateways(table, ("READ", "WRITE", "ROUTE"), endpoint)
+        self._wanted = _gateways(table, ("READ",), endpoint) if "policy" in table else ()
+
+
+def _gateways(table: dict[str, Any], roles: Sequence[str], like: Endpoint) -> tuple[Endpoint, ...]:
+    """The gateways with these roles in a routing table, with the login of the endpoint ``like``."""
+    by_role = {entry["role"]: entry["addresses"] for entry in table["servers"]}
+    addresses = dict.fromkeys(address for role in roles for address in by_role.get(role, ()))
+    return tuple(Endpoint(*parse_address(one), like.token, like.encryption) for one in addresses)
+
+
+def _may_pass(error: Refused, endpoint: Endpoint) -> bool:
+    """Whether a rejected login may succeed later, or at another gateway."""
+    secret = endpoint.token.get("scheme") == "rayft"  # a gateway's secret changes at each start
+    return secret or error.code.startswith("Neo.TransientError.")

@@ -1,0 +1,89 @@
+"""The handle's methods for reading the schema, exporting the graph, and running scripts."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any
+
+from rayft._lazy_modules import LazyModule
+from rayft.client.asynchronous import Aside
+from rayft.client.awaitable_methods import awaitable
+from rayft.client.handle_result import Result
+from rayft.client.query_runner import QueryOptions, QueryRunner
+from rayft.client.schema import Schema, read_schema
+
+if TYPE_CHECKING:
+    from rayft.client import scripts
+    from rayft.client.bulk import file_export
+else:
+    file_export = LazyModule("rayft.client.bulk.file_export")
+    scripts = LazyModule("rayft.client.scripts")
+
+
+class GraphMethods:
+    """The mixin of ``Database`` for reading the schema, exporting, and running scripts."""
+
+    _aside: Aside
+    _runner: QueryRunner
+
+    def schema(self) -> Schema:
+        """Return the labels and relationship types with their properties, and the indexes.
+
+        The schema is limited to the data that the user may see. Raises ``QueryError``.
+        """
+        return read_schema(lambda text: self._runner.run(text, {}, QueryOptions(read=True)).all())
+
+    def run_script(
+        self, script: str, parameters: Mapping[str, Any] | None = None, /, **more: Any
+    ) -> Result:
+        """Run statements that are separated by semicolons, and return the last one's result.
+
+        Each statement is a transaction of its own, except those between ``:begin`` and ``:commit``
+        (or ``BEGIN`` and ``COMMIT``). All statements get the parameters.
+
+        Raises:
+            QueryError: a statement failed; ``__notes__`` has its line. Earlier commits stay.
+            ValueError: the script has no statement, an unsupported shell command, or a transaction
+                that is never committed. Nothing was done.
+        """
+        return scripts.run_script(self._runner, script, {**(parameters or {}), **more})
+
+    def export(
+        self,
+        path: str | os.PathLike[str],
+        query: str | None = None,
+        parameters: Mapping[str, Any] | None = None,
+        *,
+        format: str | None = None,
+        raw: bool = False,
+        replace: bool = False,
+    ) -> dict[str, int]:
+        """Write a snapshot of the graph, or the rows of a query, as ``rayft export`` does.
+
+        ::
+
+            db.export("shop.jsonl")
+            db.export("people.csv", "MATCH (p:Person) RETURN p.name, p.born")
+
+        Returns the numbers of ``nodes`` and ``relationships``, or of ``rows``. If it raises,
+        nothing was written or replaced.
+
+        Args:
+            path: a file, or a folder for a graph as CSV or Parquet.
+            query, parameters: a query that only reads, and its parameters.
+            format: "csv", "cypher", "graphml", "jsonl" or "parquet". By default it follows the
+                extension of ``path``, and a folder gets CSV.
+            raw: in CSV, do not escape text that a spreadsheet would run as a formula.
+            replace: replace a file, or the folder of an earlier export.
+
+        Raises:
+            FileExistsError: ``path`` already exists.
+            FrameError: the data cannot be written in this format.
+            QueryError, NotReachable: the data could not be read.
+        """
+        return file_export.export(self._runner, path, query, parameters or {}, format, raw, replace)
+
+    aschema = awaitable(schema)
+    arun_script = awaitable(run_script)
+    aexport = awaitable(export)

@@ -1,0 +1,1038 @@
+"""The Python API: a handle to the database.
+
+::
+
+    import rayft
+
+    db = rayft.connect()
+    for record in db.query("MATCH (n:User) WHERE n.age > $age RETURN n.name AS name", age=30):
+        print(record["name"])
+    with db.transaction() as tx:             # commits at the end, rolls back on an exception
+        tx.query("CREATE (:User {name: $name})", name="Ada")
+    db.use("sales").query("MATCH (n) RETURN count(n)")    # another database of the cluster
+
+A handle talks Bolt to a gateway of the cluster, as drivers do (``query_runner.py``), and finds
+another one when that is gone (``discovery.py``). It remembers the newest log index that it has
+seen, so its reads always show its own writes, from whichever server.
+"""
+
+from __future__ import annotations
+
+import inspect
+import operator
+import os
+import secrets
+import time
+import warnings
+import weakref
+from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager
+from datetime import datetime, timedelta
+from functools import partial
+from html import escape
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Concatenate, Literal, overload
+
+from rayft._lazy_modules import LazyModule
+from rayft.actors.base.bookmarks import number_of
+from rayft.actors.base.errors import RayftError
+from rayft.actors.base.server_release import check_server
+from rayft.actors.database.auth.confinement import impersonates
+from rayft.actors.database.databases.directory import SYSTEM_DATABASE
+from rayft.actors.database.databases.positions import past_name
+from rayft.client.arrays.array_methods import ArrayMethods
+from rayft.client.arrays.sampler import SamplerMethods
+from rayft.client.arrays.selection import Names, Selection
+from rayft.client.asynchronous import Aside
+from rayft.client.awaitable_methods import awaitable
+from rayft.client.bolt_connection import Endpoint
+from rayft.client.branch import BranchMethods, create_branch, open_branch
+from rayft.client.bulk.import_summary import FileImportSummary, ImportSummary
+from rayft.client.bulk.progress import with_progress
+from rayft.client.bulk.write_summary import WriteSummary
+from rayft.client.cdc import Changes
+from rayft.client.cluster_address import unclear_replacement
+from rayft.client.connection_pool import ConnectionPool, DirectoryPlace, check_password
+from rayft.client.discovery import Place, secret_endpoint
+from rayft.client.errors import QueryError
+from rayft.client.feedback import with_feedback
+from rayft.client.follow_methods import FollowMethods
+from rayft.client.graph_methods import GraphMethods
+from rayft.client.handle_protocol import RETRY_SECONDS_MAX
+from rayft.client.handle_result import Record, Result
+from rayft.client.metadata import checked_metadata
+from rayft.client.query_runner import QueryOptions, QueryRunner, retry_pauses
+from rayft.client.refresh_methods import End, RefreshMethods
+from rayft.client.server_methods import ServerMethods
+from rayft.client.transaction import Transaction
+from rayft.frames.frame import Frame
+from rayft.frames.subgraphs import Features
+
+if TYPE_CHECKING:
+    import networkx
+    import ray.data
+
+    from rayft.actors.database.execution import user_code
+    from rayft.actors.database.storage import backup_manifest
+    from rayft.actors.database.storage.backup_file import BackupHead
+    from rayft.backup import files as backup_files
+    from rayft.backup import joining, remote_directory, restoring
+    from rayft.backup import saved as saved_backups
+    from rayft.client import ray_datasets
+    from rayft.client.bulk import batch_writer, file_import, frame_import
+else:
+    backup_files = LazyModule("rayft.backup.files")
+    backup_manifest = LazyModule("rayft.actors.database.storage.backup_manifest")
+    batch_writer = LazyModule("rayft.client.bulk.batch_writer")
+    file_import = LazyModule("rayft.client.bulk.file_import")
+    frame_import = LazyModule("rayft.client.bulk.frame_import")
+    joining = LazyModule("rayft.backup.joining")
+    ray_datasets = LazyModule("rayft.client.ray_datasets")
+    remote_directory = LazyModule("rayft.backup.remote_directory")
+    restoring = LazyModule("rayft.backup.restoring")
+    saved_backups = LazyModule("rayft.backup.saved")
+    user_code = LazyModule("rayft.actors.database.execution.user_code")
+
+__all__ = ["Branch", "Database", "Sampler", "Transaction", "checked_name"]
+
+# The timeout for counting nodes and relationships when a notebook displays a handle.
+SHOWING_SECONDS_MAX = 3.0
+_SIZE = """
+CALL () { MATCH (n) RETURN count(n) AS nodes }
+CALL () { MATCH ()-[r]->() RETURN count(r) AS relationships }
+RETURN nodes, relationships
+"""
+
+
+class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, ServerMethods):
+    """A handle to a running database, as ``connect`` and ``open`` return it.
+
+    Threads may share a handle. It can be passed to Ray's tasks and actors, which then open
+    connections of their own. Methods that wait for the database have an asynchronous version whose
+    name begins with ``a``: ``await db.aquery("RETURN 1")``.
+    """
+
+    _pool: ConnectionPool
+    _aside: Aside
+    _runner: QueryRunner
+    _owned: Callable[[], None] | None
+    _default = ""  # the database that NEO4J_DATABASE has chosen, if the caller has named none
+    _origin: Database | None = None  # the handle whose connections this one shares
+
+    @classmethod
+    def _made(
+        cls,
+        pool: ConnectionPool,
+        name: str | None = None,
+        owned: Callable[[], None] | None = None,
+        *,
+        default: str = "",
+    ) -> Database:
+        self = cls()
+        self._pool = pool
+        self._aside = Aside()
+        self._default = default if name is None else ""
+        self._runner = QueryRunner(pool, self._aside, self._default or name)
+        pool.handle = weakref.ref(self)
+        self._owned = owned  # releases the servers that were started for this handle
+        return self
+
+    @property
+    def name(self) -> str | None:
+        """The name of the database that this handle uses; None for the user's home database."""
+        return self._runner.database
+
+    def use(self, name: str | None) -> Database:
+        """Return a handle to another database of the cluster. None means the home database.
+
+        ::
+
+            db.query("CREATE DATABASE sales IF NOT EXISTS")
+            sales = db.use("sales")
+
+        This handle keeps using its own database. The new handle shares this one's connections and
+        ``bookmark``. So it is cheap to create, and is closed together with this one. ``use``
+        contacts no server: if the database does not exist, the new handle's queries raise
+        ``QueryError``.
+        """
+        return self._sharing(Database, name)
+
+    def impersonate(self, user: str) -> Database:
+        """Return a handle that acts with another user's privileges and home database.
+
+        ::
+
+            db.impersonate("acme").query("MATCH (n:Order) RETURN count(n)")
+
+        This handle's user needs the privilege ``IMPERSONATE``; a handle without a password has it.
+        As with ``use``, the new handle is cheap, and this call contacts no server. A database that
+        this handle names stays in use. The new handle's branches, past states and copies in Ray's
+        tasks act as ``user``, too. It can neither impersonate another user nor ``serve``.
+        """
+        if not (isinstance(user, str) and impersonates(user)):
+            raise ValueError(f"{user!r} is not the name of a user")
+        self._check_own_user("impersonate")
+        other = self.use(self.name)
+        other._runner.impersonated = user
+        return other
+
+    def _check_own_user(self, method: str) -> None:
+        if user := self._runner.impersonated:
+            raise RayftError(f"This handle acts as {user!r}. Call {method} on the one that made it")
+
+    def with_metadata(self, metadata: Mapping[str, Any]) -> Database:
+        """Return a handle that sends ``metadata`` with each transaction, also those of imports.
+
+        ::
+
+            loader = db.with_metadata({"load": "orders-2026-12-26"})
+
+        ``rayft.past.states()``, captured changes, triggers and SHOW TRANSACTIONS show it, so put
+        no secrets into it. It adds to this handle's own metadata. Like ``use``, this call contacts
+        no server. Raises ``ValueError`` for over 3.5 KiB, or a key that begins with ``rayft.``.
+        """
+        other = self.use(self.name)
+        added = checked_metadata(metadata)
+        other._runner.metadata = checked_metadata({**self._runner.metadata, **added})
+        return other
+
+    def _sharing[D: Database](self, kind: type[D], name: str | None) -> D:
+        self.check_open()
+        other = kind()
+        other._pool, other._aside, other._origin = self._pool, self._aside, self._origin or self
+        user = self._runner.impersonated
+        metadata = self._runner.metadata
+        other._runner = QueryRunner(self._pool, self._aside, checked_name(name), user, metadata)
+        return other
+
+    def as_of(self, position: datetime | int | str) -> Database:
+        """Return a read-only handle to this handle's database as it was at an earlier time.
+
+        ``position`` is a ``datetime`` with a time zone, an earlier value of ``bookmark``, or either
+        as a string. The database must keep its past (the option ``pastRetention``). Like ``use``,
+        this call contacts no server. Call ``branch`` on the new handle to get a writable copy of
+        that past state.
+        """
+        return self.use(past_name(self.name, position))
+
+    def branch(
+        self,
+        name: str | None = None,
+        *,
+        expires_in: float | timedelta | None = None,
+        replace: bool = False,
+    ) -> Branch:
+        """Create a branch of this handle's database, and return a handle to it.
+
+        ::
+
+            with db.branch() as trial:  # dropped at the end of the block
+                trial.query("MATCH (n:Draft) DETACH DELETE n")
+                print(trial.diff().data())
+                trial.merge()
+
+        With asyncio, the block begins with ``async with await db.abranch() as trial``.
+
+        Args:
+            name: the branch's name; by default a unique name is generated. Other clients use the
+                branch as ``database@name``.
+            expires_in: the seconds after which the branch is dropped automatically, with its
+                unmerged changes. By default the branch stays until it is dropped.
+            replace: drop a branch that has this name already, instead of raising ``QueryError``.
+        """
+        return create_branch(self, partial(self._sharing, Branch), name, expires_in, replace)
+
+    def open_branch(self, name: str) -> Branch:
+        """Return a handle to an existing branch of this handle's database, to diff or merge it.
+
+        The end of a ``with`` block does not drop the branch. Raises ``QueryError`` if the branch
+        does not exist.
+        """
+        return open_branch(self, partial(self._sharing, Branch), name)
+
+    def sampler(
+        self,
+        labels: Names = None,
+        types: Names = None,
+        *,
+        features: Features = (),
+        edge_features: Features = (),
+        timeout: float | None = None,
+        freeze: bool = True,
+        expires_in: float | timedelta | None = 86_400,
+    ) -> Sampler:
+        """Return a sampler of neighbourhoods and random walks, for the graph as it is now.
+
+        ::
+
+            with db.sampler("Paper", "CITES", features="embedding") as sampler:
+                sample = sampler.sample(sampler.node_ids()[:512], [15, 10], seed=1)
+
+        Args:
+            labels, types, features, edge_features, timeout: as for ``subgraph``, for each call.
+            freeze: sample from a fixed snapshot, which is kept in a branch until the sampler is
+                closed. That needs the privilege ``BRANCH``. With False, each call reads the current
+                data.
+            expires_in: the seconds after which that branch drops itself, so that a crashed
+                program leaves nothing behind.
+
+        Raises ``QueryError`` if the branch cannot be created.
+        """
+        name = f"sampler-{secrets.token_hex(8)}"
+        selection = Selection(labels, types, features, edge_features, timeout)
+        selection.warn_of_unknown_names(self._runner)
+        try:
+            branch = self.branch(name, expires_in=expires_in) if freeze else None
+        except QueryError as error:
+            error.add_note(
+                "A sampler keeps its state in a branch. With freeze=False it needs none, and each "
+                "call reads what the handle reads then."
+            )
+            raise
+        return Sampler._made(branch or self, selection, branch)
+
+    @property
+    def bookmark(self) -> int:
+        """The newest log index that this handle has read or written.
+
+        Set it to another handle's bookmark to be sure to read that handle's writes. You can also
+        pass it as ``since`` to ``outcome``. In a cluster with several groups, the number also
+        encodes which group's log it refers to.
+        """
+        return self._runner.bookmark
+
+    @bookmark.setter
+    def bookmark(self, index: int | str) -> None:
+        self._pool.seen.replace(_bookmark_number(index))
+
+    def seen(self, index: int | str) -> None:
+        """Advance ``bookmark`` to at least ``index``, so that later reads are at least that new."""
+        self._pool.seen.add(_bookmark_number(index))
+
+    def check_open(self) -> None:
+        """Raise ``RayftError`` if this handle was closed."""
+        self._pool.check_open()
+
+    @with_feedback
+    def query(
+        self,
+        text: str,
+        parameters: Mapping[str, Any] | None = None,
+        /,
+        *,
+        read: bool | str = False,
+        max_staleness: float | None = None,
+        timeout: float | None = None,
+        transaction_id: str | None = None,
+        **more: Any,
+    ) -> Result:
+        """Run a query in a transaction of its own, and return its result.
+
+        If the connection is lost, the query is sent again to another server, and is still executed
+        only once.
+
+        Args:
+            text: the query in Cypher.
+            parameters: the query's ``$`` parameters, as a mapping, or as keywords.
+            read: True if the query only reads, so that any server may answer it. A string also sets
+                the consistency: ``"linearizable"`` (the default) sees every acknowledged write,
+                ``"bookmark"`` all that this handle has seen or written, and ``"local"`` whatever
+                the server has applied.
+            max_staleness: how many seconds the server that answers a read may be behind;
+                ``math.inf`` for any. By default the servers' setting, which is 30 unless it was
+                changed.
+            timeout: the time limit in seconds.
+            transaction_id: an idempotency key of 1 to 128 bytes. A second write with the same key
+                is not executed and returns no rows. ``outcome`` tells whether the write with a
+                given key was committed.
+
+        Raises:
+            QueryError: the query failed; see its ``retryable`` and ``outcome``.
+            ParameterError: a parameter cannot be sent.
+            NotReachable: no server has answered for a minute.
+        """
+        options = QueryOptions(read, max_staleness, timeout, transaction_id)
+        return self._runner.run(text, {**(parameters or {}), **more}, options)
+
+    run = query  # the name in Neo4j's driver
+
+    def transaction(
+        self,
+        *,
+        read: bool | str = False,
+        max_staleness: float | None = None,
+        timeout: float | None = None,
+        transaction_id: str | None = None,
+        isolation: str | None = None,
+        metadata: Mapping[str, Any] | None = None,
+    ) -> Transaction:
+        """Return an explicit transaction, for use in a ``with`` or ``async with`` block.
+
+        Args:
+            isolation: "snapshot" or "serializable"; by default the servers' ``--isolation_level``.
+            metadata: as for ``with_metadata``.
+            read, max_staleness, timeout, transaction_id: as for ``query``.
+        """
+        self.check_open()
+        runner = self._runner if metadata is None else self.with_metadata(metadata)._runner
+        return Transaction._made(
+            runner, QueryOptions(read, max_staleness, timeout, transaction_id, isolation)
+        )
+
+    def execute_write[**P, T](
+        self, work: Callable[Concatenate[Transaction, P], T], *args: P.args, **kwargs: P.kwargs
+    ) -> T:
+        """Call ``work(transaction, *args, **kwargs)`` in a transaction, and return its result.
+
+        After a retryable error, such as a conflict or the loss of the leader, ``work`` is called
+        again in a new transaction, for up to 30 seconds. Raises ``TypeError`` if ``work`` is a
+        coroutine function or a generator function.
+        """
+        return self._execute(lambda tx: work(tx, *args, **kwargs), read=False)
+
+    def execute_read[**P, T](
+        self, work: Callable[Concatenate[Transaction, P], T], *args: P.args, **kwargs: P.kwargs
+    ) -> T:
+        """Call ``work`` as ``execute_write`` does, in a read-only transaction on any server."""
+        return self._execute(lambda tx: work(tx, *args, **kwargs), read=True)
+
+    def _execute[T](self, work: Callable[[Transaction], T], *, read: bool) -> T:
+        pauses = retry_pauses(time.monotonic() + RETRY_SECONDS_MAX)
+        while True:
+            try:
+                with self.transaction(read=read) as tx:
+                    returned = work(tx)
+                    tx._check_has_run(returned)
+                    return returned
+            except QueryError as error:
+                if not error.retryable or (pause := next(pauses, None)) is None:
+                    raise
+            time.sleep(pause)
+
+    def read(
+        self,
+        text: str,
+        parameters: Mapping[str, Any] | None = None,
+        /,
+        *,
+        override_num_blocks: int | None = None,
+        timeout: float | None = None,
+        **more: Any,
+    ) -> ray.data.Dataset:
+        """Return the rows of a query as a Dataset of Ray Data, which reads them in parallel.
+
+        All read tasks see one state of the graph: the state when the Dataset is executed. A
+        follower answers them, where there is one. Columns have the types of ``to_arrow``, in all
+        blocks. To find these types, the query is run once before the tasks run it.
+
+        Args:
+            text: Cypher that only reads. A query that begins with ``MATCH`` and neither sorts nor
+                aggregates is divided among the tasks; any other is read by one of them.
+            parameters: as for ``query``.
+            override_num_blocks: the number of read tasks; two for each CPU of the Ray cluster, if
+                none is given.
+            timeout: for how many seconds the servers keep the snapshot that the tasks read. The
+                default is the time limit of a query. A task that starts after that time fails.
+
+        Raises ``MissingPackageError`` without Ray Data: ``pip install 'ray[data]'``.
+        """
+        values = {**(parameters or {}), **more}
+        dataset: ray.data.Dataset = ray_datasets.read_dataset(
+            self, text, values, override_num_blocks, timeout
+        )
+        return dataset
+
+    def write(
+        self,
+        dataset: Any,
+        statement: str,
+        parameters: Mapping[str, Any] | None = None,
+        /,
+        *,
+        concurrency: int | None = None,
+        **more: Any,
+    ) -> WriteSummary:
+        """Run a statement for each row of a frame or of a Dataset of Ray Data, exactly once.
+
+        The statement gets each row as a map in the variable ``row``::
+
+            db.write(people, "MERGE (p:Person {id: row.id}) SET p.age = row.age")
+
+        Args:
+            dataset: a frame as for ``import_nodes``, which is written in order and without Ray; or
+                a Dataset, which is written in parallel. Its tasks must give the same rows in the
+                same order if Ray runs them again.
+            statement: Cypher. The rows are written in atomic batches of a few thousand.
+            parameters: as for ``query``.
+            concurrency: the greatest number of a Dataset's write tasks at a time.
+
+        If the statement reads a column that the rows lack, a ``UserWarning`` comes before the first
+        write. For a Dataset whose columns are not known yet, that warning is logged afterwards, as
+        the server's warnings are. If the method raises, a part may have been written.
+        """
+        values = {**(parameters or {}), **more}
+        if not hasattr(dataset, "write_datasink"):
+            return batch_writer.write_frame(self._runner, Frame.of(dataset), statement, values)
+        return ray_datasets.write_dataset(self, dataset, statement, values, concurrency)
+
+    def import_nodes(
+        self,
+        frame: Any,
+        label: str | Sequence[str],
+        *,
+        key: str | Sequence[str] | None = None,
+        append: bool = False,
+        skip_existing: bool = False,
+    ) -> ImportSummary:
+        """Make a node of each row of a frame, with its columns as properties, in bulk.
+
+        ::
+
+            db.import_nodes(people, "Person", key="email")
+
+        Args:
+            frame: a list of dictionaries, a frame of pandas, polars (also a lazy one) or Arrow, or
+                a Dataset of Ray Data, whose blocks this process fetches. A named index counts as a
+                column. A missing value sets no property.
+            label: one label or several. Existing nodes are matched by the first.
+            key: the column or columns that identify a node. They get a uniqueness constraint, and
+                a row whose node exists updates it. Without a key, a frame that equals all nodes of
+                the label is a repetition, and is skipped. Any other row that equals a node needs
+                ``append`` or ``skip_existing``.
+            append: without ``key``, create a node for every row, even if an equal node exists.
+            skip_existing: without ``key``, skip each row for which an equal node exists.
+
+        Raises:
+            FrameError: a key is missing or duplicated, a row cannot be stored, or a choice is
+                needed. Nothing was written, unless only the server could find the fault, as with a
+                trigger. The message says which.
+            QueryError, NotReachable: a part may have been written. With ``key`` or
+                ``skip_existing``, repeating the call completes the import without duplicates.
+        """
+        return frame_import.import_nodes(self._runner, frame, label, key, append, skip_existing)
+
+    def import_relationships(
+        self,
+        frame: Any,
+        type: str,
+        *,
+        start: End,
+        end: End,
+        key: str | Sequence[str] | None = None,
+        missing_nodes: Literal["raise", "create", "skip"] = "raise",
+        append: bool = False,
+        skip_existing: bool = False,
+    ) -> ImportSummary:
+        """Make a relationship of each row of a frame, with its other columns as properties.
+
+        ::
+
+            db.import_relationships(saw, "SAW", start=("Person", "who"), end=("Film", "film_id"))
+
+        Args:
+            start, end: how a row finds its two nodes. ``(label, column)`` matches the column
+                against the label's uniqueness constraint. ``(label, {property: column, ...})``
+                names the properties to match.
+            key: the columns that tell the relationships between two nodes apart, so that a row
+                updates its relationship. If two nodes have at most one such relationship, name the
+                columns of both ends. Without a key, the rules of ``import_nodes`` apply.
+            missing_nodes: what happens if a row's node does not exist. ``"raise"`` fails before the
+                first write. ``"create"`` creates the node, with the key ``id`` if its label is new.
+                ``"skip"`` skips the row, and also rows whose start or end is null.
+            frame, append, skip_existing: as for ``import_nodes``, which raises the same exceptions.
+        """
+        ends = start, end
+        return frame_import.import_relationships(
+            self._runner, frame, type, ends, key, missing_nodes, append, skip_existing
+        )
+
+    def import_networkx(
+        self,
+        graph: networkx.Graph,
+        *,
+        label: str | None = None,
+        type: str | None = None,
+        key: str | None = "id",
+        append: bool = False,
+        skip_existing: bool = False,
+    ) -> ImportSummary:
+        """Import a NetworkX graph or multigraph, directed or not. Attributes become properties.
+
+        An undirected edge becomes one relationship. A second import updates the nodes and
+        relationships of the first. The edges of a multigraph, however, are rows without a key.
+
+        Args:
+            label: the label of all nodes. By default each one's attribute ``labels``, or ``Node``.
+            type: the relationships' type. By default each one's attribute ``type``, or ``RELATED``.
+            key: the property that stores each NetworkX node's identifier. Numbers stay numbers, and
+                other values become text. With ``None`` it is not stored, and each import creates
+                new nodes.
+            append, skip_existing: for the edges of a multigraph, as for ``import_nodes``.
+
+        Raises what ``import_nodes`` raises.
+        """
+        return frame_import.import_networkx(
+            self._runner, graph, label, type, key, append, skip_existing
+        )
+
+    def import_files(self, *paths: str | os.PathLike[str], **options: Any) -> FileImportSummary:
+        """Import files and folders as ``rayft import`` does, but without asking.
+
+        ::
+
+            print(db.import_files("shop/"))
+            db.import_files(nodes={"Person": "people.csv"}, id="email")
+
+        The files are tables (CSV, JSON, Parquet, Excel, SQLite), GraphML or Cypher scripts, which
+        this process reads. Labels, keys and relationships are guessed; the summary says how. A bad
+        row fails the import. Those that ``bad_tolerance`` allows cause a ``UserWarning``. To resume
+        an interrupted import, repeat the call.
+
+        Args:
+            paths: files, folders, Delta Lake or Iceberg tables, or URLs as strings, such as
+                ``"postgresql://ada@host/shop"``, ``"s3://bucket/shop/"`` or ``"https://..."``.
+            options: the flags of ``rayft import`` for files, as keywords with underscores, such as
+                ``delimiter=";"``, ``mapping="shop.yaml"`` or ``undo=True``. ``start`` and ``end``
+                stand for ``--from`` and ``--to``. A flag that may be repeated takes a list or a
+                dictionary, too. ``save_mapping="shop.yaml"`` only writes that file.
+                ``source_password`` is the password of a SQL database.
+
+        Raises:
+            FrameError: a file has a bad row, or is ambiguous. The message says what
+                was written, and which argument resolves the ambiguity.
+            QueryError, NotReachable: a part may have been written.
+        """
+        return file_import.import_files(self._runner, paths, options)
+
+    def outcome(self, transaction_id: str, *, since: int | str | None = None) -> Record:
+        """Find out whether the write with this ``transaction_id`` was committed.
+
+        Returns a record with the id, ``outcome`` and ``bookmark``. ``outcome`` is ``"committed"``,
+        ``"not committed"`` or ``"unknown"``. "Not committed" is final: the write is refused if it
+        still arrives. "Unknown" means that the servers may have forgotten it. Pass the handle's
+        ``bookmark`` from before the write as ``since`` to make that answer rare.
+
+        The same in Cypher is SHOW TRANSACTION OUTCOME. Raises ``QueryError`` if no leader answers.
+        """
+        number = None if since is None else _bookmark_number(since)
+        return self._runner.outcome(transaction_id, number).single()
+
+    def changes(
+        self,
+        since: str | None = None,
+        selectors: Sequence[Mapping[str, Any]] = (),
+        *,
+        wait: float | None = None,
+    ) -> Changes:
+        """Iterate over the committed changes of the graph, each once despite failovers.
+
+        Change data capture must be on: ``ALTER DATABASE name SET OPTION txLogEnrichment 'FULL'``.
+
+        Args:
+            since: the ``id`` of the last change that was seen, or ``"earliest"`` for all that are
+                kept. By default changes from now on.
+            selectors: which changes to return, as for ``db.cdc.query``. By default all.
+            wait: end after this many seconds without a change; with 0, at the newest change. By
+                default the iteration never ends.
+
+        Raises:
+            QueryError: capturing is off, or ``since`` is not valid or too old.
+        """
+
+        query = partial(self.query, read=True)
+        return Changes._made(query, self._aside, since, selectors, wait)
+
+    def _chosen_database(self) -> str:
+        """The one database of a backup or restore; empty for all. No variable leaves some out."""
+        is_whole = self._default or self.name == SYSTEM_DATABASE
+        return "" if is_whole else self.name or ""
+
+    def backup(
+        self,
+        path: str | Path,
+        *,
+        users: bool | None = None,
+        branches: bool = True,
+        functions: bool | None = None,
+    ) -> BackupHead:
+        """Write a backup to a file, and return a description of its contents.
+
+        The backup holds the database that this handle names, with its branches. If it names none,
+        it holds all databases, the users and the functions; a caller who may not read those must
+        leave them out. The databases stay online. The backup is a consistent snapshot of each group
+        of servers, and includes all that this handle has seen or written. An existing file is
+        replaced only when the new one is complete. Raises ``QueryError`` or ``BackupRefused``.
+
+        Args:
+            users: whether to save users, the hashes of their passwords, roles and privileges.
+            branches: whether to save the branches of the databases.
+            functions: whether to save the functions from ``register``.
+        """
+        chosen = self._chosen_database()
+        wanted = backup_manifest.BackupRequest.of_choices(
+            users, branches, functions, is_whole=not chosen
+        )
+
+        @contextmanager
+        def begin(group: int, parameters: dict[str, Any]) -> Iterator[Iterator[bytes]]:
+            handle = self.use(
+                remote_directory.system_of(group) if group else chosen or SYSTEM_DATABASE
+            )
+            rows = handle.query("BACKUP DATABASE", wanted.parameters() | parameters)
+            yield (row["part"] for row in rows)
+
+        check_server(lambda text: self.use(SYSTEM_DATABASE).query(text).all())
+        with closing(joining.cluster_rows(begin)) as parts:
+            return backup_files.receive_backup(Path(path), with_progress(parts))
+
+    def restore(
+        self,
+        path: str | Path,
+        *,
+        replace: bool = False,
+        source: str | None = None,
+        users: bool | None = None,
+        branches: bool | None = None,
+        functions: bool | None = None,
+    ) -> BackupHead:
+        """Restore a backup file, and return a description of it.
+
+        If this handle names a database, the backup is restored into that database. Otherwise all
+        databases of the backup are restored under their own names. A missing database is created,
+        and each one changes atomically on all servers. DENY privileges are restored with the data;
+        if some cannot be, a ``UserWarning`` says who can now read the data.
+
+        Branches are restored with their databases. The backup's users and functions are restored
+        unless one database is chosen; a caller who may not restore them must leave them out.
+
+        Args:
+            replace: whether a database that is not empty, or a function, may be overwritten.
+            source: restore only this database of a backup that has several.
+            users: whether to restore users, roles and privileges. Existing users keep their
+                passwords.
+            branches: whether to restore the branches of the databases.
+            functions: whether to restore registered functions. They are code, which runs only where
+                ``allow_user_functions`` is set.
+
+        Raises:
+            BackupRefused: the file is damaged or lacks the database, or the caller may not restore
+                its users or functions. Nothing was changed.
+            QueryError: if its ``outcome`` is "not done", nothing was changed.
+            PartlyRestored: the message says which databases were restored.
+        """
+
+        def run(database: str, statement: str, parameters: dict[str, Any]) -> list[Record]:
+            return self.use(database).query(statement, parameters).all()
+
+        target = self._chosen_database()
+        if replace and (doubt := unclear_replacement(target, self._default)):
+            remedy = f"Call restore on use({self.name!r}), or on use(None) for all databases"
+            raise backup_files.BackupRefused(f"{doubt}. {remedy}")
+        saved = saved_backups.SavedBackup(Path(path))
+        restored = restoring.restore_backup(
+            saved,
+            run,
+            restoring.RestoreChoice(source or "", target, replace, users, branches, functions),
+        )
+        for text in restored.warnings:
+            warnings.warn(text, stacklevel=2)
+        if restored.missing:
+            raise restoring.PartlyRestored(
+                f"All else was restored, but {'. '.join(restored.missing)}"
+            )
+        return restored.head
+
+    def register(
+        self,
+        function: Callable[..., Any],
+        /,
+        name: str | None = None,
+        *,
+        columns: Sequence[str] | Mapping[str, type] | None = None,
+        right: str = "read",
+    ) -> str:
+        """Make a Python function callable from Cypher on all servers, and return its name there.
+
+        A generator function becomes a procedure (``CALL name(...) YIELD ...``), any other a scalar
+        function, called once for each row. It replaces any registration of the same name, for
+        statements that begin later, and stays until ``unregister``. The servers need
+        ``--allow_user_functions``, and whatever the function imports.
+
+        Args:
+            name: the name in Cypher, which may have dots. By default the function's own.
+            columns: a procedure's column names, or a mapping of them to types; each row is a tuple
+                of values, or a dictionary. By default a procedure has one column, ``value``.
+            right: what a user needs to call it: read, write, load, schema or administer.
+                With "write", a procedure can change the graph through ``graph.query``.
+
+        Raises:
+            ValueError: the function cannot be called from Cypher.
+            QueryError: the database refused the registration.
+        """
+        if inspect.iscoroutinefunction(function) or inspect.isasyncgenfunction(function):
+            raise ValueError("Cypher cannot call an async function: define it without async")
+        name, registration = user_code.make_registration(function, name, columns, right)
+        self._register(name, registration)
+        return name
+
+    def unregister(self, name: str) -> None:
+        """Remove a registered function. Raises ``QueryError`` if there is none of that name."""
+        self._register(name, b"")
+
+    def _register(self, name: str, registration: bytes) -> None:
+        values = {"name": name, "registration": registration}
+        self.query("CALL rayft.handle.register($name, $registration)", values)
+
+    def serve(self, port: int = 0, *, password: str | None = None) -> str:
+        """Serve a database of ``open`` to other clients, and return its ``bolt://`` address.
+
+        Neo4j's drivers, the commands and browsers (``http://``) then reach it at that port of
+        127.0.0.1, by default a free one, until it is closed. A second call returns the same
+        address.
+
+        Args:
+            password: gives all rights, under any user name. Each wrong guess delays later logins
+                by a second. Without it, the port admits the programs of this account and of root
+                as administrators. In both cases, a user of the database can log on with its own
+                password from any account, and gets its rights.
+
+        Raises:
+            ConfigurationError: the port cannot be used, or is open already with another password.
+        """
+        self._check_own_user("serve")
+        if password is not None:
+            check_password(password)
+        return self._pool.serve(port, password or "")
+
+    def close(self) -> None:
+        """Close the handle's connections. Closing the last handle stops an embedded database.
+
+        A handle that ``use`` has returned has no connections of its own, so this does nothing.
+        """
+        if self._origin is not None:
+            return
+        self._pool.close()
+        self._aside.close()
+        owned, self._owned = self._owned, None
+        if owned is not None:
+            owned()
+
+    def __enter__(self) -> Database:
+        return self
+
+    def __exit__(self, kind: Any, error: Any, trace: Any) -> None:
+        self.close()
+
+    # ----------------------------------------------------------------- async methods
+
+    @with_feedback
+    async def aquery(
+        self,
+        text: str,
+        parameters: Mapping[str, Any] | None = None,
+        /,
+        *,
+        read: bool | str = False,
+        max_staleness: float | None = None,
+        timeout: float | None = None,
+        transaction_id: str | None = None,
+        **more: Any,
+    ) -> Result:
+        """Run a query as ``query`` does, without blocking the event loop."""
+        options = QueryOptions(read, max_staleness, timeout, transaction_id)
+        values = {**(parameters or {}), **more}
+        return await self._runner.arun(text, values, options)
+
+    @overload
+    async def aexecute_write[**P, T](
+        self,
+        work: Callable[Concatenate[Transaction, P], Coroutine[Any, Any, T]],
+        *args: P.args,
+        **kwargs: P.kwargs,
+    ) -> T: ...
+
+    @overload
+    async def aexecute_write[**P, T](
+        self, work: Callable[Concatenate[Transaction, P], T], *args: P.args, **kwargs: P.kwargs
+    ) -> T: ...
+
+    async def aexecute_write[**P](
+        self, work: Callable[Concatenate[Transaction, P], Any], *args: P.args, **kwargs: P.kwargs
+    ) -> Any:
+        """Call ``work`` as ``execute_write`` does, without blocking the event loop.
+
+        ``work`` is an ``async def`` function, or else it runs in a thread.
+        """
+        return await self._aexecute(lambda tx: work(tx, *args, **kwargs), read=False)
+
+    @overload
+    async def aexecute_read[**P, T](
+        self,
+        work: Callable[Concatenate[Transaction, P], Coroutine[Any, Any, T]],
+        *args: P.args,
+        **kwargs: P.kwargs,
+    ) -> T: ...
+
+    @overload
+    async def aexecute_read[**P, T](
+        self, work: Callable[Concatenate[Transaction, P], T], *args: P.args, **kwargs: P.kwargs
+    ) -> T: ...
+
+    async def aexecute_read[**P](
+        self, work: Callable[Concatenate[Transaction, P], Any], *args: P.args, **kwargs: P.kwargs
+    ) -> Any:
+        """Call ``work`` as ``execute_read`` does, without blocking the event loop.
+
+        ``work`` is an ``async def`` function, or else it runs in a thread.
+        """
+        return await self._aexecute(lambda tx: work(tx, *args, **kwargs), read=True)
+
+    async def _aexecute(self, work: Callable[[Transaction], Any], *, read: bool) -> Any:
+        lane = self._aside.lane()
+        async with lane.turn():  # the retry deadline starts only after the wait for a slot
+            pauses = retry_pauses(time.monotonic() + RETRY_SECONDS_MAX)
+        async with lane.retries() as before_retry:
+            while True:
+                tx = self.transaction(read=read)
+                tx._has_turn = True
+                try:
+                    async with tx:
+                        returned = await tx._aside(partial(work, tx))
+                        while inspect.iscoroutine(returned):
+                            returned = await returned
+                        tx._check_has_run(returned)
+                        return returned
+                except QueryError as error:
+                    if not error.retryable or (pause := next(pauses, None)) is None:
+                        raise
+                await before_retry(pause)
+
+    aread = awaitable(read)
+    awrite = awaitable(write)
+    aimport_nodes = awaitable(import_nodes)
+    aimport_relationships = awaitable(import_relationships)
+    aimport_networkx = awaitable(import_networkx)
+    aimport_files = awaitable(import_files)
+    abranch = awaitable(branch)
+    aopen_branch = awaitable(open_branch)
+    aoutcome = awaitable(outcome)
+    achanges = awaitable(changes)
+    abackup = awaitable(backup)
+    arestore = awaitable(restore)
+    aregister = awaitable(register)
+    aunregister = awaitable(unregister)
+    asampler = awaitable(sampler)
+    aserve = awaitable(serve)
+
+    async def aclose(self) -> None:
+        """Close the handle as ``close`` does, without blocking the event loop."""
+        await self._aside.aside(self.close, at_once=True)
+
+    async def __aenter__(self) -> Database:
+        return self
+
+    async def __aexit__(self, kind: Any, error: Any, trace: Any) -> None:
+        await self.aclose()
+
+    # ----------------------------------------------------------------- display and pickling
+
+    def __repr__(self) -> str:
+        place = "closed" if self._pool.closed else self._pool.location or "not connected yet"
+        user = f" as {self._runner.impersonated}" if self._runner.impersonated else ""
+        return f"<{type(self).__name__} {self.name or '(home)'}{user}: {place}>"
+
+    def _repr_html_(self) -> str:
+        """Render the database's name, size and address for a notebook."""
+        name = self.name or "(home)"
+        try:
+            result = self.query(_SIZE, read="bookmark", timeout=SHOWING_SECONDS_MAX)
+            size = "{:,} nodes, {:,} relationships".format(*result.single())
+            name = result.summary.get("db", name)
+        except RayftError as error:
+            size = str(error)
+        place = escape(self._pool.location)
+        return f"<b>Rayft database {escape(name)}</b><br>{escape(size)}<br>{place}"
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Pickle the handle so that a process on any host gets a handle to the same database."""
+        state = self._pool.portable_place(self._access), self.bookmark
+        user = self._runner.impersonated
+        if metadata := self._runner.metadata:
+            return _reconnected, (*state, self.name, user, metadata)
+        return _reconnected, (*state, self.name, user) if user else (*state, self.name)
+
+    def _access(self) -> Endpoint | None:
+        """Ask the server for an endpoint and a secret that other processes can connect with.
+
+        Returns None if refused: only clients that connected without a password get a secret.
+        """
+        try:
+            row = (
+                (self._origin or self)
+                .use(None)
+                .query("CALL rayft.handle.access()", read=True)
+                .single()
+            )
+        except QueryError:
+            return None
+        return secret_endpoint(*row)
+
+
+class Branch(BranchMethods, Database):
+    """A handle to a branch, as ``Database.branch`` returns it, with all methods of ``Database``.
+
+    The end of a ``with`` or ``async with`` block drops a branch from ``Database.branch``, with its
+    unmerged changes. A branch from ``Database.open_branch`` is kept. Ray's tasks receive a plain
+    ``Database`` that uses the branch, and never drop it.
+    """
+
+    def __repr__(self) -> str:
+        return f"{super().__repr__()[:-1]}; {self._end_text()}>"
+
+    def _repr_html_(self) -> str:
+        text = f"A branch of {self._parent}; {self._end_text()}"
+        return f"{super()._repr_html_()}<br>{escape(text)}"
+
+
+class Sampler(SamplerMethods):
+    """Draws neighbourhoods and random walks on the servers, as ``Database.sampler`` returns it.
+
+    Threads may share it, and it can be passed to Ray's actors and tasks. The same arguments and
+    ``seed`` give the same result on every server. A call is retried if its server fails.
+    ``database`` is a handle to the sampled graph; use it, for example, to query the training set.
+    Do not write through that handle. A write changes the samples, and with ``freeze=True`` it is
+    lost when the sampler is closed. The end of a ``with`` or ``async with`` block closes the
+    sampler.
+    """
+
+    database: Database
+
+
+def _reconnected(
+    place: Place,
+    bookmark: int,
+    name: str | None = None,
+    user: str = "",
+    metadata: Mapping[str, Any] | None = None,
+) -> Database:
+    pool = place.new_pool() if isinstance(place, DirectoryPlace) else ConnectionPool(place)
+    database = Database._made(pool, name)
+    database.bookmark = bookmark
+    database._runner.impersonated = user
+    database._runner.metadata = metadata or {}
+    return database
+
+
+def _bookmark_number(bookmark: int | str) -> int:
+    if not isinstance(bookmark, str):
+        return operator.index(bookmark)
+    if (number := number_of(bookmark)) is None:
+        raise ValueError(f"{bookmark!r:.100} is not a bookmark, such as 815 or 'rayft:v1:815'")
+    return number
+
+
+def checked_name(name: str | None) -> str | None:
+    """Validate a database name. An empty one is refused: Bolt treats it as the home database."""
+    if name is not None and not (isinstance(name, str) and name):
+        raise ValueError(f"{name!r} is not the name of a database; None means the home database")
+    return name

@@ -1,0 +1,736 @@
+"""Runs a handle's queries and transactions, and recovers from lost connections.
+
+An autocommit query that may write carries an idempotency key (``rayft.transaction_id``), and the
+database executes at most one write with each key. So a query whose connection broke is simply
+resent through another gateway, and still takes effect only once. A statement that cannot have a key
+(statements about servers, users and backups, ``CALL { } IN TRANSACTIONS``) is sent again only if it
+never left this process.
+
+A transaction is tied to its connection. If that breaks before COMMIT, nothing of it was done; if it
+breaks during COMMIT, the handle looks up the outcome by the transaction's key.
+
+The statement BEGIN opens such a transaction, too (``begun.py``), so that no connection goes back to
+the pool with an open one.
+
+``interruption.py`` says what happens after Ctrl-C, and when a coroutine is cancelled.
+"""
+
+from __future__ import annotations
+
+import itertools
+import os
+import random
+import secrets
+import threading
+import time
+from collections.abc import Iterator, Mapping
+from functools import partial
+from math import inf, isinf
+from typing import Any, NamedTuple, NoReturn
+
+from rayft.actors.base.bookmarks import bookmark_of
+from rayft.actors.base.errors import RayftError
+from rayft.actors.database.execution.query_settings import READ_LEVELS
+from rayft.actors.database.statements.classification import (
+    QueryWithTables,
+    calls_gds,
+    classify,
+    commits_in_batches,
+    rules_of,
+    use_clauses,
+)
+from rayft.bolt import status as codes
+from rayft.client.asynchronous import Aside
+from rayft.client.begun import Begun, BegunTransaction, Caller, Scope, refusal
+from rayft.client.bolt_connection import (
+    BoltConnection,
+    ConnectionLost,
+    Refused,
+    Unresponsive,
+)
+from rayft.client.cancellation import attach, check_not_given_up, detach
+from rayft.client.connection_pool import ConnectionPool
+from rayft.client.errors import NotReachable, QueryError
+from rayft.client.handle_result import FIRST_ROWS, Result, RowStream, ThreadRunner
+from rayft.client.interruption import ROLLED_BACK, STOPPED, await_command, end_write
+from rayft.client.parameters import packed
+from rayft.graph.cypher.syntax.commands import (
+    Command,
+    ShowOutcome,
+    ShowTransactions,
+    TerminateTransactions,
+    TransactionControl,
+)
+from rayft.graph.errors import ErrorText
+
+# The timeout for reconnecting to a lost database. It allows for a restart of all servers.
+RECONNECT_SECONDS_MAX = 60.0
+# The minimum number of attempts, even after the reconnect timeout, which a long query may use up.
+LOSSES_MIN = 3
+RESEND_PAUSE_SECONDS = 0.05
+# The maximum length of an awaited BEGIN, COMMIT or ROLLBACK, with its comments.
+_BEGIN_CHARS_MAX = 2_000
+
+NOT_OPEN = "the transaction is not open: use it inside its with block"
+
+_NAME_KEY, _LEVEL_KEY = "rayft.transaction_id", "rayft.read"
+_TOO_LARGE = "Neo.ClientError.General.LimitReached"
+_LEVELS = (False, True, *READ_LEVELS)
+_ISOLATION_KEY = "rayft.isolation"
+_STALENESS_KEY = "rayft.max_staleness_ms"
+_SNAPSHOT_KEY, _PART_KEY = (
+    "rayft.snapshot",
+    "rayft.part",
+)  # see actors/database/gateway/session/options.py
+
+
+class QueryOptions(NamedTuple):
+    """The options of a query or transaction, as ``Database.query`` takes them."""
+
+    read: bool | str = False
+    max_staleness: float | None = None
+    timeout: float | None = None
+    transaction_id: str | None = None
+    isolation: str | None = None
+    # If set, other sessions can read from this transaction's snapshot. They refer to it by the name
+    # in ``TransactionSession.snapshot``.
+    snapshot: bool = False
+    part: tuple[str, int, int] | None = None  # snapshot name, part number, number of parts
+
+    @property
+    def only_reads(self) -> bool:
+        return bool(self.read) or self.max_staleness is not None
+
+    @property
+    def is_plain(self) -> bool:
+        """Whether the options are valid, and a linearizable read satisfies them."""
+        return self.transaction_id is None and self.max_staleness is None and self.read in _LEVELS
+
+
+class QueryRunner:
+    """Runs a handle's queries in one database. Threads may share it.
+
+    ``database`` is None for the user's home database. The runners of one pool share its bookmarks.
+    """
+
+    def __init__(
+        self,
+        pool: ConnectionPool,
+        asynchronous: Aside,
+        database: str | None = None,
+        impersonated: str = "",
+        metadata: Mapping[str, Any] | None = None,
+    ) -> None:
+        self.pool = pool
+        self.begun = pool.begun
+        self.database = database
+        self.impersonated = impersonated  # the name that the requests impersonate, if any
+        self.metadata = metadata or {}  # is sent with each transaction
+        self.asynchronous = asynchronous
+        self._names = itertools.count(1)
+        self._prefix = ""
+        self._process = 0
+        self._group: int | None = None  # the group that answered last
+
+    @property
+    def scope(self) -> Scope:
+        """The fields of a request that name its database and its user."""
+        scope = {"db": self.database} if self.database else {}
+        if self.impersonated:
+            scope["imp_user"] = self.impersonated
+        return scope
+
+    @property
+    def bookmark(self) -> int:
+        """The pool's newest bookmark for this database's Raft group, as an integer."""
+        return self.pool.seen.newest(self._group)
+
+    def run(self, text: str, parameters: Mapping[str, Any], options: QueryOptions) -> Result:
+        """Run a query in autocommit mode, or in the transaction that the caller's BEGIN opened.
+
+        Raises ``QueryError`` or ``NotReachable``.
+        """
+        command = classify(text)
+        begun = self.begun
+        keyword = _keyword_of(command)
+        if not (begun.is_used or keyword):
+            return self._run_outside(text, parameters, options, command)
+        caller = begun.caller()
+        try:
+            return self._run_for(caller, text, parameters, options)
+        finally:
+            if keyword:
+                begun.adopt(caller, is_awaited=False)
+
+    async def arun(self, text: str, parameters: Mapping[str, Any], options: QueryOptions) -> Result:
+        """Run a query as ``run`` does, in a thread."""
+        begun = self.begun
+        lane = self.asynchronous.lane()
+        # Parsing a long text would block the event loop, and no such text is a BEGIN.
+        keyword = _keyword_of(classify(text)) if len(text) <= _BEGIN_CHARS_MAX else ""
+        if not (begun.is_used or keyword):
+            return await lane.aside(partial(self.run, text, parameters, options))
+        caller = begun.caller()
+        if keyword == "BEGIN" and _is_one_query(caller):
+            raise refusal(_BEGIN_ALONE)
+        if (transaction := caller.transaction_in(self.scope)) is not None:
+            lane = transaction.lane = transaction.lane or lane.for_transaction()
+        try:
+            work = partial(self._run_for, caller, text, parameters, options)
+            return await lane.aside(work, at_once=transaction is None and bool(caller.inside))
+        finally:
+            if keyword or caller.inside:
+                begun.adopt(caller, is_awaited=True)
+
+    @property
+    def is_in_transaction(self) -> bool:
+        """Whether the caller's statements belong to a transaction that BEGIN has opened."""
+        return self.begun.is_used and self.begun.caller().transaction_in(self.scope) is not None
+
+    def apart(self, what: str) -> QueryRunner:
+        """Return a runner for a job that commits by itself, whoever sends BEGIN meanwhile.
+
+        Raises ``QueryError`` if the caller is, or may be, inside such a transaction.
+        """
+        if self.begun.is_used:
+            self.begun.caller().await_freedom(what)
+        other = QueryRunner(
+            self.pool, self.asynchronous, self.database, self.impersonated, self.metadata
+        )
+        other.begun = Begun()
+        other._group = self._group
+        return other
+
+    def _run_for(
+        self, caller: Caller, text: str, parameters: Mapping[str, Any], options: QueryOptions
+    ) -> Result:
+        """Run a statement on a handle that has seen BEGIN."""
+        command = classify(text)
+        keyword = _keyword_of(command)
+        transaction = caller.transaction_in(self.scope)
+        if keyword == "BEGIN":
+            return self._begin(caller, transaction, options)
+        if transaction is not None and keyword:
+            transaction.end(caller, commit=keyword == "COMMIT")
+            return transaction.session.empty_result()
+        if transaction is not None:
+            if self.metadata and self.metadata != transaction.session.metadata:
+                transaction.session.fail(refusal(_OTHER_METADATA))
+            # A failed transaction refuses all statements, which would otherwise commit alone.
+            return transaction.session.run(text, parameters)
+        rules = () if command is None else rules_of(command)
+        is_harmless = bool(rules) and all(rule.read_mode for rule in rules)
+        if not (caller.is_free or options.only_reads or is_harmless):
+            try:  # only the server knows whether a statement writes
+                reading = options._replace(read="linearizable", transaction_id=None)
+                return self._run_outside(text, parameters, reading, command)
+            except QueryError as error:
+                if error.code != codes.STATEMENT_ACCESS_MODE:
+                    raise
+            caller.await_freedom("A write to another database, or as another user,")
+        return self._run_outside(text, parameters, options, command)
+
+    def _begin(
+        self, caller: Caller, current: BegunTransaction | None, options: QueryOptions
+    ) -> Result:
+        """Open a transaction. It replaces the caller's own one if that has failed."""
+        if current is not None and current.is_owned_by(caller.thread, caller.task):
+            if current.session.failed is None:
+                current.session.fail(QueryError(codes.REQUEST_INVALID, _BEGUN_ALREADY))
+            current.end(caller, commit=False)
+        session = TransactionSession(self, options, is_begun=True)
+        self.begun.add(caller, self.scope, session)
+        return session.empty_result()
+
+    def _run_outside(
+        self,
+        text: str,
+        parameters: Mapping[str, Any],
+        options: QueryOptions,
+        command: Command | None,
+    ) -> Result:
+        if command is None and options.is_plain and not self.impersonated:
+            timeout_ms = max(1, int(options.timeout * 1000)) if options.timeout else 0
+            if read := self.pool.read_directly(text, parameters, self.database, timeout_ms):
+                return Result._made(*read, self.asynchronous, _failed_reading, threading.RLock())
+        return self._run_alone(text, parameters, options, command)
+
+    def _run_alone(
+        self,
+        text: str,
+        parameters: Mapping[str, Any],
+        options: QueryOptions,
+        command: Command | None,
+    ) -> Result:
+        """Run a statement in autocommit mode. ``command`` is None if it is a query."""
+        changes = command is not None and not all(rule.read_mode for rule in rules_of(command))
+        is_command = changes and not options.only_reads
+        repeats = options.only_reads or options.transaction_id is not None or _is_inquiry(command)
+        own_key = ""
+        if not (repeats or is_command) and _takes_key(text, command):
+            repeats, own_key = True, self.new_name()
+            options = options._replace(transaction_id=own_key)
+        deadline = time.monotonic() + (options.timeout or RECONNECT_SECONDS_MAX)
+        since, used = self.bookmark, None  # the last connection that the query was given to
+        sent = False  # whether the query may have been executed
+        try:
+            for _ in _attempts(deadline):
+                connection = self._take(deadline, options, sent)
+                try:
+                    values = packed(parameters, connection.dialect)
+                    attach(None if is_command else connection, writes=not options.only_reads)
+                except BaseException:
+                    self.give(connection)
+                    raise
+                used = connection
+                try:
+                    result = self._run_on(connection, text, values, options)
+                except ConnectionLost as error:
+                    check_not_given_up()
+                    sent = sent or error.sent
+                    connection.abort()
+                    if (sent and not repeats) or self.gives_up(error):
+                        _unknown(error)
+                    continue
+                except QueryError as error:
+                    if not (own_key and not sent and error.code == _TOO_LARGE and calls_gds(text)):
+                        raise
+                    # Without a key, the result may be written in several transactions.
+                    repeats, own_key = False, ""
+                    options = options._replace(transaction_id=None)
+                    continue
+                if sent and result.fields and result.summary.get("repeated"):
+                    raise QueryError(codes.COMMIT_OUTCOME_UNKNOWN, _ROWS_LOST)
+                return result
+        except RayftError:
+            raise
+        except BaseException as interrupt:
+            if used is None:
+                raise
+            # The query has already returned its connection to the pool.
+            if used.user != threading.get_ident() and not used.lost:
+                interrupt.add_note(STOPPED)
+            elif options.only_reads:
+                used.abort()
+            elif is_command:
+                interrupt.add_note(await_command(used))
+            else:
+                # An idempotency key is valid in one database only, and USE may select another.
+                interrupt.add_note(
+                    self.end_write(used, "" if use_clauses(text) else own_key, since)
+                )
+            raise
+        if sent:
+            _unknown(NotReachable(_KEEPS_BREAKING))
+        raise NotReachable(f"{_KEEPS_BREAKING}. Nothing was done.")
+
+    def end_write(self, connection: BoltConnection, own_key: str, since: int) -> str:
+        """Stop an interrupted write, and return a note on its outcome.
+
+        ``own_key`` is the idempotency key that the handle generated for the write, or empty.
+        """
+        key = own_key or self.new_name()
+        return end_write(self.pool, connection, self.scope, key, since, has_key=bool(own_key))
+
+    def gives_up(self, error: ConnectionLost) -> bool:
+        """Whether to stop retrying: the timeout has passed, and the only server is unresponsive."""
+        return isinstance(error, Unresponsive) and not self.pool.fails_over
+
+    def _take(self, deadline: float, options: QueryOptions, sent: bool) -> BoltConnection:
+        try:
+            connection = self.pool.take(max(0.0, deadline - time.monotonic()))
+        except RayftError as error:
+            if sent:
+                _unknown(error)
+            raise
+        connection.user = threading.get_ident()
+        if options.timeout and self.pool.own_server() is None:
+            connection.due_at = deadline
+        return connection
+
+    def give(self, connection: BoltConnection) -> None:
+        """Return a connection to the pool. Later interrupts and cancellations leave it alone."""
+        detach(connection)
+        connection.user, connection.due_at = 0, inf
+        self.pool.give(connection)
+
+    def _run_on(
+        self, connection: BoltConnection, text: str, values: bytes, options: QueryOptions
+    ) -> Result:
+        """Run a query on one connection. Raises ``ConnectionLost`` or ``QueryError``."""
+        answers = 0
+        try:
+            connection.run(text, values, self.request_fields(options), -1)
+            answers = 1
+            head = connection.succeeded()
+        except Refused as error:
+            connection.reset(answers)
+            self.give(connection)
+            raise QueryError(error.code, error.message) from None
+        rows = RowStream(connection, -1, -1, self._ended)
+        try:
+            rows.keep(FIRST_ROWS)
+        except Refused as error:
+            raise QueryError(error.code, error.message) from None
+        lock = threading.RLock()
+        return Result._made(head["fields"], rows, self.asynchronous, _failed_reading, lock)
+
+    def _ended(self, rows: RowStream) -> None:
+        """Give a result's connection back once it is complete, failed or abandoned."""
+        self.saw(rows.summary)
+        if not rows.summary:
+            rows.connection.reset(rows.answers)
+        self.give(rows.connection)
+
+    def saw(self, summary: Mapping[str, Any]) -> None:
+        """Advance the bookmark to the one in a result's summary."""
+        if (group := self.pool.seen.add_bookmark(summary.get("bookmark"))) is not None:
+            self._group = group
+
+    def request_fields(self, options: QueryOptions) -> dict[str, Any]:
+        """Build the ``extra`` map of a RUN or BEGIN message from the options and the bookmark."""
+        metadata = dict(self.metadata)
+        extra: dict[str, Any] = self.scope
+        if options.only_reads:
+            extra["mode"] = "r"
+            if isinstance(options.read, str):
+                metadata[_LEVEL_KEY] = options.read
+            if options.max_staleness is not None:
+                any_age = isinf(options.max_staleness)
+                metadata[_STALENESS_KEY] = -1 if any_age else int(options.max_staleness * 1000)
+        if options.transaction_id is not None:
+            metadata[_NAME_KEY] = options.transaction_id
+        if options.isolation is not None:
+            metadata[_ISOLATION_KEY] = options.isolation
+        if options.snapshot:
+            metadata[_SNAPSHOT_KEY] = True
+        if options.part is not None:
+            metadata[_PART_KEY] = list(options.part)
+        if metadata:
+            extra["tx_metadata"] = metadata
+        if bookmarks := self.pool.seen.bookmarks():
+            extra["bookmarks"] = bookmarks
+        if options.timeout:
+            extra["tx_timeout"] = max(1, int(options.timeout * 1000))
+        return extra
+
+    def new_name(self) -> str:
+        """Generate an idempotency key, for a write whose caller has not supplied one."""
+        if self._process != os.getpid():  # a forked process needs its own prefix
+            self._prefix, self._process = f"handle-{secrets.token_hex(8)}-", os.getpid()
+        return f"{self._prefix}{next(self._names)}"
+
+    def outcome(self, name: str, since: int | None) -> Result:
+        """Run SHOW TRANSACTION OUTCOME for an idempotency key."""
+        text, values = "SHOW TRANSACTION OUTCOME $name", {"name": name}
+        if since is not None:
+            text, values["since"] = f"{text} SINCE $since", bookmark_of(since)
+        return self._run_alone(text, values, QueryOptions(), classify(text))
+
+
+class TransactionSession:
+    """An explicit transaction on a dedicated connection. A lock serializes access by threads."""
+
+    def __init__(
+        self,
+        runner: QueryRunner,
+        options: QueryOptions,
+        lane: ThreadRunner | None = None,
+        *,
+        is_begun: bool = False,
+    ) -> None:
+        """Begin the transaction. ``lane`` runs the blocking reads of its results for coroutines.
+
+        ``is_begun`` says that the statement BEGIN opens it.
+
+        Raises ``QueryError`` or ``NotReachable``, and then nothing was done.
+        """
+        if runner.begun.is_used and not (is_begun or options.only_reads):
+            caller = runner.begun.caller()
+            if caller.inside:
+                caller.await_freedom("A second transaction")
+        self._is_begun = is_begun
+        self.metadata = runner.metadata
+        self.idle_since = time.monotonic()  # ``inf`` while a statement runs
+        self._runner = runner
+        self._lane = lane or runner.asynchronous
+        self._lock = threading.RLock()
+        self._summary: dict[str, Any] = {}  # the commit's metadata
+        self.failed: QueryError | None = None
+        self._ended = False
+        self.queries = 0  # the number of queries run so far
+        self._since = runner.bookmark
+        self._name = options.transaction_id or runner.new_name()
+        self._own_key = "" if options.transaction_id else self._name
+        self.only_reads = options.only_reads
+        self._open: list[RowStream] = []  # results that have rows left
+        if not options.only_reads:
+            options = options._replace(transaction_id=self._name)
+        deadline = time.monotonic() + (options.timeout or RECONNECT_SECONDS_MAX)
+        for _ in _attempts(deadline):
+            self._connection = connection = runner._take(deadline, options, sent=False)
+            try:
+                attach(connection)
+                connection.begin(runner.request_fields(options))
+                self.snapshot = str(connection.succeeded().get(_SNAPSHOT_KEY, ""))
+                runner.pool.transactions.add(self)
+                return
+            except ConnectionLost as error:
+                connection.abort()
+                check_not_given_up()
+                if runner.gives_up(error):
+                    raise NotReachable(
+                        f"The timeout has passed, and {error}. Nothing was done."
+                    ) from None
+            except Refused as error:
+                connection.reset()
+                runner.give(connection)
+                raise QueryError(error.code, error.message) from None
+            except BaseException:
+                connection.abort()
+                raise
+        raise NotReachable(f"{_KEEPS_BREAKING}. Nothing was done.")
+
+    def run(self, text: str, parameters: Mapping[str, Any]) -> Result:
+        """Run a query in the transaction. Raises ``QueryError``."""
+        with self._lock:
+            if self._ended:
+                raise RayftError(_ENDED if self._is_begun else NOT_OPEN)
+            self._check()
+            self.queries += 1
+            self.idle_since = inf
+            try:
+                attach(self._connection)
+                # The idempotency key cannot tell the outcome of USE or of an administration
+                # command.
+                if use_clauses(text) or classify(text):
+                    self._own_key = ""
+                return self._run(text, parameters)
+            except RayftError:
+                raise
+            except BaseException as interrupt:
+                self.abort()
+                interrupt.add_note(ROLLED_BACK)
+                raise
+            finally:
+                detach(self._connection)
+                self.idle_since = time.monotonic()
+
+    def abort(self) -> None:
+        """Roll back by closing the connection, even during a query. Any thread may call this."""
+        self.failed = self.failed or QueryError(codes.TRANSACTION_TERMINATED, _INTERRUPTED)
+        if not self._ended:
+            self._connection.abort()
+        for rows in self._open:
+            rows.detach()
+
+    def _run(self, text: str, parameters: Mapping[str, Any]) -> Result:
+        connection = self._connection
+        values = packed(parameters, connection.dialect)
+        answers = 0
+        try:
+            connection.run(text, values, {}, FIRST_ROWS, -1)
+            answers = 1
+            head = connection.succeeded()
+            answers = 0
+            rows = RowStream(connection, FIRST_ROWS, head["qid"], lambda rows: None)
+            rows.keep(FIRST_ROWS)
+        except (Refused, ConnectionLost) as error:
+            raise self._fail(error, answers) from None
+        self._open = [one for one in (*self._open, rows) if not one.done]
+        return Result._made(head["fields"], rows, self._lane, self._fail, self._lock)
+
+    def empty_result(self) -> Result:
+        """Build the empty result that a BEGIN, COMMIT or ROLLBACK statement returns."""
+        rows = RowStream(self._connection, -1, -1, lambda rows: None)
+        rows.summary, rows.done = self._summary, True
+        return Result._made([], rows, self._lane, _failed_reading, self._lock)
+
+    def fail(self, error: QueryError) -> NoReturn:
+        """Roll back, and raise ``error``."""
+        self.failed = error
+        self.abort()
+        raise error
+
+    def _check(self) -> None:
+        if self.failed is not None:
+            error = self.failed
+            remedy = " Send ROLLBACK to end it." if self._is_begun and not self._ended else ""
+            raise QueryError(
+                error.code,
+                "Nothing of this transaction was done, because one of its queries failed: "
+                f"{error.message}{remedy}",
+                "not done",
+            )
+
+    def _fail(self, error: Exception, answers: int = 0) -> QueryError:
+        """End the transaction after an error on its connection, and return the error to raise."""
+        if isinstance(error, Refused):
+            failed = QueryError(error.code, error.message)
+            self._connection.reset(answers)
+        elif isinstance(error, ConnectionLost):
+            failed = QueryError(codes.LEADER_SWITCH, f"{_TRANSACTION_LOST} ({error})")
+            self._connection.abort()
+        else:
+            raise error
+        self.failed = self.failed or failed
+        for rows in self._open:
+            rows.detach()
+        return failed
+
+    def end(self, *, commit: bool) -> None:
+        """Commit or roll back. Raises ``QueryError``, whose ``outcome`` tells what is done."""
+        with self._lock:
+            if self._ended:  # tasks that share the transaction have both ended it
+                raise RayftError(_ENDED)
+            self._ended = True
+            self.idle_since = inf
+            self._end(commit)
+
+    def _end(self, commit: bool) -> None:
+        try:
+            if commit:
+                self._check()
+                self._commit()
+            elif self.failed is None:
+                attach(self._connection)
+                self._connection.rollback()
+                self._connection.succeeded()
+        except ConnectionLost:  # losing the connection rolls back, too
+            self._connection.abort()
+        except Refused as error:
+            self._connection.reset()
+            if commit:
+                raise QueryError(error.code, error.message) from None
+        except RayftError:
+            raise
+        except BaseException as interrupt:
+            if commit and not self.only_reads:
+                interrupt.add_note(
+                    self._runner.end_write(self._connection, self._own_key, self._since)
+                )
+            self._connection.abort()
+            raise
+        finally:
+            for rows in self._open:
+                rows.detach()
+            self._runner.pool.transactions.discard(self)
+            self._runner.give(self._connection)
+
+    def _commit(self) -> None:
+        attach(self._connection, writes=not self.only_reads)
+        try:
+            for rows in self._open:
+                rows.discard()
+            self._connection.commit()
+            self._summary = self._connection.succeeded()
+            self._runner.saw(self._summary)
+        except ConnectionLost as error:
+            check_not_given_up()
+            self._connection.abort()
+            if not error.sent:
+                raise QueryError(codes.LEADER_SWITCH, f"{_TRANSACTION_LOST} ({error})") from None
+            self._settle(error)
+
+    def _settle(self, lost: ConnectionLost) -> None:
+        """Ask whether the transaction was committed, after the answer to COMMIT was lost."""
+        if self._runner.gives_up(lost):
+            _unknown(lost)
+        try:
+            record = self._runner.outcome(self._name, self._since).single()
+        except RayftError:
+            _unknown(lost)
+        if record["outcome"] == "committed":
+            self._runner.saw({"bookmark": record["bookmark"]})
+        elif record["outcome"] == "not committed":
+            raise QueryError(codes.LEADER_SWITCH, f"{_TRANSACTION_LOST} ({lost})") from None
+        else:
+            _unknown(lost)
+
+
+_ROWS_LOST = (
+    "The connection was lost during the answer. The write is committed, but its rows are lost. "
+    "Do not run this query again; read the data with another query."
+)
+_BEGUN_ALREADY = (
+    "BEGIN was run inside a transaction, which is rolled back now. Transactions cannot be nested."
+)
+_OTHER_METADATA = (
+    "This handle's metadata would be lost, because another handle has begun the transaction. Send "
+    "BEGIN through this one."
+)
+_ENDED = "The transaction has ended before this statement had its turn. Nothing was done."
+_BEGIN_ALONE = (
+    "BEGIN was given a task of its own, as by asyncio.gather or wait_for, and its transaction "
+    "would end with that task. Await it directly; its timeout is an argument."
+)
+_INTERRUPTED = "It was interrupted, or its coroutine was cancelled."
+_KEEPS_BREAKING = "The database closes each connection before it answers"
+_TRANSACTION_LOST = (
+    "The connection of this transaction was lost. Nothing of the transaction was done; run it again"
+)
+
+
+def _keyword_of(command: Command | None) -> str:
+    """BEGIN, COMMIT or ROLLBACK; empty for any other statement."""
+    action = command and command.action
+    return action.keyword if isinstance(action, TransactionControl) else ""
+
+
+def _is_one_query(caller: Caller) -> bool:
+    """Whether the calling task consists of nothing but one call of ``aquery``."""
+    coroutine = caller.task and caller.task.get_coro()
+    return getattr(coroutine, "__qualname__", "") == "Database.aquery"
+
+
+def _is_inquiry(command: Command | None) -> bool:
+    """Whether a statement only asks about transactions. It is resent without a key of its own."""
+    return command is not None and isinstance(command.action, (ShowOutcome, ShowTransactions))
+
+
+def _takes_key(text: str, command: Command | None) -> bool:
+    """Whether an idempotency key makes it safe to resend a statement."""
+    if command is None or isinstance(command.action, QueryWithTables):
+        return not commits_in_batches(text)
+    return not isinstance(command.action, TerminateTransactions)
+
+
+def retry_pauses(deadline: float) -> Iterator[float]:
+    """Seconds to wait before each new attempt: exponential backoff with jitter."""
+    pause = 0.01
+    while time.monotonic() + pause <= deadline:
+        yield pause * random.uniform(0.5, 1.5)  # noqa: S311  # no secret
+        pause = min(2 * pause, 1.0)
+
+
+def _attempts(deadline: float) -> Iterator[None]:
+    """Yield once per attempt to send a request: ``LOSSES_MIN`` times, then until the deadline."""
+    for losses in itertools.count():
+        if losses >= LOSSES_MIN:
+            if time.monotonic() > deadline:
+                return
+            time.sleep(RESEND_PAUSE_SECONDS)
+        yield
+
+
+def _unknown(error: Exception) -> NoReturn:
+    # The error's own outcome describes the attempt to reconnect, not the request.
+    reason = ErrorText.from_error(error).reason
+    raise QueryError(
+        codes.COMMIT_OUTCOME_UNKNOWN,
+        f"The database was lost before it answered ({reason}). This may or may not have been "
+        "done; check the data before you run it again.",
+    ) from None
+
+
+def _failed_reading(error: Exception) -> Exception:
+    """Translate an error that occurs while the later rows of an autocommit query are read."""
+    if isinstance(error, Refused):
+        return QueryError(error.code, error.message)
+    if isinstance(error, ConnectionLost):
+        return QueryError(
+            codes.COMMIT_OUTCOME_UNKNOWN,
+            f"The rest of this result was lost with its connection ({error}). If the query wrote "
+            "something, that is committed. If it only reads, run it again.",
+        )
+    return error

@@ -1,0 +1,392 @@
+"""Results as Apache Arrow tables, and as data frames of pandas.
+
+Data that arrived in columnar form (``bolt/columns.py``) is used as it is. Other values are
+converted once a type that holds all of them is known (``arrow_types.py``).
+
+A column whose values have no type in common is a union in Arrow, and has objects in the other
+frames. Only ``table``, whose schema must be known in advance, makes strings of it: text stays as it
+is, and other values become JSON.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterable, Sequence
+from itertools import accumulate, chain
+from typing import Any
+
+import pyarrow as pa
+from neo4j.time import Date, DateTime, Duration, Time
+from pyarrow import compute
+
+from rayft.bolt.columns import ColumnKind, WireColumn
+from rayft.frames.arrow_types import (
+    FIXED_TYPES,
+    fields_of,
+    has_large_integers,
+    has_nanoseconds,
+    has_own_zones,
+    infer_type,
+    integer_type,
+    join_types,
+    mixed_paths,
+    storage_type,
+)
+from rayft.frames.arrow_values import array_values
+from rayft.frames.extras import needed
+from rayft.frames.object_columns import as_object, native_moment, pandas_moment
+from rayft.frames.temporal_arrays import temporal_array, temporal_column_type
+from rayft.frames.typed_cells import NANOS
+from rayft.graph.values import NumberVector
+from rayft.graph.values.element_ids import element_id_prefix
+from rayft.graph.values.nested.entities import NODE_FIELDS
+from rayft.graph.values.temporal.values import epoch_nanos
+
+Values = Sequence[Any]
+
+_TEXT, _WHOLE, _REAL = pa.string(), pa.int64(), pa.float64()
+_EPOCH_DAY = 719_163
+
+
+class ArrowColumns:
+    """Accumulates the rows of a result as Arrow columns.
+
+    ``types`` holds each column's inferred type, which is wide enough for all rows added so far,
+    including dropped ones. Pass it in advance to give all tables the same schema.
+    """
+
+    def __init__(self, names: Sequence[str], types: Sequence[Any] = ()) -> None:
+        self._names = names
+        # The pieces of each column: Arrow arrays, and not yet converted lists of values or
+        # received columns of times, entities or maps.
+        self._pieces: list[list[Any]] = [[] for _ in names]
+        self.types = list(types) or [pa.null() for _ in names]
+        self.rows = 0
+        self.with_vectors: set[int] = set()  # the columns in which a VECTOR was added
+
+    def add_columns(self, count: int, columns: Sequence[WireColumn]) -> None:
+        """Add ``count`` rows that came as columns."""
+        self.rows += count
+        for number, piece in enumerate(map(from_wire, columns)):
+            self._pieces[number].append(piece)
+            self.types[number] = join_types(self.types[number], _type_of_piece(piece))
+            is_listed = isinstance(piece, list) and pa.types.is_list(self.types[number])
+            if is_listed and NumberVector in map(type, piece):
+                self.with_vectors.add(number)
+
+    def drop_rows(self) -> None:
+        """Forget the rows that were added, and keep their types."""
+        self._pieces = [[] for _ in self._names]
+        self.rows = 0
+
+    def table(self) -> Any:
+        """The rows that were added since ``drop_rows``, as a ``pyarrow.Table``."""
+        columns = [
+            pa.chunked_array([_fitted(piece, kind) for piece in pieces], type=kind)
+            for pieces, kind in zip(self._pieces, map(storage_type, self.types), strict=True)
+        ]
+        for number, kind in enumerate(self.types):
+            if not _needs_values(kind):
+                self._pieces[number] = columns[number].chunks  # arrays are smaller than lists
+        return pa.Table.from_arrays(columns, names=list(self._names))
+
+    def exact_table(self) -> Any:
+        """The same as ``table``, but with a union where values have no type in common."""
+        table = self.table()
+        for number, (name, kind) in enumerate(zip(self._names, self.types, strict=True)):
+            if mixed_paths(kind, name):
+                table = table.set_column(number, name, _with_unions(self._values(number), kind))
+        return table
+
+    def objects(self, number: int, moment: Callable[[DateTime], Any] = native_moment) -> list[Any]:
+        """The values of a column that ``needs_objects``, as Python objects."""
+        return [as_object(value, self.types[number], moment) for value in self._values(number)]
+
+    def _values(self, number: int) -> list[Any]:
+        return list(chain.from_iterable(map(_values_of_piece, self._pieces[number])))
+
+    def take_table(self) -> Any:
+        """Return the added rows as an Arrow table, and drop them."""
+        table = self.table()
+        self.drop_rows()
+        return table
+
+    def frame(self) -> Any:
+        """The added rows as a DataFrame of pandas, in which no value is rounded or cut.
+
+        pandas converts an integer column that contains nulls to floats. Where that would round
+        them, a column gets the type ``Int64`` instead, and lists and maps hold Python's own values.
+        """
+        pandas = needed("pandas")
+        table = self.table()
+        changed = {}
+        for number, (column, kind) in enumerate(zip(table.columns, self.types, strict=True)):
+            if needs_objects(kind) or has_own_zones(kind):
+                # pandas finds the type of date-times that turn out to share their zone.
+                dtype = None if pa.types.is_timestamp(kind) else object
+                changed[number] = pandas.Series(self.objects(number, pandas_moment), dtype=dtype)
+            elif has_large_integers(kind) and column.type != _WHOLE:
+                changed[number] = pandas.Series(column.to_pylist(), dtype=object)
+            elif has_large_integers(kind) and column.null_count:
+                changed[number] = column.to_pandas(types_mapper={_WHOLE: pandas.Int64Dtype()}.get)
+        for number in changed:
+            table = table.set_column(number, self._names[number], pa.nulls(len(table)))
+        frame = table.to_pandas()
+        for number, series in changed.items():
+            frame[self._names[number]] = series
+        return frame
+
+    def polars_frame(self) -> Any:
+        """The added rows as a DataFrame of polars, with the type ``Object`` for mixed values."""
+        polars = needed("polars")
+        frame = polars.from_arrow(self.table())
+        for number, (name, kind) in enumerate(zip(self._names, self.types, strict=True)):
+            if mixed_paths(kind, name):
+                frame.replace_column(
+                    number, polars.Series(name, self.objects(number), polars.Object)
+                )
+        return frame
+
+
+def needs_objects(kind: Any) -> bool:
+    """Whether Arrow's conversion to pandas or NumPy would change more than the values' zones."""
+    return bool(mixed_paths(kind, "")) or (
+        has_nanoseconds(kind) and not pa.types.is_timestamp(kind)
+    )
+
+
+def _needs_values(kind: Any) -> bool:
+    return needs_objects(kind) or has_own_zones(kind)
+
+
+def _values_of_piece(piece: Any) -> list[Any]:
+    if isinstance(piece, list):
+        return piece
+    return piece.values() if isinstance(piece, WireColumn) else list(array_values(piece))
+
+
+def _with_unions(values: Values, kind: Any) -> Any:
+    """Convert values of the inferred type ``kind`` to an array, with a union for mixed ones."""
+    if not mixed_paths(kind, ""):
+        return _array(values, storage_type(kind))
+    if pa.types.is_list(kind):
+        return _lists(values, kind, _with_unions)
+    if pa.types.is_struct(kind):
+        return _structs(values, kind, _with_unions)
+    numbers: dict[Any, int] = {}
+    codes = [numbers.setdefault(_variant(value), len(numbers)) for value in values]
+    children = []
+    for number in numbers.values():
+        own = [value if code == number else None for value, code in zip(values, codes, strict=True)]
+        child = infer_type(own)
+        is_nested = pa.types.is_nested(child)
+        # No type holds a distant date-time with nanoseconds, so it becomes text.
+        children.append(_with_unions(own, child) if is_nested else _array(own, storage_type(child)))
+    return pa.UnionArray.from_sparse(pa.array(codes, pa.int8()), children)
+
+
+def _variant(value: Any) -> Any:
+    """A key that is the same for the values that share a member of a union."""
+    if isinstance(value, (DateTime, Time)):
+        return type(value), value.tzinfo is None, bool(value.nanosecond % 1_000)
+    return type(value)
+
+
+def from_wire(column: WireColumn) -> Any:
+    """Wrap a received column's buffers in an Arrow array, or return its values as a list."""
+    if column.kind is ColumnKind.VALUES:
+        return column.values()
+    if column.kind in (ColumnKind.TEMPORAL, ColumnKind.ENTITY, ColumnKind.MAP):
+        return column
+    valid = None if column.valid is None else pa.py_buffer(column.valid)
+    if column.kind is ColumnKind.LIST:
+        elements = from_wire(column.parts[1])
+        own = [valid, pa.py_buffer(column.parts[0])]
+        return pa.Array.from_buffers(
+            pa.list_(elements.type), column.count, own, children=[elements]
+        )
+    buffers = [None if part is None else pa.py_buffer(part) for part in column.parts]
+    if column.kind is ColumnKind.FLOATS:
+        size = len(column.parts[1]) // 8
+        numbers = pa.Array.from_buffers(_REAL, size, [None, buffers[1]])
+        kind = pa.list_(_REAL)
+        return pa.Array.from_buffers(kind, column.count, [valid, buffers[0]], children=[numbers])
+    return pa.Array.from_buffers(_WIRE_TYPES[column.kind], column.count, [valid, *buffers])
+
+
+_WIRE_TYPES = {
+    ColumnKind.BOOLEAN: pa.bool_(),
+    ColumnKind.INTEGER: _WHOLE,
+    ColumnKind.FLOAT: _REAL,
+    ColumnKind.STRING: _TEXT,
+    ColumnKind.DATE: pa.date32(),
+}
+
+
+def _entity_pieces(column: WireColumn) -> dict[str, Any]:
+    """The pieces of the fields of nodes or relationships. That of ``properties`` is such a map."""
+    database, keys, columns = column.parts
+    ids, *fields = map(from_wire, columns[: len(columns) - len(keys)])
+    is_node = len(fields) + 1 == NODE_FIELDS
+    prefix = element_id_prefix(database, of_node=is_node)
+    element_ids = compute.binary_join_element_wise(prefix, ids.cast(_TEXT), "")
+    # As in a column of objects, the keys have the order in which the rows first show them.
+    properties = sorted(
+        (int(present.argmax()), place, key, one)
+        for place, (key, one) in enumerate(zip(keys, columns[1 + len(fields) :], strict=True))
+        if (present := one.present()).any()
+    )
+    return {
+        "id": ids,
+        "element_id": element_ids,
+        **dict(zip(["labels"] if is_node else ["type", "start", "end"], fields, strict=True)),
+        "properties": {key: from_wire(one) for _, _, key, one in properties},
+    }
+
+
+def _map_pieces(column: WireColumn) -> dict[str, Any]:
+    keys, columns = column.parts
+    return dict(zip(keys, map(from_wire, columns), strict=True))
+
+
+def _type_of_piece(piece: Any) -> Any:
+    if isinstance(piece, list):
+        return infer_type(piece)
+    if isinstance(piece, dict):
+        return pa.struct((name, _type_of_piece(one)) for name, one in piece.items())
+    if isinstance(piece, WireColumn) and piece.kind is ColumnKind.ENTITY:
+        fields = _entity_pieces(piece).items()
+        return pa.struct((name, FIXED_TYPES.get(name) or _type_of_piece(f)) for name, f in fields)
+    if isinstance(piece, WireColumn) and piece.kind is ColumnKind.MAP:
+        return _type_of_piece(_map_pieces(piece))
+    if isinstance(piece, WireColumn):
+        return temporal_column_type(piece)
+    if piece.null_count == len(piece):
+        return pa.null()
+    if pa.types.is_list(piece.type):
+        return pa.list_(_type_of_piece(piece.values))
+    if piece.type != _WHOLE:
+        return piece.type
+    bounds = compute.min_max(piece)
+    return integer_type(bounds["min"].as_py(), bounds["max"].as_py())
+
+
+def _fitted(piece: Any, kind: Any) -> Any:
+    if isinstance(piece, list):
+        return _array(piece, kind)
+    if isinstance(piece, WireColumn):
+        convert = temporal_array if piece.kind is ColumnKind.TEMPORAL else _struct_array
+        array = convert(piece, kind)
+        return _array(piece.values(), kind) if array is None else array
+    if piece.type == kind:
+        return piece
+    if piece.type == _WHOLE and kind == _REAL:
+        return piece.cast(kind)
+    return _array(piece.to_pylist(), kind)
+
+
+def _struct_array(column: WireColumn, kind: Any) -> Any:
+    """Convert entities or maps to the storage type ``kind``; None if that needs their objects."""
+    if not pa.types.is_struct(kind):
+        return None
+    if column.kind is ColumnKind.MAP:
+        return _struct_of_pieces(_map_pieces(column), kind, column.count)
+    pieces = _entity_pieces(column)
+    if [field.name for field in kind] != list(pieces):
+        return None
+    if not pa.types.is_struct(kind.field("properties").type):
+        return None
+    return _struct_of_pieces(pieces, kind, column.count)
+
+
+def _struct_of_pieces(pieces: dict[str, Any], kind: Any, count: int) -> Any:
+    children = []
+    for field in kind:
+        piece = pieces.get(field.name, pa.nulls(count, field.type))
+        if isinstance(piece, dict):
+            children.append(_struct_of_pieces(piece, field.type, count))
+        else:
+            children.append(_fitted(piece, field.type))
+    return pa.StructArray.from_arrays(children, fields=list(kind))
+
+
+def _array(values: Values, kind: Any) -> Any:
+    """Convert values to an Arrow array of the type ``kind``, which must be able to hold them."""
+    if pa.types.is_list(kind):
+        return _lists(values, kind, _array)
+    if pa.types.is_struct(kind):
+        return _structs(values, kind, _array)
+    if pa.types.is_null(kind):
+        return pa.nulls(len(values))
+    if pa.types.is_string(kind):
+        values = [value if value is None else _text(value) for value in values]
+    elif pa.types.is_date(kind):
+        values = [v.to_ordinal() - _EPOCH_DAY if type(v) is Date else v for v in values]
+    elif pa.types.is_timestamp(kind):
+        values = [
+            None if value is None else epoch_nanos(value) // NANOS[kind.unit] for value in values
+        ]
+    elif pa.types.is_time(kind):
+        values = [None if value is None else value.ticks // NANOS[kind.unit] for value in values]
+    elif pa.types.is_floating(kind):
+        values = [value if value is None else float(value) for value in values]
+    return pa.array(values, kind)
+
+
+def _lists(values: Values, kind: Any, convert: Callable[[Values, Any], Any]) -> Any:
+    lists = [_members(value) for value in values]
+    ends = accumulate((len(one) for one in lists), initial=0)
+    # A null in the place of an offset makes that list null.
+    offsets = [end if one is not None else None for end, one in zip(ends, values, strict=False)]
+    offsets.append(sum(map(len, lists)))
+    members = convert(list(chain.from_iterable(lists)), kind.value_type)
+    return pa.ListArray.from_arrays(pa.array(offsets, pa.int32()), members)
+
+
+def _members(value: Any) -> Values:
+    if value is None:
+        return ()
+    found: Values = value.to_native() if type(value) is NumberVector else value
+    return found
+
+
+def _structs(values: Values, kind: Any, convert: Callable[[Values, Any], Any]) -> Any:
+    children = []
+    for field in kind:
+        cells = [None if v is None else _cell(v, field.name) for v in values]
+        children.append(convert(cells, field.type))
+    missing = pa.array([value is None for value in values], pa.bool_())
+    return pa.StructArray.from_arrays(children, names=[field.name for field in kind], mask=missing)
+
+
+def _cell(value: Any, name: str) -> Any:
+    if type(value) is dict:
+        return value.get(name)
+    fields = fields_of(type(value)) or {}
+    return fields[name](value) if name in fields else None
+
+
+def _text(value: Any) -> str:
+    """Convert a value for a column of strings: to its usual text form if it has one, else JSON."""
+    if isinstance(value, str):
+        return value
+    plain = _plain(value)
+    return plain if isinstance(plain, str) else json.dumps(plain, ensure_ascii=False)
+
+
+def _plain(value: Any) -> Any:
+    """Convert a value to the types that JSON has."""
+    if value is None or isinstance(value, (bool, int, float, str)):
+        return value
+    if isinstance(value, bytes):
+        return value.hex()
+    if isinstance(value, dict):
+        return {key: _plain(member) for key, member in value.items()}
+    fields = None if isinstance(value, Duration) else fields_of(type(value))
+    if fields is not None:
+        return {name: _plain(get(value)) for name, get in fields.items()}
+    if isinstance(value, NumberVector) or (
+        isinstance(value, Iterable) and not isinstance(value, Duration)
+    ):
+        return [_plain(member) for member in _members(value)]
+    return value.iso_format() if hasattr(value, "iso_format") else str(value)

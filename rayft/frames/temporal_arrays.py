@@ -1,0 +1,71 @@
+"""Converts a received column of times, date-times or durations to Arrow, without its objects.
+
+The types and values are those that ``arrow_types.py`` gives the objects.
+"""
+
+from __future__ import annotations
+
+from functools import reduce
+from typing import Any
+
+import numpy as np
+import pyarrow as pa
+
+from rayft.bolt.columns import WireColumn
+from rayft.bolt.temporal_columns import TemporalCells
+from rayft.frames.arrow_types import join_types, timestamp_type
+from rayft.graph.values.temporal.values import NANOS_PER_SECOND
+from rayft.graph.values.temporal.vector import OFFSET, TICKS, ZONE, TemporalType
+from rayft.graph.values.temporal.vector_fields import epoch_seconds
+from rayft.graph.values.temporal.vector_text import duration_parts
+from rayft.graph.values.vector import IntArray
+
+_DURATION = pa.struct((name, pa.int64()) for name in ("months", "days", "seconds", "nanoseconds"))
+_DATE_TIMES = (TemporalType.LOCAL_DATETIME, TemporalType.ZONED_DATETIME)
+
+
+def temporal_column_type(column: WireColumn) -> Any:
+    """The inferred type of a column of the kind ``TEMPORAL``."""
+    found: TemporalCells = column.parts[0]
+    if not len(rows := np.flatnonzero(column.present())):
+        return pa.null()
+    if found.type is TemporalType.DURATION:
+        return _DURATION
+    if found.type is TemporalType.ZONED_TIME:
+        return pa.string()
+    cells = found.cells
+    has_nanoseconds = bool((cells[:, TICKS] % 1_000).any())
+    if found.type is TemporalType.LOCAL_TIME:
+        return pa.time64("ns" if has_nanoseconds else "us")
+    # Two values tell whether the column has one zone: the first, and the first that differs.
+    zones = 2 * cells[:, ZONE][rows]
+    if None in found.zone_names:
+        zones += (zones == 2 * found.zone_names.index(None)) & (cells[:, OFFSET][rows] != 0)
+    samples = found.values(rows[sorted({0, int((zones != zones[0]).argmax())})])
+    distance = int(abs(_microseconds(cells)).max())
+    return reduce(join_types, [timestamp_type(one, distance, has_nanoseconds) for one in samples])
+
+
+def temporal_array(column: WireColumn, kind: Any) -> Any:
+    """Convert a column to the storage type ``kind``. Returns None if that needs its objects."""
+    found: TemporalCells = column.parts[0]
+    cells = found.cells
+    valid = None if column.valid is None else pa.py_buffer(column.valid)
+    if found.type is TemporalType.DURATION and kind == _DURATION:
+        fields = [_of_counts(part, pa.int64(), valid) for part in duration_parts(cells)]
+        return pa.Array.from_buffers(kind, column.count, [valid], children=fields)
+    is_time = found.type is TemporalType.LOCAL_TIME and pa.types.is_time(kind)
+    if not is_time and not (found.type in _DATE_TIMES and pa.types.is_timestamp(kind)):
+        return None
+    counts = _microseconds(cells)
+    if kind.unit == "ns":
+        counts = counts * 1_000 + cells[:, TICKS] % 1_000
+    return _of_counts(counts, kind, valid)
+
+
+def _microseconds(cells: IntArray) -> IntArray:
+    return epoch_seconds(cells) * 1_000_000 + cells[:, TICKS] % NANOS_PER_SECOND // 1_000
+
+
+def _of_counts(counts: IntArray, kind: Any, valid: Any) -> Any:
+    return pa.Array.from_buffers(kind, len(counts), [valid, pa.py_buffer(counts)])

@@ -1,0 +1,225 @@
+"""A column of texts that stays in Arrow's buffers on its way from a file to a write set.
+
+Arrays are made from buffers, because ``pyarrow.array`` imports pandas. That would take longer than
+the import of a small file.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator, Sequence
+from functools import cached_property, lru_cache
+from itertools import repeat
+from operator import is_
+from typing import Any, Final
+
+import numpy as np
+
+from rayft.frames.extras import arrow, compute
+from rayft.frames.typed_cells import (
+    TypedCells,
+    arrow_bits,
+    list_sizes,
+    text_list,
+    text_vector,
+)
+from rayft.graph.values.arrow_texts import (
+    ArrowTexts,
+    Bytes,
+    from_buffers,
+    text_buffers,
+)
+from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
+
+# The characters that ``str.strip`` removes.
+BLANKS: Final = "".join(filter(str.isspace, map(chr, range(0x3001))))
+
+
+class Quoted(str):
+    """A quoted cell that would be trimmed or missing without its quotes.
+
+    A column of text keeps it as it is. ``ImportColumn.cleaned`` makes it an ordinary string.
+    """
+
+    __slots__ = ()
+
+
+class TextCells(TypedCells):
+    """Cells that are texts or null. ``array`` has the type ``large_string``.
+
+    The mask ``quoted`` says which cells are ``Quoted``. It is None if none is.
+    """
+
+    def __init__(self, array: Any, quoted: BoolArray | None = None) -> None:
+        self.array = array
+        self.quoted = quoted if quoted is not None and quoted.any() else None
+        self.parsed: dict[object, Vector] = {}  # the values for each way of reading the cells
+
+    @staticmethod
+    def of(cells: Sequence[Any]) -> TextCells | None:
+        """Convert a column; None if it has a cell of another type."""
+        if isinstance(cells, TextCells):
+            return cells
+        if isinstance(cells, TypedCells):
+            vector = cells.vector
+            if vector.kind is not Kind.STRING:
+                return None
+            if isinstance(vector, ArrowTexts) and None not in cells and (array := vector.array()):
+                return TextCells(array)
+        texts = list(cells)
+        is_text = all(issubclass(kind, str | None) for kind in set(map(type, texts)))
+        return TextCells.picked(texts) if is_text else None
+
+    @staticmethod
+    def picked(cells: Sequence[Any]) -> TextCells:
+        """Convert the texts of a column. Its other cells become null."""
+        kinds = set(map(type, cells))
+        if kinds <= {str}:
+            return TextCells(from_buffers(*in_utf8(cells)))
+        valid = np.fromiter(map(isinstance, cells, repeat(str)), np.bool_)
+        array = from_buffers(*in_utf8([cell if isinstance(cell, str) else "" for cell in cells]))
+        quoted = map(is_, map(type, cells), repeat(Quoted)) if Quoted in kinds else ()
+        return TextCells(TextCells(array).with_nulls(~valid).array, np.fromiter(quoted, np.bool_))
+
+    @cached_property
+    def vector(self) -> Vector:  # type: ignore[override]
+        return text_vector(self.array)
+
+    @cached_property
+    def buffers(self) -> tuple[IntArray, Bytes]:
+        """The offsets of the cells, and their bytes."""
+        return text_buffers(self.array)
+
+    def __len__(self) -> int:
+        return len(self.array)
+
+    def __iter__(self) -> Iterator[Any]:
+        cells = text_list(self.array)
+        for row in () if self.quoted is None else np.flatnonzero(self.quoted).tolist():
+            cells[row] = Quoted(cells[row])
+        return iter(cells)
+
+    def __getitem__(self, rows: Any) -> Any:
+        if isinstance(rows, slice):
+            return self._part(self.array[rows], rows)
+        row = range(len(self))[rows]
+        offsets, data = self.buffers
+        text = data[offsets[row] : offsets[row + 1]].tobytes().decode("utf-8", "surrogatepass")
+        if self.nulls[row]:
+            return None
+        return Quoted(text) if self.quoted is not None and self.quoted[row] else text
+
+    def __contains__(self, cell: object) -> bool:
+        if cell is None:
+            return bool(self.array.null_count)
+        return isinstance(cell, str) and bool(self.among([cell]).any())
+
+    @cached_property
+    def nulls(self) -> BoolArray:
+        has_nulls = self.array.null_count
+        return arrow_bits(self.array.is_null()) if has_nulls else np.zeros(len(self), np.bool_)
+
+    @property
+    def lengths(self) -> IntArray:
+        """The bytes of each cell, which are none for null."""
+        offsets = self.buffers[0]
+        return (offsets[1:] - offsets[:-1]) * ~self.nulls
+
+    def take(self, kept: Any) -> TextCells:
+        """The rows that a mask or an array of indices selects."""
+        if kept.dtype != np.bool_:
+            return self._part(self.array.take(arrow_numbers(kept)), kept)
+        return self if kept.all() else self._part(self.array.filter(_mask(kept)), kept)
+
+    def _part(self, array: Any, rows: Any) -> TextCells:
+        return TextCells(array, None if self.quoted is None else self.quoted[rows])
+
+    def replaced(self, rows: BoolArray, others: TextCells) -> TextCells:
+        """Take some rows from another column."""
+        return TextCells(compute.if_else(_mask(rows), others.array, self.array))
+
+    def with_nulls(self, nulls: BoolArray) -> TextCells:
+        if not nulls.any():
+            return self
+        return self.replaced(nulls, TextCells(arrow.nulls(len(self), self.array.type)))
+
+    def distinct(self) -> tuple[TextCells, IntArray]:
+        """The distinct cells in the order of their first rows, and each row's index among them."""
+        found = self.array.dictionary_encode("encode")
+        places = np.frombuffer(found.indices.buffers()[1], np.int32, len(self))
+        return TextCells(found.dictionary), places.astype(np.int64)
+
+    @cached_property
+    def is_padded(self) -> bool:
+        """Whether a cell begins or ends with a blank."""
+        return len(self._stripped().buffers[1]) < len(self.buffers[1])
+
+    def stripped(self) -> TextCells:
+        return self._stripped() if self.is_padded else self
+
+    def _stripped(self) -> TextCells:
+        return TextCells(compute.utf8_trim(self.array, BLANKS))
+
+    def split(self, delimiter: str) -> tuple[IntArray, TextCells]:
+        """The number of each cell's parts, and all the parts. An empty cell has none."""
+        parts = compute.split_pattern(self.with_nulls(self.lengths == 0).array, delimiter)
+        return list_sizes(parts), TextCells(parts.flatten())
+
+    def without_suffix(self, suffix: str) -> TextCells:
+        if not (has_it := compute.ends_with(self.array, suffix)).true_count:
+            return self
+        shorter = compute.utf8_slice_codeunits(self.array, 0, -len(suffix))
+        return TextCells(compute.if_else(has_it, shorter, self.array))
+
+    def among(self, texts: Collection[str]) -> BoolArray:
+        return arrow_bits(compute.is_in(self.array, _value_set(frozenset(texts))))
+
+    def matching(self, pattern: re.Pattern[str]) -> BoolArray:
+        """Which cells match as a whole. The pattern must mean the same to ``re`` and to RE2."""
+        found = compute.match_substring_regex(self.array, rf"\A(?:{pattern.pattern})\z")
+        return arrow_bits(found) & ~self.nulls
+
+
+@lru_cache(maxsize=64)
+def _value_set(texts: frozenset[str]) -> Any:
+    return from_buffers(*in_utf8(list(texts)))
+
+
+def _mask(rows: BoolArray) -> Any:
+    bits = arrow.py_buffer(np.packbits(rows, bitorder="little"))
+    return arrow.Array.from_buffers(arrow.bool_(), len(rows), [None, bits])
+
+
+def arrow_numbers(numbers: Any) -> Any:
+    """Wrap a NumPy array of numbers."""
+    data = arrow.py_buffer(np.ascontiguousarray(numbers))
+    return arrow.Array.from_buffers(
+        arrow.from_numpy_dtype(numbers.dtype), len(numbers), [None, data]
+    )
+
+
+def in_utf8(texts: Sequence[str]) -> tuple[IntArray, Bytes]:
+    """Encode strings as offsets and bytes. The lone surrogates of JSON stay as they are."""
+    if isinstance(texts, TextCells):
+        return texts.buffers
+    data = np.frombuffer("".join(texts).encode("utf-8", "surrogatepass"), np.uint8)
+    offsets = np.zeros(len(texts) + 1, np.int64)
+    np.cumsum(np.fromiter(map(len, texts), np.int64, len(texts)), out=offsets[1:])
+    if len(data) > offsets[-1]:
+        starts = np.flatnonzero((data & 0xC0) != 0x80)
+        offsets = np.append(starts, len(data))[offsets]
+    return offsets, data
+
+
+def null_mask(cells: Sequence[Any]) -> BoolArray:
+    """Which cells of any column are null."""
+    if isinstance(cells, TypedCells):
+        return cells.nulls if isinstance(cells, TextCells) else cells.vector.null_mask()
+    return np.fromiter(map(is_, cells, repeat(None)), np.bool_, len(cells))
+
+
+def taken(cells: Sequence[Any], rows: Any) -> Sequence[Any]:
+    """The cells of any column that an array of indices selects."""
+    if isinstance(cells, TypedCells):
+        return cells.take(rows)
+    return list(map(cells.__getitem__, rows.tolist()))

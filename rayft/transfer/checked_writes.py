@@ -1,0 +1,94 @@
+"""Sends batches together with the check that their keys are still free (``key_checks.py``)."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Collection
+from typing import Any, Final
+
+import msgspec
+import numpy as np
+from neo4j.exceptions import Neo4jError
+
+from rayft.bolt.status import FORBIDDEN
+from rayft.graph.library.procedures.bulk_procedures import MERGE_ROWS
+from rayft.graph.library.procedures.key_checks import KeyCheck, KeyRule, within
+from rayft.graph.values.vector import BoolArray, IntArray
+from rayft.transfer.cluster import ImportTarget
+from rayft.transfer.entity_batches import Batch
+
+# How often the same rows are looked up. Each further attempt needs a new write of another client.
+ATTEMPTS_MAX: Final = 50
+# The most ranges of seen ids in a check. They take up to 1 MiB of its message.
+_SEEN_RANGES_MAX: Final = 50_000
+
+
+class CreatedIds:
+    """The ids of the nodes, or of the relationships, that one run has created."""
+
+    def __init__(self, *, of_nodes: bool) -> None:
+        self._of_nodes = of_nodes
+        self._bounds: list[int] = []
+
+    def add(self, first: int, count: int) -> None:
+        place = bisect_right(self._bounds, first)
+        if place and self._bounds[place - 1] == first:
+            self._bounds[place - 1] += count
+        else:
+            self._bounds[place:place] = first, first + count
+
+    def contains(self, ids: IntArray) -> BoolArray:
+        return within(ids, self._bounds)
+
+    def check(self, rules: Collection[KeyRule], seen: IntArray) -> KeyCheck:
+        """Build the check of ``rules``. Neither these ids nor the ranges ``seen`` are rivals."""
+        bounds = np.concatenate([np.array(self._bounds, np.int64), seen])
+        return KeyCheck(self._of_nodes, tuple(rules), tuple(_joined(bounds).tolist()))
+
+
+def id_ranges(ids: IntArray) -> IntArray:
+    """The bounds of ascending ranges that hold ``ids``. If too many, the oldest are joined."""
+    bounds = _joined(np.column_stack([ids, ids + 1]).ravel())
+    return np.concatenate([bounds[:1], bounds[1:][1 - 2 * _SEEN_RANGES_MAX :]])
+
+
+def _joined(bounds: IntArray) -> IntArray:
+    """Sort pairs of bounds, and join the ranges that touch or overlap."""
+    if not len(bounds):
+        return bounds
+    starts = np.sort(bounds[::2])
+    stops = np.sort(bounds[1::2])
+    has_gap = stops[:-1] < starts[1:]
+    return np.column_stack([starts[np.r_[True, has_gap]], stops[np.r_[has_gap, True]]]).ravel()
+
+
+def key_rule(batch: Batch, name: str) -> KeyRule:
+    """Describe how a batch's rows are identified. Rows without a key need equal properties."""
+    keys = tuple(batch.properties) if batch.match_by is None else batch.match_by
+    if batch.single:
+        return KeyRule(name, ends=(1,) if batch.single[0] else (0,))
+    return KeyRule(name, ends=(0, 1) if batch.ends else (), keys=keys)
+
+
+class CheckedWrites:
+    """Writes batches with their checks, or without them once the database has refused a check."""
+
+    def __init__(self, database: ImportTarget) -> None:
+        self._database = database
+        self.are_checked = True
+
+    def run(
+        self, procedure: str, rest: str, parameters: dict[str, Any], name: str, check: KeyCheck
+    ) -> list[list[Any]]:
+        """Write ``$rows``, and run the clauses ``rest``. ``procedure`` serves without checks."""
+        if self.are_checked:
+            text = f"CALL {MERGE_ROWS}($rows, $check) YIELD first {rest}"
+            try:
+                checked = {**parameters, "check": msgspec.to_builtins(check)}
+                return self._database.run(text, checked, name)
+            except Neo4jError as error:
+                if error.code != FORBIDDEN:  # a user may only be allowed ``rayft.import.create``
+                    raise
+        rows = self._database.run(f"CALL {procedure}($rows) YIELD first {rest}", parameters, name)
+        self.are_checked = False
+        return rows

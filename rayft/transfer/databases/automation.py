@@ -1,0 +1,45 @@
+"""Finds the triggers and the TTL schedule of a Rayft database, which an export or a copy omits.
+
+Both would change the data in the target by themselves, so the user must set them up there.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from neo4j.exceptions import ClientError
+
+from rayft.actors.base.errors import RayftError
+from rayft.graph.cypher.syntax.literals import literal
+from rayft.transfer.databases.source_schema import Query, Row
+
+
+def omitted_automation(query: Query) -> list[str]:
+    """Describe what is omitted, as far as the user may list it.
+
+    ``query`` must run each statement in a transaction of its own, since one may be refused.
+    """
+    found = []
+    for row in _rows(query, "SHOW TTL"):
+        if row["state"] != "disabled":
+            at = f" AT {literal(row['at'])}" if row["at"] else ""
+            found.append(
+                f"time to live, which is {row['state']}. To start it in the target, run ENABLE TTL "
+                f"EVERY {literal(row['every'])}{at}"
+            )
+    if triggers := _rows(query, "SHOW TRIGGERS"):
+        names = ", ".join(literal(row["trigger name"]) for row in triggers)
+        found.append(f"the triggers {names}. DUMP DATABASE has their statements")
+    return found
+
+
+def omission_notes(query: Query) -> list[str]:
+    """The notes for an export."""
+    return [f"the export does not include {text}" for text in omitted_automation(query)]
+
+
+def _rows(query: Query, statement: str) -> Sequence[Row]:
+    try:
+        return query(statement)
+    except ClientError, RayftError:
+        return ()

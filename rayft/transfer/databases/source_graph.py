@@ -1,0 +1,247 @@
+"""The graph of another database, read once over Bolt into a temporary file.
+
+An ``ImportInput`` must yield the same rows each time it is read. A live database may change and has
+no fixed order, so it is copied to a file first. The copy also lets the import report unsupported
+data before it writes anything, and keeps the transaction on the source short. Memory holds one
+block of rows at a time.
+
+A block is a compressed sequence of MessagePack rows. Types that MessagePack lacks are stored as
+extension values, in the engine's own encoding.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import struct
+import tempfile
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import IO, Any, Final
+
+import neo4j
+import zstandard
+from msgspec import msgpack
+from neo4j.exceptions import BrokenRecordError
+
+from rayft.graph.cypher.syntax.literals import CONTROLS, cypher_name
+from rayft.graph.errors import GraphError, NestedValueError
+from rayft.graph.storage.base.keys import NESTED_REMEDY, property_value
+from rayft.graph.storage.base.value_codec import decode_value, encode_value
+from rayft.transfer.driver_values import own_value, with_local_times
+from rayft.transfer.entities import NodeRow, Origin, RelationshipRow
+from rayft.transfer.entity_batches import Batch, batches_of
+from rayft.transfer.exporter import one_state
+
+_BLOCK_BYTES: Final = 2 * 2**20
+_SIZE: Final = struct.Struct("<Q")
+_PLAIN: Final = frozenset((bool, int, float, str))
+# The limit on omitted properties that are reported individually. Property names may be generated
+# from data, so there can be very many.
+_PROBLEMS_MAX: Final = 100
+
+# Skip the ``:RayftImport`` nodes, in which a Rayft source records the progress of its imports.
+_NODES: Final = "MATCH (x) WHERE NOT x:RayftImport RETURN id(x), labels(x), properties(x)"
+_RELATIONSHIPS: Final = "MATCH (a)-[x]->(b) RETURN id(x), [type(x)], properties(x), id(a), id(b)"
+_PROPERTIES: Final = "MATCH {} WHERE id(x) = $id UNWIND keys(x) AS key RETURN key, x[key]"
+_PATTERNS: Final = {"node": "(x)", "relationship": "()-[x]->()"}
+_NODE_COUNTS: Final = "MATCH (x) WHERE NOT x:RayftImport{} RETURN labels(x), count(*)"
+_RELATIONSHIP_COUNTS: Final = "MATCH (x)-[r]->(){} RETURN [type(r)], count(*)"
+
+_encode = msgpack.Encoder(order="deterministic").encode
+_decode_row = msgpack.Decoder(ext_hook=lambda code, data: decode_value(bytes(data))).decode
+_decode_block = msgpack.Decoder(list[bytes]).decode
+
+
+@dataclass
+class EntityCounts:
+    """Counts nodes and relationships, in total and per label or type."""
+
+    by_name: Counter[tuple[str, str]] = field(default_factory=Counter)
+
+    def add(self, entity: str, names: Iterable[str], count: int = 1) -> None:
+        self.by_name[entity, ""] += count
+        for name in names:
+            self.by_name[entity, name] += count
+
+    @property
+    def total(self) -> int:
+        return self.by_name["node", ""] + self.by_name["relationship", ""]
+
+    def differences(self, other: EntityCounts) -> list[tuple[str, int, int]]:
+        """The counts that differ from ``other``, each as (description, own count, other count)."""
+        own, others = self.by_name, other.by_name
+        return [
+            (_shown(key[0], filter(None, key[1:])), own[key], others[key])
+            for key in sorted(own.keys() | others.keys())
+            if own[key] != others[key]
+        ]
+
+
+def count_graph(run: Callable[[str], Iterable[Any]], after_id: int | None = None) -> EntityCounts:
+    """Count a database's nodes and relationships per label and type.
+
+    With ``after_id``, count only the nodes with a higher id, and their outgoing relationships.
+    """
+    counts = EntityCounts()
+    newer = "" if after_id is None else f" id(x) > {after_id:d}"
+    for entity, query in (
+        ("node", _NODE_COUNTS.format(newer and f" AND{newer}")),
+        ("relationship", _RELATIONSHIP_COUNTS.format(newer and f" WHERE{newer}")),
+    ):
+        for names, count in run(query):
+            counts.add(entity, names, count)
+    return counts
+
+
+class SourceGraph:
+    """Another database's graph, copied to temporary files by ``read``, as an ``ImportInput``.
+
+    Attributes:
+        counts: the numbers of nodes and relationships that the database reported.
+        digest: a hash of all rows in their order.
+    """
+
+    def __init__(self, driver: neo4j.Driver, database: str | None, nested: bool) -> None:
+        self._nested = nested  # whether the target stores maps and nested lists
+        self._driver = driver
+        self._database = database
+        self._files = {entity: _temporary_file() for entity in _PATTERNS}
+        self._read = EntityCounts()
+        # Maps a description of each omitted property to (occurrences, id of the first entity).
+        self._left_out: dict[str, tuple[int, int]] = {}
+        self.digest = hashlib.sha256()
+        with driver.session(database=database, default_access_mode=neo4j.READ_ACCESS) as session:
+            self.counts = count_graph(session.run)
+
+    def __enter__(self) -> SourceGraph:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        for file in self._files.values():
+            file.close()
+
+    def read(self, progress: Callable[[int], None]) -> list[str]:
+        """Read the whole graph in one transaction, and return the problems found.
+
+        Raises what the driver raises, and ``OSError`` if the temporary directory is full.
+        """
+        with one_state(self._driver, self._database) as transaction:
+            for entity, query in (("node", _NODES), ("relationship", _RELATIONSHIPS)):
+                self._write(entity, self._rows(entity, transaction.run(query)), progress)
+            self.counts = count_graph(transaction.run)
+        problems = [
+            f"{what}: {count:,} times, first at id {first}"
+            for what, (count, first) in self._left_out.items()
+        ]
+        for what, read, counted in self._read.differences(self.counts)[:1]:
+            problems.append(
+                f"changes made meanwhile: {read:,} {what} were read, and now there are "
+                f"{counted:,}. Stop the writes to the source for an exact copy"
+            )
+        return problems
+
+    def nodes(self) -> Iterator[Batch]:
+        for rows in self._blocks("node"):
+            yield from batches_of(
+                NodeRow(str(key), labels, properties, Origin("node", key))
+                for key, labels, properties in rows
+            )
+
+    def relationships(self) -> Iterator[Batch]:
+        for rows in self._blocks("relationship"):
+            yield from batches_of(
+                RelationshipRow(str(start), str(end), kind, properties, Origin("relationship", key))
+                for key, (kind,), properties, start, end in rows
+            )
+
+    def _rows(self, entity: str, records: Iterable[neo4j.Record]) -> Iterator[bytes]:
+        for record in records:
+            try:
+                key, names, properties, *ends = record
+            except BrokenRecordError:
+                key, names, *ends = (record[at] for at in range(len(record)) if at != 2)
+                properties = self._readable_properties(entity, key, names)
+            self._read.add(entity, names)
+            if not _PLAIN.issuperset(map(type, properties.values())):
+                properties = self._storable(entity, key, names, properties)
+            yield _encode((key, names, properties, *ends))
+
+    def _readable_properties(self, entity: str, key: int, names: list[str]) -> dict[str, Any]:
+        """Fetch the properties one by one, because the driver cannot decode one of them."""
+        properties = {}
+        options: dict[str, Any] = {"default_access_mode": neo4j.READ_ACCESS}
+        with self._driver.session(database=self._database, **options) as session:
+            for record in session.run(_PROPERTIES.format(_PATTERNS[entity]), id=key):
+                try:
+                    properties[record[0]] = record[1]
+                except BrokenRecordError:
+                    reason = "a year outside 1 to 9999, or an unknown time zone"
+                    self._leave_out(entity, key, names, record[0], reason)
+        return properties
+
+    def _storable(
+        self, entity: str, key: int, names: list[str], properties: Mapping[str, Any]
+    ) -> dict[str, Any]:
+        """Return the properties that Rayft can store, encoded for the temporary file."""
+        kept = {}
+        for name, value in properties.items():
+            try:
+                is_plain = type(value) in _PLAIN
+                kept[name] = value if is_plain else _extension(value, self._nested)
+            except GraphError as error:
+                reason = "a type that Rayft lacks, or a value beyond its limits"
+                if isinstance(error, NestedValueError):
+                    reason = f"a map, an enum, or a nested or mixed list (see {NESTED_REMEDY})"
+                self._leave_out(entity, key, names, name, reason)
+        return kept
+
+    def _leave_out(self, entity: str, key: int, names: list[str], name: str, reason: str) -> None:
+        what = f"the property {cypher_name(name).translate(CONTROLS)} of {_shown(entity, names)}"
+        what = f"{what} where it has {reason}"
+        if what not in self._left_out and len(self._left_out) >= _PROBLEMS_MAX:
+            what = "other properties"
+        count, first = self._left_out.get(what, (0, key))
+        self._left_out[what] = count + 1, first
+
+    def _write(self, entity: str, rows: Iterable[bytes], progress: Callable[[int], None]) -> None:
+        block: list[bytes] = []
+        size = 0
+        for row in rows:
+            progress(1)
+            block.append(row)
+            size += len(row)
+            if size >= _BLOCK_BYTES:
+                self._write_block(entity, block)
+                block, size = [], 0
+        self._write_block(entity, block)
+
+    def _write_block(self, entity: str, rows: list[bytes]) -> None:
+        data = _encode(rows)
+        self.digest.update(data)
+        packed = zstandard.compress(data, 1)
+        self._files[entity].write(_SIZE.pack(len(packed)) + packed)
+
+    def _blocks(self, entity: str) -> Iterator[Iterator[Any]]:
+        file = self._files[entity]
+        file.seek(0)
+        while head := file.read(_SIZE.size):
+            data = zstandard.decompress(file.read(*_SIZE.unpack(head)))
+            yield map(_decode_row, _decode_block(data))
+
+
+def _temporary_file() -> IO[bytes]:
+    """Return an unlinked temporary file, which disappears even if the process crashes."""
+    return tempfile.TemporaryFile(prefix="rayft-import-")
+
+
+def _extension(value: Any, nested: bool) -> msgpack.Ext:
+    """Encode a driver's value as a property. Raises ``GraphError`` if it cannot be one."""
+    is_plain_list = type(value) is list and _PLAIN.issuperset(map(type, value))
+    value = value if is_plain_list else own_value(with_local_times(value))
+    return msgpack.Ext(0, encode_value(property_value(value, nested)))
+
+
+def _shown(entity: str, names: Iterable[str]) -> str:
+    written = "".join(f":{cypher_name(name)}" for name in names).translate(CONTROLS)
+    return f"{written} {entity}s".lstrip()

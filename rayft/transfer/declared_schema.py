@@ -1,0 +1,235 @@
+"""Adapts the mappings of an import to the database's graph type, before the first write.
+
+Columns get the declared types, and nodes their implied labels. A mapping is refused if the servers
+would refuse each of its rows: for a reversed relationship, or a name that a closed schema lacks.
+Without this check, creating the constraint for a table's key would add a misspelled label to the
+schema.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import Final
+
+from neo4j.exceptions import Neo4jError
+
+from rayft.graph.storage.base.names import similar_names
+from rayft.transfer.cluster import ImportTarget
+from rayft.transfer.entities import FileProblem
+from rayft.transfer.importer import SHOWN_MAX
+from rayft.transfer.mapping.mapped_table import MappedTable
+from rayft.transfer.mapping.model import TableMapping
+from rayft.transfer.tables.csv_columns import ImportColumn
+from rayft.transfer.tables.declared_columns import with_declared_type
+from rayft.transfer.tables.table import Table
+
+COLUMN_TYPES: Final = {
+    "BOOLEAN": "boolean",
+    "DATE": "date",
+    "DURATION": "duration",
+    "FLOAT": "double",
+    "INTEGER": "long",
+    "LOCAL DATETIME": "localdatetime",
+    "LOCAL TIME": "localtime",
+    "POINT": "point",
+    "STRING": "string",
+    "UUID": "uuid",
+    "ZONED DATETIME": "datetime",
+    "ZONED TIME": "time",
+}
+_LIST_TYPES: Final = {f"LIST<{name} NOT NULL>": f"{own}[]" for name, own in COLUMN_TYPES.items()}
+_NODE, _RELATIONSHIP = "NODE", "RELATIONSHIP"
+_STATE: Final = "SHOW CURRENT GRAPH TYPE YIELD * RETURN createStatements <> [], closed"
+_CONSTRAINTS: Final = """
+SHOW CONSTRAINTS YIELD type, entityType, labelsOrTypes, properties, propertyType, enforcedLabel
+"""
+
+
+def fitted_to_graph_type(
+    database: ImportTarget | None, tables: Sequence[MappedTable]
+) -> list[MappedTable]:
+    """Return the tables with adapted mappings. Raises ``FileProblem`` if one cannot fit."""
+    if not tables or (schema := _declared_schema(database)) is None:
+        return list(tables)
+    fitted = [
+        one.with_mapping(schema.adapted(one), schema.implied, schema.undeclared_fallbacks(one))
+        for one in tables
+    ]
+    problems = [f"  {one.table.origin}: {text}" for one in fitted for text in schema.problems(one)]
+    if problems:
+        remedy = (
+            "Correct the mapping, or use ALTER CURRENT GRAPH TYPE. The type IGNORE leaves a column "
+            "out. No rows were written"
+        )
+        shown = list(dict.fromkeys(problems))[:SHOWN_MAX]
+        raise FileProblem("\n".join(["the input does not fit the graph type:", *shown, remedy]))
+    return fitted
+
+
+def without_undeclared(
+    database: ImportTarget, tables: Sequence[MappedTable], named: Sequence[str]
+) -> list[MappedTable]:
+    """Leave out the tables and columns that a SQL source has gained since the schema was closed.
+
+    This is for proposed mappings. A table in ``named`` stays. Each omission gets a note.
+    """
+    has_sql = any(one.table.source_table for one in tables)
+    if not has_sql or (schema := _declared_schema(database)) is None or not schema.is_closed:
+        return list(tables)
+    found = []
+    for one in tables:
+        table, wanted = one.table, {name.lower() for name in named}
+        mapping = schema.declared_part(one) if table.source_table else one.mapping
+        if mapping is not None:
+            found.append(one.with_mapping(mapping, {}))
+        elif wanted & {table.name.lower(), table.source_table.lower()}:
+            found.append(one)
+        else:
+            table.notes.append("the closed schema does not declare this table, so it is left out")
+    return found
+
+
+def _declared_schema(database: ImportTarget | None) -> _DeclaredSchema | None:
+    if database is None:
+        return None
+    try:
+        ((exists, is_closed),) = database.run(_STATE, {})
+    except Neo4jError as error:
+        if not (error.code or "").startswith("Neo.ClientError."):
+            raise
+        return None  # the server is older than 0.7, or the user may not list constraints
+    return _DeclaredSchema(database, is_closed) if exists else None
+
+
+class _DeclaredSchema:
+    """A graph type as SHOW CONSTRAINTS lists it."""
+
+    def __init__(self, database: ImportTarget, is_closed: bool) -> None:
+        self.is_closed = is_closed
+        self.implied: dict[str, list[str]] = {}
+        self._ends: dict[str, list[str]] = defaultdict(lambda: ["", ""])
+        # ``_types[entity][label or type][property]`` is the declared type, or empty if there is
+        # none.
+        self._types: dict[str, dict[str, dict[str, str]]] = {_NODE: {}, _RELATIONSHIP: {}}
+        for kind, entity, (name,), keys, declared, label in database.run(_CONSTRAINTS, {}):
+            types = self._types[entity].setdefault(name, {})
+            types.update({key: declared or types.get(key, "") for key in keys or ()})
+            if label:
+                self._types[_NODE].setdefault(label, {})
+                if entity == _NODE:
+                    self.implied.setdefault(name, []).append(label)
+                else:
+                    self._ends[name]["TARGET" in kind] = label
+
+    def _with_implied(self, labels: Sequence[str]) -> tuple[str, ...]:
+        implied = (name for label in labels for name in sorted(self.implied.get(label, ())))
+        return tuple(dict.fromkeys([*labels, *implied]))
+
+    def _properties(self, entity: str, names: Sequence[str]) -> dict[str, str]:
+        found: dict[str, str] = {}
+        for name in self._with_implied(names) if entity == _NODE else names:
+            for key, declared in self._types[entity].get(name, {}).items():
+                found[key] = found.get(key) or declared
+        return found
+
+    def adapted(self, table: MappedTable) -> TableMapping:
+        mapping, declared = table.mapping, dict[str, str]()
+        for entity, names, keys in _destinations(table):
+            types = self._properties(entity, names)
+            declared |= {column: types[key] for column, key in keys.items() if types.get(key)}
+        columns = {name: _typed(mapping.column(name), one) for name, one in declared.items()}
+        labels = self._with_implied(mapping.labels)
+        return replace(mapping, labels=labels, columns={**mapping.columns, **columns})
+
+    def undeclared_fallbacks(self, table: MappedTable) -> set[str]:
+        """The properties in which a closed schema lets no node keep a dangling foreign key."""
+        mapping = table.mapping
+        if not self.is_closed:
+            return set()
+        keys = {key for one in mapping.references for key in table.fallback_properties(one)}
+        return keys - self._properties(_NODE, mapping.labels).keys()
+
+    def declared_part(self, table: MappedTable) -> TableMapping | None:
+        """Drop a mapping's undeclared columns and references. None: its rows are undeclared."""
+        mapping, types = table.mapping, self._types[_RELATIONSHIP]
+        entity, names, keys = list(_destinations(table))[-1]
+        if not all(name in self._types[entity] for name in names):
+            return None
+        known = self._properties(entity, names)
+        # A name that a flag has given is refused instead, because it may be misspelled.
+        new = [n for n, key in keys.items() if key == n and not (key in known or n in mapping.key)]
+        references = tuple(one for one in mapping.references if one.type in types)
+        left_out = [
+            *map(repr, new),
+            *(f":{r.type}" for r in mapping.references if r not in references),
+        ]
+        table.table.notes += [
+            f"the closed schema does not declare {name}, so it is left out" for name in left_out
+        ]
+        columns = {name: replace(mapping.column(name), name="") for name in new}
+        return replace(mapping, references=references, columns={**mapping.columns, **columns})
+
+    def problems(self, table: MappedTable) -> Iterator[str]:
+        mapping = table.mapping
+        links = [(mapping.type, [end.label for end in mapping.ends])] if mapping.ends else []
+        for one in mapping.references:
+            ends = ["".join(mapping.labels[:1]), one.label]
+            links.append((one.type, ends[::-1] if one.reverse else ends))
+        for name, ends in links:
+            if all(ends) and ends != self._ends[name] == ends[::-1]:
+                yield f":{name} must lead from :{ends[1]} to :{ends[0]}, and not the other way"
+        if not self.is_closed:
+            return
+        # A graph type that was inferred from the data lacks the source's empty tables and columns.
+        if table.table.source_table and not table.table.row_count:
+            return
+        has_values = partial(_has_values, table.table)
+        new = [one for one in mapping.references if one.type not in self._types[_RELATIONSHIP]]
+        types = [one.type for one in new if all(map(has_values, one.columns))]
+        yield from _undeclared("type", types, self._types[_RELATIONSHIP])
+        has_fixed_names = not (mapping.label_columns or mapping.type_column)
+        for entity, names, keys in _destinations(table):
+            noun = "label" if entity == _NODE else "type"
+            yield from (unknown := list(_undeclared(noun, names, self._types[entity])))
+            if names and has_fixed_names and not unknown:
+                known = self._properties(entity, names)
+                used = [key for name, key in keys.items() if key not in known and has_values(name)]
+                yield from _undeclared(f"property of :{names[0]}", used, known)
+
+
+def _has_values(table: Table, column: str) -> bool:
+    """Whether a column may have a value. Only the columns of SQL tables are examined."""
+    if not table.source_table:
+        return True
+    place = table.header.index(column)
+    return any(cell is not None for block in table.blocks() for cell in block.columns[place])
+
+
+def _destinations(table: MappedTable) -> Iterator[tuple[str, Sequence[str], dict[str, str]]]:
+    """Yield (NODE or RELATIONSHIP, labels or type, {column: property}) for each entity in a row."""
+    mapping = table.mapping
+    for one in (*mapping.ends, *mapping.references):
+        if one.label and one.space is None and not one.many:
+            keys = dict(zip(one.columns, one.key, strict=True))
+            yield _NODE, [one.label], keys | {n: mapping.column(n).name for n in one.properties}
+    keys = {name: mapping.column(name).name for name in mapping.own_columns(table.table.header)}
+    if mapping.ends:
+        yield _RELATIONSHIP, [mapping.type] if mapping.type else [], keys
+    else:
+        yield _NODE, mapping.labels, keys
+
+
+def _typed(column: ImportColumn, declared: str) -> ImportColumn:
+    """Give a column the declared type, unless that is a union or a vector."""
+    wanted = COLUMN_TYPES.get(declared) or _LIST_TYPES.get(declared)
+    return with_declared_type(column, wanted) if wanted else column
+
+
+def _undeclared(noun: str, names: Iterable[str], known: Collection[str]) -> Iterator[str]:
+    for name in names:
+        if name not in known:
+            hint = "".join(f". Did you mean {one!r}?" for one in similar_names(name, known)[:1])
+            yield f"{name!r} is not a declared {noun}{hint}"

@@ -1,0 +1,435 @@
+"""Matches the rows of an import with the nodes and relationships that the graph has.
+
+A row with a key matches the entity with that key. A row without a key matches an entity with the
+same properties, and each entity is matched only once, so two equal rows become two entities. Only
+entities that existed when this run began are considered, so an import into empty labels and types
+needs no further queries.
+
+That holds until a write's check (``checked_writes.py``) finds that another client has committed an
+entity with the key of a new row. From then on the label or type is *shared*: rows with a key match
+all entities that this run has not created itself.
+
+Integer and string keys are sent to ``rayft.import.find`` as one encoded column, and the ids come
+back as a column, too. Other lookups return a single row of lists, because the driver is slow with
+many rows.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Hashable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from itertools import chain, compress, product, repeat
+from typing import Any, Final
+
+import numpy as np
+from neo4j.exceptions import Neo4jError
+from neo4j.time import DateTime
+
+from rayft.frames.text_cells import TextCells
+from rayft.graph.cypher.syntax.literals import quoted_name
+from rayft.graph.errors import GraphError
+from rayft.graph.library.procedures.bulk_procedures import FIND_NODES, SEVERAL, encode_column
+from rayft.graph.library.procedures.key_checks import KeyCheck, end_codes
+from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.values.number_vectors import NumberVector, is_driver_vector
+from rayft.graph.values.temporal.values import date_time_of_instant, epoch_nanos, named_zone
+from rayft.graph.values.vector import IntArray, Kind, Vector
+from rayft.transfer.checked_writes import CreatedIds, id_ranges, key_rule
+from rayft.transfer.cluster import ImportTarget
+from rayft.transfer.driver_values import with_local_times
+from rayft.transfer.entity_batches import (
+    KEY_SEPARATOR,
+    Batch,
+    ImportInput,
+    Keys,
+    Matching,
+    NodeIdentity,
+    id_text,
+)
+from rayft.transfer.id_table import NOWHERE
+from rayft.transfer.typed_lists import list_text
+from rayft.transfer.typed_text import DEFAULT_READING, parse_scalar, type_of
+
+__all__ = ["SEVERAL", "Existing", "ExistingMatches", "has_first_nodes"]
+
+_IDS_A_QUERY: Final = 50_000
+_KEYS_A_QUERY: Final = 20_000
+_KEYS_A_CALL: Final = {Kind.INT: 200_000, Kind.STRING: 20_000}
+# Integer keys are deduplicated with a bitmap if their range is smaller than this factor times their
+# count.
+_PLACES_A_KEY_MAX: Final = 4
+# A column with more distinct keys is looked up in round trips of its own.
+_SHARED_KEYS_MAX: Final = 2_000
+_FIRST_NODES: Final = 5
+_ID_MAX: Final = 2**62
+# If a batch has more labels or types than this, a single query first finds out which of them exist.
+_ASKED_NAMES_MAX: Final = 16
+# Patterns that recognize a key's type from the start of its text. Integers, strings and UUIDs are
+# handled separately.
+_KEY_FORMS: Final = {
+    "double": re.compile(r"-?[\dIN]"),
+    "boolean": re.compile("true|false"),
+    **dict.fromkeys(("date", "localdatetime", "datetime"), re.compile(r"\d{4}-")),
+    **dict.fromkeys(("localtime", "time"), re.compile(r"\d\d:")),
+    "duration": re.compile("P"),
+    "point": re.compile(r"\{"),
+}
+_OFFSET_AND_ZONE: Final = re.compile(r"(.+T.+(?:Z|[+-]\d\d:\d\d(?::\d\d)?))\[(.+)]")
+
+_FIND: Final = f"CALL {FIND_NODES}($label, $key, $values) YIELD ids RETURN ids"
+_FIND_EACH: Final = f"UNWIND $calls AS c CALL {FIND_NODES}(c[0], c[1], c[2]) YIELD ids RETURN ids"
+_LABELS: Final = "CALL db.labels() YIELD label RETURN collect(label)"
+_TYPES: Final = "CALL db.relationshipTypes() YIELD relationshipType AS t RETURN collect(t)"
+_BETWEEN: Final = """
+UNWIND $ids AS i MATCH (a)-[r:{type}]->(b) WHERE id({end}) = i AND id(r) <= $last
+RETURN collect(id(r)), collect(id(a)), collect(id(b)), collect({fits}) AS fits, {properties}
+"""
+
+
+@dataclass(slots=True)
+class ExistingMatches:
+    """The existing nodes or relationships that match the rows of a batch."""
+
+    ids: IntArray  # the id of each row's node or relationship; NOWHERE for a new one
+    # For each row, the ids of the relationships that it replaces.
+    stale: dict[int, list[int]] = field(default_factory=dict)
+    # The ids of relationships that the lookup has seen at the ends of new rows.
+    seen: list[IntArray] = field(default_factory=list)
+
+
+class Existing:
+    """Looks up an import's rows in the graph. Pass a batch without a key only once."""
+
+    def __init__(self, database: ImportTarget) -> None:
+        self._database = database
+        self._last_ids: dict[str, int] = {}
+        # Keys that are looked up by a Cypher query, because the bulk lookup failed for them.
+        self._asked_in_cypher: set[NodeIdentity] = set()
+        # Existing nodes that no keyless row has matched yet: label -> property hash -> node ids.
+        self._keyless: dict[str, dict[int, list[int]]] = {}
+        self._taken: set[int] = set()  # relationships already matched to a keyless row
+        self._created_nodes = CreatedIds(of_nodes=True)
+        self._created_relationships = CreatedIds(of_nodes=False)
+        self._shared: set[str] = set()  # patterns, as in ``_last_ids``
+
+    def nodes_with(self, keys: Keys) -> IntArray:
+        """Look up the node for each id; ``NOWHERE`` if none matches, ``SEVERAL`` if many do."""
+        identity, wanted, places = _distinct_keys(keys)
+        return self._look_up(identity, wanted)[places]
+
+    def nodes_with_each(self, columns: Sequence[Keys]) -> list[IntArray]:
+        """Do ``nodes_with`` for several columns. The short ones share one round trip."""
+        lookups = list(map(_distinct_keys, columns))
+        calls = {
+            number: [identity.label, identity.properties[0], encode_column(wanted)]
+            for number, (identity, wanted, _) in enumerate(lookups)
+            if 0 < len(wanted) <= _SHARED_KEYS_MAX and self._can_send_column(identity, wanted)
+        }
+        rows = self._database.run(_FIND_EACH, {"calls": [*calls.values()]}) if calls else []
+        answers = {number: ids for number, (ids,) in zip(calls, rows, strict=True)}
+        found = []
+        for number, (identity, wanted, places) in enumerate(lookups):
+            data = answers.get(number)
+            ids = self._look_up(identity, wanted) if data is None else np.frombuffer(data, "<i8")
+            found.append(ids[places])
+        return found
+
+    def _look_up(self, identity: NodeIdentity, wanted: Vector) -> IntArray:
+        ids, start = np.empty(len(wanted), np.int64), 0
+        while start < len(wanted):
+            some = wanted.slice(start, start + _KEYS_A_CALL[wanted.kind])
+            found = self._by_column(identity, some)
+            if found is None:
+                found = self._by_key(identity, [*map(str, some.slice(0, _KEYS_A_QUERY).to_list())])
+            ids[start : start + len(found)] = found
+            start += len(found)
+        return ids
+
+    def _can_send_column(self, identity: NodeIdentity, keys: Vector) -> bool:
+        is_plain = keys.kind is Kind.INT or identity.types == ("string",)
+        return len(identity.properties) == 1 and is_plain and identity not in self._asked_in_cypher
+
+    def _by_column(self, identity: NodeIdentity, keys: Vector) -> IntArray | None:
+        """Look up keys with ``rayft.import.find``. None means: fall back to ``_by_key``."""
+        if not self._can_send_column(identity, keys):
+            return None
+        parameters = {"label": identity.label, "key": identity.properties[0]}
+        with suppress(Neo4jError):  # the user may not be allowed to call the procedure
+            ((ids,),) = self._database.run(_FIND, {**parameters, "values": encode_column(keys)})
+            if ids is not None:
+                return np.frombuffer(ids, "<i8")
+        self._asked_in_cypher.add(identity)
+        return None
+
+    def nodes_having(self, ids: IntArray, name: str) -> list[int]:
+        """The ids among ``ids`` whose nodes have the property ``name``."""
+        has = f"x.{quoted_name(name)} IS NOT NULL"
+        query = f"UNWIND $ids AS i MATCH (x) WHERE id(x) = i AND {has} RETURN collect(i)"
+        return list(self._database.run(query, {"ids": ids.tolist()})[0][0])
+
+    def matches(self, batch: Batch) -> ExistingMatches:
+        found = ExistingMatches(np.full(len(batch), NOWHERE, np.int64))
+        if len(batch.names) > _ASKED_NAMES_MAX:
+            self._note_new_names(batch)
+        for kind, names in enumerate(batch.names):
+            # Record the highest ids even for rows that need no matching, so that the entities they
+            # create do not count as existing before this run.
+            lasts = [self._last_id(_pattern(batch, name)) for name in names]
+            if batch.matching is Matching.NEVER or not names:
+                continue
+            if batch.is_keyed and _pattern(batch, names[0]) in self._shared:
+                lasts[0] = _ID_MAX
+            if lasts[0] == NOWHERE:
+                continue
+            rows = np.flatnonzero(batch.kinds == kind)
+            some = batch.take(rows)
+            if batch.ends:
+                self._relationships(some, names[0], lasts[0], rows, found)
+            elif batch.match_by is None:
+                found.ids[rows] = self._by_properties(some, names[0], lasts[0])
+            else:
+                (keys,) = some.keys
+                assert keys.identity is not None
+                identity = NodeIdentity(names[0], keys.identity.properties, keys.identity.types)
+                ids = self.nodes_with(replace(keys, identity=identity))
+                is_new = (ids > lasts[0]) | self._created_nodes.contains(ids)
+                found.ids[rows] = np.where(is_new, NOWHERE, ids)
+        return found
+
+    def check(self, batch: Batch, matches: ExistingMatches, new: IntArray) -> KeyCheck:
+        """Build the check for a write that creates the rows ``new``."""
+        kinds = distinct(batch.kinds[new]).tolist() if batch.is_keyed else []
+        names = dict.fromkeys(name for kind in kinds for name in batch.names[kind][:1])
+        seen = np.concatenate([new[:0], *(matches.seen if names else ())])
+        return self.created(batch).check([key_rule(batch, name) for name in names], id_ranges(seen))
+
+    def note_refused(self, batch: Batch) -> None:
+        """Record that other clients write to the labels or types of a batch, too."""
+        self._shared.update(_pattern(batch, names[0]) for names in batch.names if names)
+
+    def created(self, batch: Batch) -> CreatedIds:
+        """The entities of a batch's kind that this run has created. The caller adds to them."""
+        return self._created_relationships if batch.ends else self._created_nodes
+
+    def _note_new_names(self, batch: Batch) -> None:
+        """Find with one query which labels or types of a batch the graph lacks."""
+        # If the user may not call the procedure, each name is queried separately later.
+        with suppress(Neo4jError):
+            ((there,),) = self._database.run(_TYPES if batch.ends else _LABELS, {})
+            for name in set(chain(*batch.names)).difference(there):
+                self._last_ids.setdefault(_pattern(batch, name), NOWHERE)
+
+    def _last_id(self, pattern: str) -> int:
+        """The highest id among the entities that match ``pattern``, cached from the first call."""
+        if pattern not in self._last_ids:
+            ((last,),) = self._database.run(f"MATCH {pattern} RETURN max(id(x))", {})
+            self._last_ids[pattern] = NOWHERE if last is None else int(last)
+        return self._last_ids[pattern]
+
+    def _by_key(self, identity: NodeIdentity, texts: Sequence[str]) -> IntArray:
+        names = [f"x.{quoted_name(name)}" for name in identity.properties]
+        parts = [text.split(KEY_SEPARATOR, len(names) - 1) for text in set(texts)]
+        match, values = _key_search(identity, names, parts)
+        columns = ", ".join(f"collect({name})" for name in ("id(x)", *names))
+        rows = self._database.run(f"{match} RETURN {columns}", {"values": values})
+        found: dict[str, int] = {}
+        for node, *key in zip(*rows[0], strict=True):
+            text = _comparable_key(KEY_SEPARATOR.join(map(id_text, key)), identity.types)
+            found[text] = node if found.get(text, node) == node else SEVERAL
+        wanted = (_comparable_key(text, identity.types) for text in texts)
+        return np.array([found.get(text, NOWHERE) for text in wanted], np.int64)
+
+    def _by_properties(self, batch: Batch, label: str, last: int) -> list[int]:
+        if label not in self._keyless:
+            nodes = self._keyless[label] = {}
+            query = f"MATCH {_node(label)} WHERE id(x) <= $last RETURN id(x) ORDER BY id(x) DESC"
+            ids = [node for (node,) in self._database.run(query, {"last": last})]
+            query = "UNWIND $ids AS i MATCH (x) WHERE id(x) = i RETURN i, properties(x)"
+            for start in range(0, len(ids), _IDS_A_QUERY):
+                some = ids[start : start + _IDS_A_QUERY]
+                for node, properties in self._database.run(query, {"ids": some}):
+                    nodes.setdefault(hash(_fingerprint(properties)), []).append(node)
+        likes = (self._keyless[label].get(hash(_fingerprint(row))) for row in batch.rows())
+        return [ids.pop() if ids else NOWHERE for ids in likes]
+
+    def _relationships(
+        self, batch: Batch, kind: str, last: int, rows: IntArray, found: ExistingMatches
+    ) -> None:
+        match_by = batch.match_by
+        own, other_label = batch.single or (_scattered_end(batch), "")
+        query = _BETWEEN.format(
+            type=quoted_name(kind),
+            end="ab"[own],
+            fits=f"{'ba'[own]}:{quoted_name(other_label)}" if other_label else "null",
+            properties="collect(null)" if match_by == () else "collect(properties(r))",
+        )
+        parameters = {"ids": distinct(batch.ends[own]).tolist(), "last": last}
+        known: dict[Hashable, list[int]] = defaultdict(list)
+        at_node: dict[int, list[int]] = defaultdict(list)
+        ((*ids, fits, maps),) = self._database.run(query, parameters)
+        stored_ids, *stored_ends = np.array(ids, np.int64)
+        # Python handles only the rows and relationships that have a counterpart with their ends.
+        sides = (own,) if batch.single else (0, 1)
+        row_codes = end_codes(batch.ends, sides)
+        stored_codes = end_codes(stored_ends, sides)
+        may_match = np.isin(stored_codes, row_codes)
+        may_match &= ~self._created_relationships.contains(stored_ids)
+        if other_label:
+            may_match &= np.array(fits, np.bool_)
+        has_candidate = np.isin(row_codes, stored_codes[may_match])
+        batch = batch.take(has_candidate)
+        candidates = rows[has_candidate]
+        stored = zip(*ids, maps or repeat({}), strict=False)
+        for relationship, *ends, properties in compress(stored, may_match.tolist()):
+            if match_by is not None or relationship not in self._taken:
+                known[*ends, _fingerprint(properties, match_by)].append(relationship)
+                at_node[ends[own]].append(relationship)
+        starts, ends = (ids.tolist() for ids in batch.ends)
+        for row, *pair, properties in zip(
+            candidates.tolist(), starts, ends, batch.rows(), strict=True
+        ):
+            likes = known.get((*pair, _fingerprint(properties, match_by)))
+            if batch.matching is Matching.REMOVE:
+                found.stale[row] = at_node.pop(pair[own], [])
+            elif likes and match_by is None:
+                self._taken.add(likes[-1])
+                found.ids[row] = likes.pop()
+            elif likes:
+                found.ids[row] = likes[0]
+            elif batch.single and pair[own] in at_node:
+                found.stale[row] = at_node.pop(pair[own])
+        found.seen.append(stored_ids[np.isin(stored_codes, row_codes[found.ids[rows] == NOWHERE])])
+
+
+def _key_search(
+    identity: NodeIdentity, names: Sequence[str], parts: Sequence[Sequence[str]]
+) -> tuple[str, list[Any]]:
+    """Return clauses that find at least the nodes with these keys, and their ``$values``."""
+    node = _node(identity.label)
+    # Only a whole key can use a composite index. Each of its parts may have two types.
+    if len(names) > 1 and len(parts) * 2 ** len(names) <= _KEYS_A_QUERY:
+        equal = " AND ".join(f"{name} = key[{n}]" for n, name in enumerate(names))
+        keys = [[*key] for part in parts for key in product(*map(_values, part, identity.types))]
+        return f"UNWIND $values AS key MATCH {node} WHERE {equal}", keys
+    # Filter on only the key property with the most distinct values. With an IN list for each
+    # property, the server would look up every combination.
+    different = [{part[n] for part in parts} for n in range(len(names))]
+    best = max(range(len(names)), key=lambda n: len(different[n]))
+    values = [v for text in different[best] for v in _values(text, identity.types[best])]
+    others = "".join(f" AND {name} IS NOT NULL" for name in names if name != names[best])
+    return f"MATCH {node} WHERE {names[best]} IN $values{others}", values
+
+
+def has_first_nodes(database: ImportTarget, source: ImportInput) -> bool:
+    """Whether the first few nodes of ``source`` already exist in the graph."""
+    batch = next(source.nodes(), None)
+    if batch is None:
+        return False
+    batch = batch.take(np.arange(min(len(batch), _FIRST_NODES)))
+    found = []
+    for kind, row in zip(batch.kinds.tolist(), batch.rows(), strict=True):
+        plain = {name: value for name, value in row.items() if type(value) in (int, str)}
+        if plain:
+            labels = "".join(f":{quoted_name(label)}" for label in batch.names[kind])
+            equal = " AND ".join(f"x.{quoted_name(name)} = $v[{n}]" for n, name in enumerate(plain))
+            query = f"MATCH (x{labels}) WHERE {equal} RETURN properties(x) LIMIT 100"
+            likes = database.run(query, {"v": list(plain.values())})
+            found.append(_fingerprint(row) in (_fingerprint(like) for (like,) in likes))
+            if not found[-1]:
+                break
+    return bool(found) and all(found)
+
+
+def _distinct_keys(keys: Keys) -> tuple[NodeIdentity, Vector, IntArray]:
+    """Return what ``keys`` identify, their distinct values, and each key's index among those."""
+    assert keys.identity is not None
+    if isinstance(keys.values, np.ndarray):
+        integers, places = _distinct_integers(keys.values)
+        return keys.identity, Vector(Kind.INT, integers), places
+    texts, places = (TextCells.of(keys.values) or TextCells.picked(keys.values)).distinct()
+    return keys.identity, texts.vector, places
+
+
+def _distinct_integers(numbers: IntArray) -> tuple[IntArray, IntArray]:
+    """The sorted distinct values of ``numbers``, and the index of each number among them."""
+    low, high = (int(numbers.min()), int(numbers.max())) if len(numbers) else (0, 0)
+    if high - low >= _PLACES_A_KEY_MAX * len(numbers):
+        return np.unique(numbers, return_inverse=True)
+    offsets, is_there = numbers - low, np.zeros(high - low + 1, np.bool_)
+    is_there[offsets] = True
+    return np.flatnonzero(is_there) + low, is_there.cumsum()[offsets] - 1
+
+
+def _node(label: str) -> str:
+    return f"(x:{quoted_name(label)})"
+
+
+def _pattern(batch: Batch, name: str) -> str:
+    return f"()-[x:{quoted_name(name)}]->()" if batch.ends else _node(name)
+
+
+def _scattered_end(batch: Batch) -> int:
+    """The end (0 or 1) of a batch's relationships that has more distinct nodes."""
+    return int(len(distinct(batch.ends[1])) > len(distinct(batch.ends[0])))
+
+
+def _values(text: str, kind: str) -> list[Any]:
+    """The typed values that the id ``text`` may have in the graph, such as "7" and 7."""
+    if len(text) < 19 and text.isdecimal() and kind in ("long", "string"):
+        return [text, int(text)]
+    values: list[Any] = [text]
+    if text.lstrip("-").isdigit():
+        kinds = ["long"]
+    elif kind in ("string", "long", "uuid"):
+        kinds = []
+    else:
+        kinds = [name for name, form in _KEY_FORMS.items() if form.match(text)]
+    for one in kinds + ["uuid"] * (len(text) == 36 and text[8] == "-"):
+        with suppress(ValueError):
+            values.append(parse_scalar(text, one, DEFAULT_READING))
+    if "datetime" in kinds and len(values) == 1 and (at := _instant_in_zone(text)) is not None:
+        values.append(at)
+    if kind != "string":
+        with suppress(ValueError):
+            values.append(bytes.fromhex(text))
+    return values
+
+
+def _instant_in_zone(text: str) -> DateTime | None:
+    """Read a date-time with an offset and a named zone, also if the offset is from other rules."""
+    if (found := _OFFSET_AND_ZONE.fullmatch(text)) is not None:
+        with suppress(ValueError, GraphError):
+            instant = epoch_nanos(parse_scalar(found[1], "datetime", DEFAULT_READING))
+            return date_time_of_instant(instant, named_zone(found[2]))
+    return None
+
+
+def _comparable_key(text: str, types: Sequence[str]) -> str:
+    """Give the date-times in a key this client's offsets, as those from the server have."""
+    if "[" not in text:
+        return text
+    parts = text.split(KEY_SEPARATOR, len(types) - 1)
+    return KEY_SEPARATOR.join(
+        part if kind == "string" or (at := _instant_in_zone(part)) is None else id_text(at)
+        for part, kind in zip(parts, types, strict=False)
+    )
+
+
+def _fingerprint(properties: Mapping[str, Any], names: Sequence[str] | None = None) -> Hashable:
+    """A hashable form of properties that is the same for a file's and the driver's values."""
+    return frozenset(
+        (name, _comparable(value))
+        for name, value in properties.items()
+        if names is None or name in names
+    )
+
+
+def _comparable(value: Any) -> Hashable:
+    if type(value) in (int, float):
+        return id_text(value)
+    if isinstance(value, NumberVector) or is_driver_vector(value):
+        return tuple(value.to_native())
+    return type_of(value), list_text(with_local_times(value), raw=False)[0]

@@ -1,0 +1,147 @@
+"""Chooses an export's format and writer, and replaces the target only once it is complete."""
+
+from __future__ import annotations
+
+import os
+import sys
+import tempfile
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, closing, contextmanager
+from pathlib import Path
+from typing import IO, Final
+
+from rayft.actors.base.output_paths import check_replaceable, unfinished_name
+from rayft.actors.base.stray_files import has_lasting_strays, own_paths, remove_tree
+from rayft.transfer.cypher_writer import CypherWriter
+from rayft.transfer.exporter import ExportReader
+from rayft.transfer.graphml import GraphMLWriter
+from rayft.transfer.json_lines import JsonLinesWriter
+from rayft.transfer.tables.csv_writer import SCHEMA_FILE, CsvWriter, is_export_file
+from rayft.transfer.tables.parquet_files import ParquetWriter
+
+ENDINGS: Final = {
+    ".csv": "csv",
+    ".jsonl": "jsonl",
+    ".ndjson": "jsonl",
+    ".json": "jsonl",
+    ".cypher": "cypher",
+    ".cypherl": "cypher",
+    ".parquet": "parquet",
+    ".graphml": "graphml",
+}
+
+
+def form_of(target: Path) -> str | None:
+    """The format for a target's file extension: CSV for a folder, and None if unknown."""
+    ending = target.suffix.lower()
+    return ENDINGS.get(ending, "csv" if not ending or target.is_dir() else None)
+
+
+def _check_target(
+    target: Path, replace: bool, way_to_replace: str, force: bool, new: Path | None = None
+) -> None:
+    """Raise if an export must not be written to ``target``.
+
+    Raises ``FileNotFoundError`` if the parent folder is missing. Raises ``FileExistsError`` in
+    three cases: the target is a database; it is a folder with files that are not from an export,
+    and ``force`` is not set; or it exists, is not an empty folder, and ``replace`` is not set.
+    ``new`` is the export itself, which may be inside the target.
+    """
+    if not target.parent.is_dir():
+        raise FileNotFoundError(f"the folder {target.parent} does not exist")
+    check_replaceable(target)
+    contents = [one for one in own_paths(target) if one != new] if target.is_dir() else []
+    other = next((one for one in contents if not is_export_file(one)), None)
+    if other and not force:  # the folder's contents are removed
+        raise FileExistsError(
+            f"{target} has files that are not from an export, such as {other.name}; choose "
+            "another name"
+        )
+    if not replace and (contents if target.is_dir() else os.path.lexists(target)):
+        raise FileExistsError(f"{target} exists already; choose another name, or {way_to_replace}")
+
+
+def write_graph(
+    reader: ExportReader, form: str, path: Path, raw: bool, progress: Callable[[int], None]
+) -> Sequence[str]:
+    """Write the whole graph, and return notes for the user. The path ``-`` is standard output."""
+    if form in ("csv", "parquet"):
+        if form == "csv":
+            with closing(CsvWriter(path, raw=raw)) as folder:
+                notes = reader.write(folder, progress)
+        else:
+            notes = reader.write(ParquetWriter(path), progress)
+        schema = "".join(f"{statement};\n" for statement in reader.schema())
+        (path / SCHEMA_FILE).write_text(schema, "utf-8")
+        return notes
+    with _opened(path) as file:
+        if form == "cypher":
+            return reader.write(CypherWriter(file, reader.schema()), progress, as_objects=True)
+        if form == "graphml":
+            with tempfile.TemporaryFile("w+", encoding="utf-8") as spool:
+                return reader.write(GraphMLWriter(file, spool), progress)
+        return reader.write(JsonLinesWriter(file), progress)
+
+
+@contextmanager
+def _opened(path: Path) -> Iterator[IO[str]]:
+    if str(path) == "-":
+        yield sys.stdout
+        return
+    with path.open("w", encoding="utf-8") as file:
+        yield file
+
+
+@contextmanager
+def replacing(
+    target: Path, replace: bool, way_to_replace: str, *, force: bool = False
+) -> Iterator[Path]:
+    """Yield a temporary path beside the target, which replaces it on success.
+
+    ``_check_target`` runs before and after the export, in case the target appears meanwhile.
+    A folder that must stay, such as the top of a volume, gets the temporary path inside it.
+    """
+    _check_target(target, replace, way_to_replace, force)
+    place = target.resolve() if target.is_dir() else target
+    must_stay = place.is_dir() and (os.path.ismount(place) or has_lasting_strays(place))
+    new = (place if must_stay else place.parent) / unfinished_name(place.name)
+    try:
+        yield new
+        _check_target(place, replace, way_to_replace, force, new)
+        if must_stay:
+            _replace_contents(new, place)
+        else:
+            _put_in_place(new, place)
+    finally:
+        remove_tree(new)
+
+
+def _put_in_place(new: Path, target: Path) -> None:
+    """Rename a file or folder. The old ``target`` is deleted only after that has succeeded."""
+    if not (os.path.lexists(target) and (new.is_dir() or target.is_dir())):
+        new.replace(target)
+        return
+    old = target.rename(new.with_suffix(".old"))
+    try:
+        new.rename(target)
+    except BaseException:
+        old.rename(target)
+        raise
+    remove_tree(old)
+
+
+def _replace_contents(new: Path, folder: Path) -> None:
+    """Move the files of ``new`` up into ``folder``, whose old files are deleted only after that."""
+    if not new.is_dir():
+        raise FileExistsError(f"{folder} is a folder that cannot be replaced; name a file in it")
+    old = new.with_suffix(".old")
+    moves = [(path, old / path.name) for path in own_paths(folder) if path != new]
+    moves += [(path, folder / path.name) for path in own_paths(new)]
+    with ExitStack() as undo:
+        old.mkdir()
+        undo.callback(old.rmdir)
+        for source, destination in moves:
+            source.rename(destination)
+            undo.callback(destination.rename, source)
+        undo.pop_all()
+    remove_tree(old)

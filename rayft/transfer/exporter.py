@@ -1,0 +1,107 @@
+"""Exports the graph or a query's rows from one state of a running cluster.
+
+Everything is read in one read transaction, which sees a consistent snapshot. Rows are written as
+they arrive, so memory use does not grow with the graph.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from typing import Any, Final, Protocol
+
+import neo4j
+
+from rayft.bolt.columns import WireColumn
+from rayft.transfer.databases.source_schema import (
+    GRAPH_TYPE_STATEMENTS,
+    HAS_GRAPH_TYPES,
+)
+from rayft.transfer.driver_values import with_local_times
+from rayft.transfer.entities import BlockWriter, GraphWriter
+from rayft.transfer.export_cells import entity_blocks, entity_rows
+
+FETCH_ROWS: Final = 2_000
+
+# Skip the ``:RayftImport`` nodes, in which unfinished imports record their progress.
+_NODES: Final = "MATCH (x) WHERE NOT x:RayftImport"
+_RELATIONSHIPS: Final = "MATCH (a)-[x]->(b)"
+# The driver would keep each whole entity of a result in memory, so it gets only their parts.
+_PARTS: Final = {
+    _NODES: "id(x), labels(x), properties(x)",
+    _RELATIONSHIPS: "id(a), id(b), type(x), properties(x)",
+}
+
+
+@contextmanager
+def one_state(driver: neo4j.Driver, database: str | None) -> Iterator[neo4j.Transaction]:
+    """Open a read transaction, in which all statements see the same snapshot."""
+    options: dict[str, Any] = {"default_access_mode": neo4j.READ_ACCESS, "fetch_size": FETCH_ROWS}
+    with (
+        driver.session(database=database, **options) as session,
+        session.begin_transaction() as transaction,
+    ):
+        yield transaction
+
+
+class _ExportTransaction(Protocol):
+    """A transaction of the driver or of the handle."""
+
+    def run(self, text: str, /) -> Iterable[Any]: ...
+
+
+class ExportReader:
+    """Reads the whole graph within a transaction.
+
+    ``column_batches`` reads a result of the handle by columns. It is None for the driver.
+    """
+
+    def __init__(
+        self,
+        transaction: _ExportTransaction,
+        column_batches: Callable[[Any], Iterable[Sequence[WireColumn]]] | None = None,
+    ) -> None:
+        self._transaction = transaction
+        self._column_batches = column_batches
+        self.nodes = self._count("MATCH (n) WHERE NOT n:RayftImport RETURN count(n)")
+        self.relationships = self._count("MATCH ()-[r]->() RETURN count(r)")
+
+    def _count(self, query: str) -> int:
+        ((count,),) = self._transaction.run(query)
+        return int(count)
+
+    def schema(self) -> Sequence[str]:
+        """The statements that create the graph's indexes, constraints and graph type."""
+        found = []
+        for query in (
+            "SHOW CONSTRAINTS YIELD createStatement",
+            "SHOW INDEXES YIELD createStatement, owningConstraint "
+            "WHERE owningConstraint IS NULL RETURN createStatement",
+        ):
+            found += [row[0] for row in self._transaction.run(query) if row[0]]
+        if list(self._transaction.run(HAS_GRAPH_TYPES)):
+            ((statements,),) = self._transaction.run(GRAPH_TYPE_STATEMENTS)
+            found += statements
+        return found
+
+    def write(
+        self, writer: GraphWriter, progress: Callable[[int], None], *, as_objects: bool = False
+    ) -> Sequence[str]:
+        """Write all nodes and relationships, and return the writer's notes for the user.
+
+        ``as_objects`` is for a writer that cannot take a ``TemporalText``.
+        """
+        for match, write in ((_NODES, writer.node), (_RELATIONSHIPS, writer.relationship)):
+            if self._column_batches is None:
+                for row in self._transaction.run(f"{match} RETURN {_PARTS[match]}"):
+                    write(*with_local_times(row.values()))
+                    progress(1)
+                continue
+            for (column,) in self._column_batches(self._transaction.run(f"{match} RETURN x")):
+                if isinstance(writer, BlockWriter) and (blocks := entity_blocks(column)):
+                    writer.blocks(blocks)
+                else:
+                    for row in entity_rows(column, as_objects=as_objects):
+                        write(*row)
+                progress(column.count)
+        return writer.finish()

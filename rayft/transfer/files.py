@@ -1,0 +1,430 @@
+"""Collects the files of an import, and chooses a reader for each.
+
+The first bytes of a file determine its format. Its name only decides between text formats.
+"""
+
+from __future__ import annotations
+
+import glob
+import hashlib
+import re
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+from rayft.actors.base.stray_files import is_stray, own_paths
+from rayft.transfer.entities import FileProblem
+from rayft.transfer.graphml import GraphMLSource
+from rayft.transfer.json_lines import JsonLinesSource, is_graph_record
+from rayft.transfer.kuzu.schema import DeclaredTable, is_export, read_export
+from rayft.transfer.kuzu.tables import KuzuTable
+from rayft.transfer.mapping.options import (
+    NODES,
+    RELATIONSHIPS,
+    MappingOptions,
+    NamedTable,
+    column_among,
+)
+from rayft.transfer.mapping.reshaping import reshaped
+from rayft.transfer.sources.address import SourceAddress, is_address
+from rayft.transfer.sources.catalog import Relation
+from rayft.transfer.sources.external import ExternalSources
+from rayft.transfer.sources.sql_tables import TableRequest, means_table
+from rayft.transfer.tables.arrow_tables import ParquetTable, parts_in
+from rayft.transfer.tables.csv_columns import parse_header
+from rayft.transfer.tables.csv_tables import CsvTable
+from rayft.transfer.tables.csv_writer import HEADER_END, SCHEMA_FILE
+from rayft.transfer.tables.json_tables import first_object, json_tables
+from rayft.transfer.tables.lake_folders import lake_format, refuse_lake_files
+from rayft.transfer.tables.part_names import is_numbered, is_part, table_name
+from rayft.transfer.tables.sqlite_tables import sqlite_tables
+from rayft.transfer.tables.table import ParsedFiles, Table
+from rayft.transfer.tables.workbook_tables import workbook_tables
+from rayft.transfer.text_files import TextFile, open_bytes
+
+_FORMATS: Final = {
+    **dict.fromkeys((".csv", ".tsv", ".txt"), "CSV"),
+    **dict.fromkeys((".jsonl", ".ndjson", ".json"), "JSON"),
+    **dict.fromkeys((".cypher", ".cypherl", ".cql"), "Cypher"),
+    **dict.fromkeys((".xlsx", ".xlsm", ".xlsb", ".xls", ".ods"), "workbook"),
+    **dict.fromkeys((".sqlite", ".sqlite3", ".db"), "SQLite"),
+    ".parquet": "Parquet",
+    ".graphml": "GraphML",
+}
+_BEGINNINGS: Final = {
+    b"PAR1": "Parquet",
+    b"SQLite format 3\0": "SQLite",
+    b"PK\3\4": "workbook",
+    b"\xd0\xcf\x11\xe0": "workbook",
+    b"<?xml": "GraphML",
+    b"<graphml": "GraphML",
+    b'{"': "JSON",
+    b"[{": "JSON",
+}
+_NO_DATA: Final = ("readme", "license", "licence")
+_DIGEST_BYTES: Final = 1 << 20
+# Matches ``[NAMES=]URL``, where NAMES are labels or a type. The URL's query string may itself
+# contain equals signs and commas.
+_NAMED_ADDRESS: Final = re.compile(r"(?:([^=/]*)=)?([^=]*://.*)", re.DOTALL)
+
+Location = Path | SourceAddress
+IgnoresColumn = Callable[[Relation, str], bool]
+
+
+@dataclass
+class Files:
+    """The files of an import, sorted into tables, whole graphs and scripts."""
+
+    tables: list[NamedTable] = field(default_factory=list)
+    graphs: list[JsonLinesSource | GraphMLSource] = field(default_factory=list)
+    scripts: list[Path] = field(default_factory=list)
+    paths: list[Path] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
+    nested: bool = False  # whether the database stores maps and nested lists
+    # CSV delimiters and dialects from a mapping file, keyed by file name or table name.
+    layouts: dict[str, MappingOptions] = field(default_factory=dict)
+    # For each SQLite file, the SQL queries to import, by table name.
+    queries: dict[Path, Mapping[str, str]] = field(default_factory=dict)
+    # Access to databases and URLs. If None, only plain local files are read.
+    external: ExternalSources | None = None
+    # Whether the mapping that is being saved again ignores a column of a SQL table.
+    was_ignored: IgnoresColumn | None = None
+    saved_options: MappingOptions | None = None  # those of the mapping that is being saved again
+    _opened: list[NamedTable] | None = None  # the tables before ``reshape``
+    _parsed: ParsedFiles = field(default_factory=ParsedFiles)
+    _exports: dict[Path, dict[Path, DeclaredTable]] = field(default_factory=dict)
+
+    @property
+    def is_empty(self) -> bool:
+        return not (self.paths or self.tables)
+
+    def shown(self, text: str) -> str:
+        """Replace the temporary paths of downloaded files in a message with their URLs."""
+        return self.external.shown(text) if self.external else text
+
+    def reshape(self, options: MappingOptions) -> None:
+        """Apply ``--unnest`` and ``--split`` to the tables as they were opened."""
+        self._opened = self._opened or self.tables
+        self.tables, unused = reshaped(self._opened, options.of_files(self.saved_options))
+        for flag, text in unused:
+            if text in getattr(options, flag):
+                wanted = "list of objects" if flag == "unnest" else "column"
+                raise FileProblem(f"--{flag}: no JSON file has a {wanted} {text!r}")
+
+    def add(
+        self,
+        group: Sequence[Location],
+        options: MappingOptions,
+        kind: str = "",
+        names: Sequence[str] = (),
+    ) -> None:
+        """Open one input: a group of files, a folder, or a database.
+
+        ``kind`` and ``names`` (labels or a type) come from ``--nodes`` or ``--relationships``.
+        """
+        first, count = group[0], len(self.tables)
+        if len(group) == 1 and isinstance(first, SourceAddress) and not first.has_files:
+            skipped = [text.removesuffix("=skip") for text in options.kind]
+            request = TableRequest(options.table, {}, skipped, partial(self._needs, options))
+            self.add_database(first, request, kind, names)
+            return
+        paths = list(map(self.local_path, group))
+        if len(paths) == 1 and not kind and paths[0].is_dir() and not lake_format(paths[0]):
+            exported = [[file] for file in self._export(paths[0])]
+            for files in exported or _groups_in(paths[0], self.notes):
+                self._add_files(files, options)
+        else:
+            self._add_files([file for one in paths for file in _parts(one)], options, kind, names)
+        if self.external:
+            for named in self.tables[count:]:
+                self.external.show_addresses(named.table)
+
+    def _needs(self, options: MappingOptions, relation: Relation, column: str) -> bool:
+        """Whether a column of a SQL table must be read. An ignored one may still be a key."""
+
+        def values(*texts: str) -> list[str]:
+            pairs = (text.partition("=") for text in texts)
+            return [
+                value for name, _, value in pairs if column_among(relation.name, [column], name)
+            ]
+
+        ids = (name for text in options.id for name in (text, *text.split(",")))
+        links = (*options.start, *options.end, *options.reference, *options.extract)
+        if values(*ids, *links, *options.keep_column):
+            return True
+        if headers := values(*options.column)[-1:]:
+            referring = (name for key in relation.foreign_keys for name in key.columns)
+            is_key = column in (*relation.primary_key, *relation.referred_columns, *referring)
+            return (
+                is_key or parse_header(headers, relation.name, options.reading)[0].role != "IGNORE"
+            )
+        return not (self.was_ignored and self.was_ignored(relation, column))
+
+    def add_database(
+        self,
+        address: SourceAddress,
+        request: TableRequest,
+        kind: str = "",
+        names: Sequence[str] = (),
+    ) -> None:
+        """Copy tables from one snapshot of a database."""
+        assert self.external is not None
+        if kind and address.is_database and len(request.names) != 1:
+            raise FileProblem(f"--{kind} takes one table of {address}: name it with --table NAME")
+        tables, notes = self.external.tables_at(address, request, self.nested)
+        self.tables += [NamedTable(table, kind, tuple(names)) for table in tables]
+        self.notes += notes
+
+    def local_path(self, location: Location) -> Path:
+        if isinstance(location, Path):
+            return location
+        assert self.external is not None
+        if not location.has_files:
+            raise FileProblem(f"{location} is not a file, and cannot be in a group of files")
+        return self.external.local_path(location)
+
+    def _add_files(
+        self, group: list[Path], options: MappingOptions, kind: str = "", names: Sequence[str] = ()
+    ) -> None:
+        if self.external:
+            if len(group) == 1 and (lake := self.external.lake_table(group[0], self.nested)):
+                self.tables.append(NamedTable(lake, kind, tuple(names)))
+                return
+            self.external.fetch(group)
+        refuse_lake_files(filter(lake_format, group))
+        if (
+            len(group) == 1
+            and not kind
+            and (declared := self._export(group[0].parent).get(group[0]))
+        ):
+            self._add_declared(declared)
+            return
+        self.paths += group
+        form = _format(group[-1], is_named=bool(kind))
+        if form == "Parquet":
+            refuse_lake_files(path.parent for path in group)
+        if form == "CSV":
+            layout = self.layouts.get(group[0].name) or self.layouts.get(table_name(group[0]))
+            options = options.of_files(layout)
+            table = CsvTable(
+                group,
+                options.delimiter,
+                options.encoding,
+                options.dialect,
+                options.ignore_extra_columns,
+                self._parsed,
+            )
+            self.notes += (note for file in table.files for note in file.notes)
+            self.tables.append(NamedTable(table, kind, tuple(names)))
+            return
+        if all(map(is_part, group)):
+            self.tables.append(NamedTable(ParquetTable(group, self.nested), kind, tuple(names)))
+            return
+        for path in group:
+            tables = _chosen(self._open(path, form, options), path, options, is_named=bool(kind))
+            if kind and not tables:
+                raise FileProblem(f"{path} is a whole graph, not a table: name it without --{kind}")
+            self.tables += [NamedTable(table, kind, tuple(names)) for table in tables]
+
+    def _export(self, folder: Path) -> dict[Path, DeclaredTable]:
+        """Return the tables of a Kuzu export folder, keyed by the path of their data file.
+
+        The result is cached. It is empty if the folder is not a Kuzu export.
+        """
+        if folder not in self._exports:
+            if self.external and is_export(folder):
+                self.external.fetch(own_paths(folder))
+            tables, notes = read_export(folder) if is_export(folder) else ([], [])
+            self._exports[folder] = {table.path: table for table in tables}
+            self.notes += notes
+        return self._exports[folder]
+
+    def _add_declared(self, declared: DeclaredTable) -> None:
+        kind = RELATIONSHIPS if declared.ends else NODES
+        self.paths.append(declared.path)
+        self.tables.append(NamedTable(KuzuTable(declared, self.nested), kind, (declared.name,)))
+
+    def _open(self, path: Path, form: str, options: MappingOptions) -> list[Table]:
+        if form == "Parquet":
+            return [ParquetTable([path], self.nested)]
+        if form == "SQLite":
+            return sqlite_tables(path, options.encoding, self.queries.get(path, {}))
+        if form == "workbook":
+            return workbook_tables(path)
+        if form == "Cypher":
+            self.notes += TextFile(path, options.encoding).notes
+            self.scripts.append(path)
+        elif form == "GraphML":
+            self.graphs.append(GraphMLSource(path, self._parsed))
+        else:
+            file = TextFile(path, options.encoding)
+            self.notes += file.notes
+            is_empty_export = _form(path) == ".jsonl" and not path.stat().st_size
+            if not (is_graph_record(first_object(file)) or is_empty_export):
+                return json_tables(file, self.nested, self._parsed)
+            self.graphs.append(JsonLinesSource(file))
+        return []
+
+
+def find_files(
+    paths: Iterable[Location],
+    nodes: Iterable[str],
+    relationships: Iterable[str],
+    options: MappingOptions,
+    nested: bool = False,
+    external: ExternalSources | None = None,
+    was_ignored: IgnoresColumn | None = None,
+) -> Files:
+    """Open all files that a command names.
+
+    Args:
+        paths: files of any format, folders of them, and addresses, which need ``external``.
+        nodes: ``Label1:Label2=header.csv,data.csv``, as ``neo4j-admin`` takes them.
+        relationships: ``TYPE=header.csv,data.csv``.
+        nested: whether the database stores maps and nested lists (``stores_nested``).
+
+    Raises:
+        FileProblem: a file cannot be read, or its format is unknown.
+    """
+    files = Files(nested=nested, external=external, was_ignored=was_ignored)
+    for kind, given in ((NODES, nodes), (RELATIONSHIPS, relationships)):
+        for text in given:
+            names, group = _group(text)
+            labels = names.split(":") if kind == NODES else [names]
+            files.add(group, options, kind, [label for label in labels if label])
+    for path in paths:
+        files.add([path], options)
+    parts = [named.table for named in files.tables if named.table.part]
+    for name in options.table:
+        if not any(means_table(name, table.name, table.part) for table in parts):
+            raise FileProblem(f"--table: no file has a sheet or table {name!r}")
+    return files
+
+
+def _chosen(
+    tables: list[Table], path: Path, options: MappingOptions, *, is_named: bool
+) -> list[Table]:
+    """Select the sheets or tables of a file that ``--table`` names, or all without that flag."""
+    if not tables or not tables[0].part:
+        return tables
+    wanted = {name.lower() for name in options.table}
+    chosen = [table for table in tables if not wanted or table.part.lower() in wanted]
+    if is_named and len(chosen) > 1 and not wanted:
+        chosen = [table for table in chosen if table.part.lower() == table_name(path).lower()]
+    if not chosen or (is_named and len(chosen) > 1):
+        parts = ", ".join(table.part for table in tables)
+        raise FileProblem(f"{path} has the tables {parts}: choose with --table NAME")
+    return chosen
+
+
+def _format(path: Path, *, is_named: bool) -> str:
+    try:
+        with open_bytes(path) as file:
+            beginning = file.read(64).removeprefix(b"\xef\xbb\xbf").lstrip()
+    except Exception as error:  # each decompressor has a class of its own
+        raise FileProblem(f"{path} cannot be read: {error}") from None
+    found = next((form for mark, form in _BEGINNINGS.items() if beginning.startswith(mark)), "")
+    found = found or _FORMATS.get(_form(path), "CSV" if is_named else "")
+    if not found:
+        raise FileProblem(
+            f"{path}: files that end in {_form(path) or 'nothing'} are not supported; use "
+            f"{' '.join(_FORMATS)}, and text compressed as .gz"
+        )
+    return found
+
+
+def _form(path: Path) -> str:
+    return Path(path.name.removesuffix(".gz")).suffix.lower()
+
+
+def _group(text: str) -> tuple[str, list[Location]]:
+    """Parse ``NAMES=file,file`` into the names and the files, expanding wildcards."""
+    if named := _NAMED_ADDRESS.fullmatch(text):
+        texts = re.split(r",(?=\w+://)", named[2].strip("\"'"))
+        return named[1] or "", [SourceAddress.parse(t) if is_address(t) else Path(t) for t in texts]
+    names, _, rest = text.rpartition("=")
+    paths: list[Location] = []
+    for name in rest.strip("\"'").split(","):
+        found = _globbed(name) if set(name) & set("*?[+\\") else [name]
+        found = found or _matching(Path(name))
+        if not found:
+            raise FileProblem(f"there are no files that match {name}")
+        paths += map(Path, found)
+    return names, paths
+
+
+def _parts(path: Path) -> list[Path]:
+    """The files of a Parquet data set, or else the path itself."""
+    is_plain_folder = path.is_dir() and not lake_format(path)
+    return (is_plain_folder and parts_in(path)) or [path]
+
+
+def _globbed(pattern: str) -> list[str]:
+    return sorted(path for path in glob.glob(pattern) if not is_stray(Path(path).name))
+
+
+def _matching(pattern: Path) -> list[str]:
+    """List the files whose names match ``pattern`` as a regular expression, as in neo4j-admin."""
+    try:
+        name = re.compile(pattern.name)
+        return [str(path) for path in own_paths(pattern.parent) if name.fullmatch(path.name)]
+    except re.error, OSError:
+        return []
+
+
+def _groups_in(path: Path, notes: list[str]) -> list[list[Path]]:
+    """Group a folder's files by the input that they form.
+
+    A header file comes first in its group.
+    """
+    if parts := parts_in(path):
+        return [parts]
+    groups: list[list[Path]] = []
+    for file in own_paths(path):
+        if file.name.endswith((HEADER_END, ".args")) or file.name.startswith((".", "~$")):
+            continue
+        if file.is_dir() and (parts := [file] if lake_format(file) else parts_in(file)):
+            groups.append(parts)
+            continue
+        if file.is_dir() and (parts := _numbered_in(file)):
+            groups += ([part] for part in parts)
+            continue
+        is_known = _form(file) in _FORMATS or (is_numbered(file) and not file.suffix)
+        if file.is_dir() or not is_known or file.stem.lower() in _NO_DATA:
+            notes.append(f"{file} is not a data file, and was left out")
+            continue
+        header = file.with_name(file.name.removesuffix(".gz").removesuffix(".csv") + HEADER_END)
+        groups.append([header, file] if header.exists() else [file])
+    if not groups:
+        raise FileProblem(f"{path} has no files that can be imported")
+    return sorted(groups, key=lambda group: group[0].name == SCHEMA_FILE)
+
+
+def _numbered_in(folder: Path) -> list[Path]:
+    """A folder's data files, if all of them are named as parts of tables. Otherwise []."""
+    paths = (path for path in own_paths(folder) if not path.name.startswith((".", "_")))
+    files = [path for path in paths if _form(path) in _FORMATS or is_numbered(path)]
+    return files if all(is_numbered(file) and file.is_file() for file in files) else []
+
+
+def name_of(paths: Sequence[Path], flags: str, interrupted: Container[str] = ()) -> str:
+    """The name of an import: a digest of its files' contents and its flags.
+
+    Releases up to 0.6.0 hashed only the start and the end of each file. If that older digest is in
+    ``interrupted``, it is returned, so that the interrupted import can be resumed.
+    """
+    digest = hashlib.sha256(flags.encode())
+    for path in paths:
+        with path.open("rb") as file:
+            size = file.seek(0, 2)
+            digest.update(f"{path.name} {size} ".encode())
+            for place in (0, max(size - _DIGEST_BYTES, 0)):
+                file.seek(place)
+                digest.update(file.read(_DIGEST_BYTES))
+    for path in () if digest.hexdigest()[:24] in interrupted else paths:
+        if path.stat().st_size > 2 * _DIGEST_BYTES:
+            with path.open("rb") as file:
+                digest.update(hashlib.file_digest(file, "sha256").digest())
+    return digest.hexdigest()[:24]

@@ -1,0 +1,132 @@
+"""``AppliedMapping``: what a subscriber has written to the graph, from which tables and columns.
+
+It is stored with the position. It has names, but no SQL, and does not decide what is read.
+"""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Iterator
+from typing import Final, Literal, NamedTuple
+
+import msgspec
+
+from rayft.transfer.entities import FileProblem
+from rayft.transfer.refresh.difference import FormerKey
+
+_DECODED_BYTES_MAX: Final = 256 * 2**20  # a table takes a few kilobytes
+
+
+class Scope(NamedTuple):
+    """The nodes with the label ``name``, or the relationships of that type between two labels."""
+
+    name: str
+    ends: tuple[str, ...] = ()
+
+    def __str__(self) -> str:
+        if not self.ends:
+            return f"(:{self.name})"
+        return f"(:{self.ends[0]})-[:{self.name}]->(:{self.ends[1]})"
+
+
+class _Record(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Later releases may add fields, which have defaults."""
+
+
+class Step(_Record, frozen=True):
+    """A change of all entities of a scope. Repeating a step changes nothing."""
+
+    action: Literal["delete", "rename", "remove label", "remove property", "rename property"]
+    scope: Scope
+    name: str = ""  # the label or property
+    new_name: str = ""
+
+
+class AppliedColumn(_Record, frozen=True):
+    name: str  # empty for a dropped column whose property a constraint still requires
+    number: int = 0  # ``attnum``
+    source_type: str = ""  # empty if the column is not read
+    property: str = ""  # empty if it is not stored
+    type: str = ""  # in the mapping, before the graph type has had its say
+    owner: str = ""  # the label of the implied nodes that have the property, if any
+    fallbacks: tuple[str, ...] = ()  # the properties for a foreign key that finds no node
+    # The type in the mapping file, and ``source_type`` when the file was first seen with it.
+    saved: tuple[str, str] | None = None
+    was_integer: bool = False  # in the source, while the graph has stored integers ever since
+    # What the first import has found in the graph; see ``Relation``.
+    is_kept: bool = False
+    former_type: str = ""
+
+
+class AppliedReference(_Record, frozen=True):
+    columns: tuple[str, ...]
+    label: str
+    key: tuple[str, ...]
+    type: str = ""  # empty for an end of a table's relationships
+    reverse: bool = False
+    create: bool = False
+    is_guessed: bool = False
+
+
+class AppliedTable(_Record, frozen=True):
+    """One mapping of a table. A table that a flag skips has neither labels nor a type."""
+
+    oid: int
+    name: str
+    qualified_name: str
+    columns: tuple[AppliedColumn, ...]
+    shape: str = ""  # a digest of the declarations and flags that decide its kind and key
+    labels: tuple[str, ...] = ()
+    type: str = ""
+    key: tuple[str, ...] = ()
+    references: tuple[AppliedReference, ...] = ()  # the two ends, if the rows are relationships
+    former_key: FormerKey | None = None  # until a refresh has stored the new key
+    # Maps the names that the user's flags or file still have to those of the columns now.
+    aliases: dict[str, str] = {}
+
+    @property
+    def scope(self) -> Scope:
+        if self.type:
+            return Scope(self.type, tuple(end.label for end in self.references))
+        return Scope("".join(self.labels[:1]))
+
+    @property
+    def key_properties(self) -> tuple[str, ...]:
+        """The stored part of the key."""
+        return tuple(filter(None, (self.column(name).property for name in self.key)))
+
+    def column(self, name: str) -> AppliedColumn:
+        return next((one for one in self.columns if one.name == name), AppliedColumn(name))
+
+    def links(self) -> Iterator[tuple[tuple[str, ...], Scope]]:
+        """Yield the relationships that the table fills, each with its foreign key, if any."""
+        if self.type:
+            yield (), self.scope
+        for one in () if self.type else self.references:
+            ends = self.scope.name, one.label
+            yield one.columns, Scope(one.type, ends[::-1] if one.reverse else ends)
+
+
+class AppliedMapping(_Record, frozen=True):
+    source: str = ""  # ``Replication.database_id``; OIDs mean nothing in another database
+    tables: tuple[AppliedTable, ...] = ()
+    steps: tuple[Step, ...] = ()  # what is left to do until the graph has these names
+    # Maps the names that the user's flags or file still have to those of the tables now.
+    aliases: dict[str, str] = {}
+    # The names in those flags or that file whose table or column has been dropped.
+    dropped: frozenset[str] = frozenset()
+
+    def encode(self) -> bytes:
+        return zlib.compress(msgspec.json.encode(self, order="deterministic"))
+
+    @classmethod
+    def decode(cls, data: bytes) -> AppliedMapping:
+        """Raises ``FileProblem``."""
+        try:
+            text = zlib.decompressobj().decompress(data, _DECODED_BYTES_MAX)
+            return msgspec.json.decode(text, type=cls)
+        except (TypeError, zlib.error, msgspec.MsgspecError) as error:
+            raise FileProblem(
+                f"the mapping on the subscriber's node :RayftImport cannot be read ({error}). "
+                "Delete that node, and start the subscriber again"
+            ) from None

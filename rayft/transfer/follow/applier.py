@@ -1,0 +1,225 @@
+"""Turns the net changes of some transactions into the ``Difference`` that a refresh would write."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
+from itertools import pairwise
+from typing import Any, Final
+
+import numpy as np
+
+from rayft.graph.cypher.syntax.literals import quoted_name
+from rayft.graph.values.vector import IntArray
+from rayft.transfer.cluster import ImportTarget
+from rayft.transfer.follow.errors import RefreshNeeded
+from rayft.transfer.follow.followed_table import (
+    ChangedRows,
+    FollowedTable,
+    changed_rows,
+    links_of,
+)
+from rayft.transfer.follow.net_changes import NetChanges
+from rayft.transfer.follow.node_changes import NodeChanges
+from rayft.transfer.follow.relationship_changes import RelationshipChanges
+from rayft.transfer.follow.relinking import Relinking
+from rayft.transfer.follow.screening import RowScreen, refusal_for
+from rayft.transfer.follow.set_aside import Refusal, SetAside
+from rayft.transfer.follow.source_tables import Member, SourceColumn
+from rayft.transfer.mapping.mapped_table import MappedTable
+from rayft.transfer.refresh.constraint_check import check_constraints
+from rayft.transfer.refresh.difference import (
+    Difference,
+    Handovers,
+    RefreshChanges,
+    RefreshRows,
+)
+from rayft.transfer.refresh.stored import check_readable
+
+# The most rows of a source transaction that become one transaction of the graph.
+TRANSACTION_ROWS_MAX = 100_000
+
+# How often rows are set aside for a constraint, after which others may break it, before a refresh.
+_CHECKS_MAX: Final = 5
+
+_ALL_NODES: Final = "MATCH (n:{}) WITH id(n) AS id LIMIT $limit RETURN collect(id)"
+_ALL_RELATIONSHIPS: Final = "MATCH ()-[r:{}]->() RETURN count(r)"
+
+
+class Applier:
+    """Maps the changes of tables. Each table comes with the members that store its rows.
+
+    ``integers`` has, for each table, the columns that ``RowScreen`` explains.
+    """
+
+    def __init__(
+        self,
+        tables: Sequence[tuple[MappedTable, Sequence[Member]]],
+        integers: Sequence[Collection[str]],
+    ) -> None:
+        self._tables = tables
+        self._followed = [one for table in tables for one in _followed_tables(*table)]
+        self._links = {link: mapped for mapped, _ in tables for link in links_of(mapped.mapping)}
+        pairs = zip(tables, integers, strict=True)
+        self.screens = {
+            mapped: RowScreen(mapped, members, some) for (mapped, members), some in pairs
+        }
+        self._label_uses = Counter(label for one, _ in tables for label in one.mapping.labels)
+        self.members = {member.oid: member for _, members in tables for member in members}
+        self.set_aside = SetAside()
+
+    def patterns(self) -> list[str]:
+        """Name the nodes and relationships that the tables fill."""
+        labels = (mapped.mapping.labels[0] for mapped, _ in self._tables if mapped.mapping.labels)
+        return [*(f"(:{label})" for label in labels), *map(str, self._links)]
+
+    def check_privileges(self, graph: ImportTarget) -> None:
+        """Raise ``FileProblem`` if a mapped property is hidden, and so would seem to be null."""
+        for mapped, _ in self._tables:
+            mapping = mapped.mapping
+            keys = [mapping.column(one).name for one in mapping.own_columns(mapped.table.header)]
+            name = mapping.type if mapping.ends else mapping.labels[0]
+            check_readable(graph, name, keys, of_nodes=not mapping.ends)
+
+    def new_changes(self) -> NetChanges:
+        return NetChanges({oid: member.identity for oid, member in self.members.items()})
+
+    def difference(self, graph: ImportTarget, source: Any, changes: NetChanges) -> Difference:
+        """Find the writes that the changes need, and note in ``set_aside`` what they leave out.
+
+        Raises ``RefreshNeeded``.
+        """
+        found, refused = self._screened(source, changes)
+        return self._difference(graph, self._sorted_out(found, refused, changes), changes)[0]
+
+    def checked_difference(
+        self, graph: ImportTarget, source: Any, changes: NetChanges
+    ) -> Difference:
+        """Also leave out the rows that break a constraint, which takes further round trips."""
+        found, refused = self._screened(source, changes)
+        for _ in range(_CHECKS_MAX):
+            kept = self._sorted_out(found, refused, changes)
+            difference, entities = self._difference(graph, kept, changes)
+            if not self._refuse_violations(graph, difference, entities, kept, refused):
+                return difference
+        raise RefreshNeeded("rows go on breaking constraints")
+
+    def _screened(
+        self, source: Any, changes: NetChanges
+    ) -> tuple[list[ChangedRows], list[dict[int, Refusal]]]:
+        found = changed_rows(source, self._followed, changes)
+        return found, [self.screens[rows.table.mapped].refused_changes(rows) for rows in found]
+
+    def _sorted_out(
+        self,
+        found: Sequence[ChangedRows],
+        refused: Sequence[dict[int, Refusal]],
+        changes: NetChanges,
+    ) -> list[ChangedRows]:
+        self.set_aside.roll_back()
+        for mapped, members in self._tables if changes.truncated else ():
+            if changes.truncated.intersection(member.oid for member in members):
+                self.set_aside.remove_rows(self.screens[mapped].names)
+        return [
+            self.screens[rows.table.mapped].sorted_out(rows, bad, self.set_aside)
+            for rows, bad in zip(found, refused, strict=True)
+        ]
+
+    def _refuse_violations(
+        self,
+        graph: ImportTarget,
+        difference: Difference,
+        entities: Sequence[IntArray],
+        tables: Sequence[ChangedRows],
+        refused: Sequence[dict[int, Refusal]],
+    ) -> bool:
+        """Add the changes that break a constraint to ``refused``. Returns whether there are any."""
+
+        def removing(handovers: Handovers) -> dict[str, RefreshChanges]:
+            return {"": RefreshChanges(removed=np.fromiter(handovers.deleted, np.int64))}
+
+        checked = replace(
+            difference,
+            labels=difference.labels | removing(difference.node_handovers),
+            types=difference.types | removing(difference.relationship_handovers),
+            node_handovers=Handovers(),
+            relationship_handovers=Handovers(),
+        )
+        check_constraints(graph, checked, [mapped.mapping for mapped, _ in self._tables])
+        violations = {(one.constraint.of_nodes, one.entity): one for one in checked.violations}
+        count = sum(map(len, refused))
+        for rows, ids, of_table in zip(tables, entities, refused, strict=True):
+            for number in rows.new_changes.tolist():
+                if violation := violations.get((not rows.table.mapping.ends, ids.item(number))):
+                    of_table[number] = refusal_for(violation, rows.table.mapping)
+        return sum(map(len, refused)) > count
+
+    def _difference(
+        self, graph: ImportTarget, found: Sequence[ChangedRows], changes: NetChanges
+    ) -> tuple[Difference, list[IntArray]]:
+        """Also returns, for each table, the node or relationship of each change."""
+        of_nodes = [rows for rows in found if not rows.table.mapping.ends]
+        nodes = NodeChanges(graph)
+        relationships = RelationshipChanges(graph, nodes)
+        self._truncate(graph, changes.truncated, nodes, relationships)
+        node_ids = nodes.add(of_nodes)
+        nodes.add_implied(found)
+        relationships.add_references(of_nodes, node_ids)
+        relationship_ids = relationships.add_tables([r for r in found if r.table.mapping.ends])
+        links = {link: self.screens[mapped].names for link, mapped in self._links.items()}
+        relinking = Relinking(graph, nodes, relationships, self.set_aside, links)
+        relinking.run(of_nodes, node_ids, TRANSACTION_ROWS_MAX)
+        by_kind = iter(node_ids), iter(relationship_ids)
+        entities = [next(by_kind[bool(rows.table.mapping.ends)]) for rows in found]
+
+        gained = {label: np.array(ids) for label, ids in nodes.gained_labels.items()}
+        difference = Difference(
+            nodes.labels, relationships.types, gained, foreign_keys=relationships.foreign_keys
+        )
+        difference.node_handovers = _handovers(nodes.deleted, difference.rows(of_nodes=True))
+        difference.relationship_handovers = _handovers(
+            relationships.deleted, difference.rows(of_nodes=False)
+        )
+        return difference, entities
+
+    def _truncate(
+        self,
+        graph: ImportTarget,
+        truncated: set[int],
+        nodes: NodeChanges,
+        relationships: RelationshipChanges,
+    ) -> None:
+        for mapped, members in self._tables:
+            mapping, oids = mapped.mapping, {member.oid for member in members}
+            if truncated.isdisjoint(oids):
+                continue
+            # The graph does not know which partition or table a node came from.
+            if not truncated >= oids or (
+                mapping.labels and self._label_uses[mapping.labels[0]] > 1
+            ):
+                raise RefreshNeeded(f"a part of {mapped.table.name} was truncated")
+            if mapping.ends:
+                ((count,),) = graph.run(_ALL_RELATIONSHIPS.format(quoted_name(mapping.type)), {})
+                if count <= TRANSACTION_ROWS_MAX:
+                    relationships.deleted.update(relationships.stored(next(links_of(mapping))))
+            else:
+                query = _ALL_NODES.format(quoted_name(mapping.labels[0]))
+                ((ids,),) = graph.run(query, {"limit": TRANSACTION_ROWS_MAX + 1})
+                nodes.deleted.update(ids)
+                count = len(ids)
+            if count > TRANSACTION_ROWS_MAX:
+                raise RefreshNeeded(f"the large table {mapped.table.name} was truncated")
+
+
+def _followed_tables(mapped: MappedTable, members: Sequence[Member]) -> Iterator[FollowedTable]:
+    alike: dict[tuple[SourceColumn, ...], list[Member]] = defaultdict(list)
+    for member in members:
+        alike[member.columns].append(member)
+    return (FollowedTable(mapped, group) for group in alike.values())
+
+
+def _handovers(deleted: set[int], groups: list[RefreshRows]) -> Handovers:
+    """Delete first, and then update in one step, because unique values may pass between rows."""
+    changed = [entity for rows in groups for entity in rows.ids[rows.changed].tolist()]
+    return Handovers(deleted, exchanges=list(pairwise(changed)))

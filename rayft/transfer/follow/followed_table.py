@@ -1,0 +1,249 @@
+"""``FollowedTable``: a mapped table, and the conversion of its changed rows.
+
+The stream has each value as PostgreSQL's own text. A refresh reads values through SQL expressions
+instead (``sources/postgresql.py``). So the changed rows are sent back to the source, which applies
+those expressions and computes generated columns. That query reads no table. Its result takes the
+same way as the rows of a refresh.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+
+import msgspec
+import numpy as np
+
+from rayft.frames.extras import arrow
+from rayft.graph.values.vector import BoolArray, IntArray
+from rayft.transfer.follow.errors import RefreshNeeded
+from rayft.transfer.follow.net_changes import NetChange, NetChanges
+from rayft.transfer.follow.source_tables import Member
+from rayft.transfer.mapping.mapped_table import MappedTable
+from rayft.transfer.mapping.model import Reference, TableMapping
+from rayft.transfer.sources.postgresql import quoted
+from rayft.transfer.sources.sql_tables import SqlTable
+
+
+class Link(NamedTuple):
+    """The relationships of one type between two labels, which a table's mapping makes."""
+
+    type: str
+    labels: tuple[str, str]
+    ends: tuple[Reference | None, Reference | None]  # None: the row's own node
+
+    def __str__(self) -> str:
+        return f"(:{self.labels[0]})-[:{self.type}]->(:{self.labels[1]})"
+
+
+def links_of(mapping: TableMapping) -> Iterator[Link]:
+    if mapping.start and mapping.end:
+        labels = mapping.start.label, mapping.end.label
+        yield Link(mapping.type, labels, (mapping.start, mapping.end))
+    own = "".join(mapping.labels[:1])
+    for one in mapping.references:
+        if one.reverse:
+            yield Link(one.type, (one.label, own), (one, None))
+        else:
+            yield Link(one.type, (own, one.label), (None, one))
+
+
+class SelectedChange(NamedTuple):
+    """A net change, with the cells that a refresh would read of its old and new row."""
+
+    old: Sequence[Any] | None
+    new: Sequence[Any] | None
+    unsent: frozenset[str] = frozenset()  # the columns that an update has not sent again
+    is_retry: bool = False  # whether the old row was set aside, and so may have no node
+
+
+@dataclass(frozen=True, slots=True)
+class ChangedRows:
+    """The net changes of a table, as two small tables with its mapping."""
+
+    table: FollowedTable
+    changes: Sequence[SelectedChange]
+    old: MappedTable  # has only the columns of the replica identity; the others are null
+    new: MappedTable
+    # The number of the change that each row of ``old`` and of ``new`` belongs to.
+    old_changes: IntArray
+    new_changes: IntArray
+    # For some properties, a mask of the changes that left the value as it was, and did not send it.
+    omitted: dict[str, BoolArray]
+
+    @property
+    def count(self) -> int:
+        return len(self.changes)
+
+
+class FollowedTable:
+    """A mapped table, with those of its members that have the same columns and identity."""
+
+    def __init__(self, mapped: MappedTable, members: Sequence[Member]) -> None:
+        assert isinstance(mapped.table, SqlTable)
+        self.mapped, self.mapping, self.members = mapped, mapped.mapping, members
+        self._table, member = mapped.table, members[0]
+        self.identity = [name for name in member.identity if name in self._table.header]
+        # Whether the source may have two rows with the key of one node.
+        keys = (self._table.relation.primary_key, *self._table.relation.unique_keys)
+        inherits = not all(one.is_partition for one in self._table.relation.members)
+        self.may_repeat_keys = inherits or not any(k and {*k} <= {*self.mapping.key} for k in keys)
+        selected = [column for column in member.columns if column.name in self._table.header]
+        self._generated = [column for column in selected if column.expression]
+        inputs = {name for column in self._generated for name in column.inputs}
+        sent = [
+            c for c in member.columns if not c.expression and (c in selected or c.name in inputs)
+        ]
+        self._sent = [column.name for column in sent]
+        self._sent_names = frozenset(self._sent)
+        values = [f"(r ->> {n})::{c.cast} AS {quoted(c.name)}" for n, c in enumerate(sent)]
+        # An expression may fail for a row that lacks its inputs, so flags follow the row's values.
+        # No table has a column of its own named ctid.
+        values.append("r AS ctid")
+        computed = [
+            f"CASE WHEN (ctid -> {n})::bool THEN {c.expression} END AS {quoted(c.name)}"
+            for n, c in enumerate(self._generated, len(sent))
+        ]
+        cells = ", ".join(column.sql for column in self._table.selected)
+        rows = f"SELECT {', '.join(['*', *computed])} FROM (SELECT {', '.join(values)}"  # noqa: S608
+        start = f"SELECT {cells} FROM ({rows}".replace("%", "%%")  # noqa: S608
+        self._query = f"{start} FROM jsonb_array_elements(%s::jsonb) AS r) AS sent) AS q"
+
+    def select(self, connection: Any, found: Sequence[NetChange]) -> Any:
+        """Ask for what a refresh would read of the old rows, then the new. Returns a cursor."""
+        rows = [change.old for change in found if change.old is not None]
+        rows += [change.new for change in found if change.new is not None]
+        inputs = [set(column.inputs) for column in self._generated]
+        sent = [[*map(row.get, self._sent), *(row.keys() >= one for one in inputs)] for row in rows]
+        return connection.execute(self._query, [msgspec.json.encode(sent).decode()], binary=True)
+
+    def selected(self, found: Sequence[NetChange], rows: Sequence[Any]) -> list[SelectedChange]:
+        """Pair the changes with the rows that ``select`` gave."""
+        old, new = iter(rows), iter(rows[sum(change.old is not None for change in found) :])
+        return [
+            SelectedChange(
+                None if change.old is None else next(old),
+                None if change.new is None else next(new),
+                frozenset() if change.new is None else self._sent_names.difference(change.new),
+            )
+            for change in found
+        ]
+
+    def converted(self, changes: Sequence[SelectedChange]) -> ChangedRows:
+        """Raises ``RefreshNeeded`` if a value is needed that was not sent."""
+        old = [number for number, change in enumerate(changes) if change.old is not None]
+        new = [number for number, change in enumerate(changes) if change.new is not None]
+        selected: list[Any] = [*(changes[n].old for n in old), *(changes[n].new for n in new)]
+        header = self._table.header
+        columns = [*map(arrow.array, zip(*selected, strict=True))] or [arrow.array([])] * len(
+            header
+        )
+        columns = [one.cast(arrow.string()) if one.type == arrow.null() else one for one in columns]
+        rows = arrow.Table.from_arrays(columns, header)
+        return ChangedRows(
+            self,
+            changes,
+            self._with_rows(rows.slice(0, len(old))),
+            self._with_rows(rows.slice(len(old))),
+            np.array(old, np.int64),
+            np.array(new, np.int64),
+            self._omitted(changes),
+        )
+
+    def _with_rows(self, rows: Any) -> MappedTable:
+        return self.mapped.with_table(self._table.with_rows(rows))
+
+    def _omitted(self, changes: Sequence[SelectedChange]) -> dict[str, BoolArray]:
+        masks: dict[str, BoolArray] = {}
+        for number, change in enumerate(changes):
+            if change.new is not None and change.unsent:
+                for name in self._omitted_properties(set(change.unsent)):
+                    if name not in masks:
+                        masks[name] = np.zeros(len(changes), np.bool_)
+                    masks[name][number] = True
+        return masks
+
+    def _omitted_properties(self, columns: set[str]) -> Iterator[str]:
+        mapping = self.mapping
+        references = (*mapping.ends, *mapping.references)
+        needed = {*mapping.key, *(n for one in references for n in (*one.columns, *one.properties))}
+        for generated in self._generated:
+            if generated.inputs and columns.issuperset(generated.inputs):
+                columns.add(generated.name)
+            else:
+                needed.update(generated.inputs)
+        if lacking := needed & columns:
+            raise self.lacks_value(min(lacking))
+        stored = (mapping.column(name).name for name in columns if name in self._table.header)
+        return filter(None, stored)
+
+    def lacks_value(self, name: str) -> RefreshNeeded:
+        return RefreshNeeded(
+            f"an update of {self._table.name} did not send the large value of {name}, which is "
+            f"needed. To avoid such refreshes, run: {self.members[0].full_identity_sql}"
+        )
+
+
+def changed_rows(
+    connection: Any, tables: Sequence[FollowedTable], changes: NetChanges
+) -> list[ChangedRows]:
+    """Convert the changes of all tables in one round trip. Raises ``RefreshNeeded``."""
+    changed = [
+        (table, found)
+        for table in tables
+        if (found := [change for member in table.members for change in changes.of(member.oid)])
+    ]
+    with connection.pipeline():
+        cursors = [table.select(connection, found) for table, found in changed]
+    return [
+        table.converted(table.selected(found, cursor.fetchall()))
+        for (table, found), cursor in zip(changed, cursors, strict=True)
+    ]
+
+
+def mapping_problems(
+    tables: Sequence[tuple[MappedTable, Sequence[Member]]],
+) -> Iterator[tuple[MappedTable, str]]:
+    """Yield each table whose changes cannot be applied through its mapping, with a reason."""
+    makers = Counter(link[:2] for mapped, _ in tables for link in links_of(mapped.mapping))
+    for mapped, members in tables:
+        mapping, name = mapped.mapping, mapped.table.name
+        links = list(links_of(mapping))
+        is_labelled = (mapping.labels or mapping.ends) and all(all(one.labels) for one in links)
+        if mapping.label_columns or mapping.type_column or not is_labelled:
+            yield (
+                mapped,
+                f"{name} needs fixed labels and types, also at the ends of its relationships",
+            )
+        if any(one.many for one in (*mapping.ends, *mapping.references)):
+            yield mapped, f"{name} has an array of foreign keys, which cannot be followed"
+        for link in links:
+            if makers[link[:2]] > 1:
+                yield mapped, f"{link} is mapped twice. Give each its own type"
+        for member in members:
+            if not _finds_entity(mapped, member):
+                yield (
+                    mapped,
+                    (
+                        f"the replica identity of {member.name} does not identify its "
+                        f"{'relationships' if mapping.ends else 'nodes'}. Run: "
+                        f"{member.full_identity_sql}"
+                    ),
+                )
+        if not (mapping.ends or mapping.key):
+            columns = (column for one in mapping.references for column in one.columns)
+            if not all(mapping.column(column).name for column in columns):
+                yield mapped, f"{name} has no key, so its mapping must store its foreign keys"
+
+
+def _finds_entity(mapped: MappedTable, member: Member) -> bool:
+    """Whether the old values that the stream sends identify a row's node or relationship."""
+    mapping, identity = mapped.mapping, set(member.identity)
+    if member.has_full_identity:
+        return True
+    if not mapping.ends:
+        return bool(mapping.key_properties) and identity.issuperset(mapping.key)
+    ends = [end.columns for end in mapping.ends if identity.issuperset(end.columns)]
+    return identity.difference(*ends) <= set(mapping.own_columns(mapped.table.header))

@@ -1,0 +1,206 @@
+"""``FollowJob``: the loop that imports a source, and then applies its changes.
+
+The job is a series of *sessions*. Each connects, reads the graph's position, refreshes the graph if
+the slot cannot continue from there, and streams. Every failure ends the session, so the job
+recovers from all of them in the same way as from a kill.
+"""
+
+from __future__ import annotations
+
+import shlex
+import threading
+import time
+from collections.abc import Callable
+from contextlib import ExitStack, closing
+from typing import Final
+
+from rayft.transfer.entities import FileProblem
+from rayft.transfer.follow.errors import CopyAbandoned, Interrupted, RefreshNeeded
+from rayft.transfer.follow.planning import FollowRequest
+from rayft.transfer.follow.position import FencedGraph, FollowTarget, stored_positions
+from rayft.transfer.follow.progress import FollowProgress
+from rayft.transfer.follow.publication import drop_publication, withdraw_unsafe
+from rayft.transfer.follow.replication import Replication, is_up, source_errors
+from rayft.transfer.follow.reporting import reported
+from rayft.transfer.follow.server_settings import server_problems, server_warnings
+from rayft.transfer.follow.session import JobMemory, Session
+from rayft.transfer.follow.slots import check_slot_name, second_slot_name, slot_name
+from rayft.transfer.refresh.run import RefreshOptions
+
+_RETRY_SECONDS: Final = 0.5
+# How long a slot may be locked by a subscriber of which this graph knows nothing.
+_STRANGER_SECONDS_MAX: Final = 10.0
+# How long a subscriber of another address has to show that it is running, by claiming the position.
+_RIVAL_SECONDS: Final = 10.0
+
+
+class _Stopped(BaseException):
+    """Unwinds a job after ``stop``, past all handlers of failures."""
+
+
+class FollowJob:
+    """Follows a source into a graph. Any thread may call ``stop``.
+
+    Args:
+        slot: empty for the default name.
+        report: gets lines for the user, which quote values only with ``shows_values``.
+        connect_timeout: how long the job waits at its start for a source that is down.
+
+    Raises:
+        FileProblem: the request names no PostgreSQL, or an option is not valid.
+    """
+
+    def __init__(
+        self,
+        target: FollowTarget,
+        request: FollowRequest,
+        slot: str,
+        options: RefreshOptions,
+        report: Callable[[str], None],
+        *,
+        shows_values: bool = False,
+        connect_timeout: float = 0.0,
+    ) -> None:
+        self.address = request.address()
+        check_slot_name(slot)
+        options.validate()
+        self._target, self._slot, self._may_rename = target, slot, not slot
+        self._connect_deadline = time.monotonic() + connect_timeout
+        self._has_connected = False
+        self._is_stopping = threading.Event()
+        self.progress = FollowProgress(slot, report, shows_values=shows_values)
+        self._memory = JobMemory(request, options, self.address, self.progress)
+
+    def stop(self) -> None:
+        """Make ``run`` return soon."""
+        self._is_stopping.set()
+
+    def _check_stop(self) -> None:
+        if self._is_stopping.is_set():
+            raise _Stopped
+
+    def _pause(self) -> None:
+        self._is_stopping.wait(_RETRY_SECONDS)
+        self._check_stop()
+
+    def run(self) -> None:
+        """Follow until ``stop``. Raises what a refresh raises, if the cause will not pass."""
+        with reported(self._target, self._memory):
+            self._sessions()
+
+    def _sessions(self) -> None:
+        try:
+            while True:
+                try:
+                    self._session()
+                except RefreshNeeded as needed:
+                    self._memory.refresh_reason = str(needed)
+                    self.progress.enter("refreshing", str(needed))
+                except CopyAbandoned as cause:
+                    self.progress.enter("refreshing", f"beginning again: {cause}")
+                    self._pause()
+                except Interrupted as interruption:
+                    self._check_stop()
+                    self.progress.set_error(str(interruption))
+                    self.progress.enter("reconnecting", str(interruption))
+                    self._pause()
+                self._check_stop()
+        except _Stopped:
+            pass
+        except Exception as error:
+            self.progress.set_error(str(error))
+            raise
+        finally:
+            if self._memory.has_slot:
+                self.progress.report(self.slot_warning())
+            self.progress.enter("stopped")
+
+    def slot_warning(self) -> str:
+        return (
+            "warning: while no subscriber runs, the source keeps its log for the slot "
+            f"{self._slot}, and its disk may fill up. To stop following for good, run: rayft "
+            f"import {shlex.quote(str(self.address))} --unfollow --slot {self._slot}"
+        )
+
+    def _session(self) -> None:
+        with source_errors(self.address), closing(self._connect()) as source:
+            graph = FencedGraph(self._target, self._slot, self._check_stop)
+            self._lock(source, graph)
+            withdraw_unsafe(source.sql, self._slot)
+            stored = graph.claim(str(self.address))
+            if stored.address != str(self.address) and self._has_rival(graph):
+                self._leave_name(source, stored.address)
+                return
+            session = Session(self._memory, source, graph, stored)
+            session.run(lambda: self.progress.report_once([self.slot_warning()]))
+
+    def _connect(self) -> Replication:
+        """Connect to the source. Only the first time may a failure be final."""
+        may_wait = not self._has_connected and time.monotonic() < self._connect_deadline
+        was_down = may_wait and not is_up(self.address)
+        try:
+            with ExitStack() as stack:
+                if not self._slot:
+                    self._set_slot(
+                        slot_name(self.address, FencedGraph(self._target, "", self._check_stop))
+                    )
+                source = stack.enter_context(closing(Replication(self.address, self._slot)))
+                if problems := [f"  {one}" for one in server_problems(source.sql, self._slot)]:
+                    raise FileProblem("\n".join([f"{self.address} cannot be followed:", *problems]))
+                self.progress.report_once(
+                    [f"warning: {one}" for one in server_warnings(source.sql)]
+                )
+                source.connect_sender()
+                stack.pop_all()
+        except FileProblem as problem:
+            if not (self._has_connected or was_down or (may_wait and not is_up(self.address))):
+                raise
+            raise Interrupted(str(problem).removesuffix(". Nothing was written")) from None
+        self._has_connected = True
+        return source
+
+    def _set_slot(self, slot: str) -> None:
+        self._slot = slot
+        self.progress.set_slot(slot)
+
+    def _lock(self, source: Replication, graph: FencedGraph) -> None:
+        """Wait until no other subscriber has the slot."""
+        deadline = time.monotonic() + _STRANGER_SECONDS_MAX
+        while not source.lock():
+            self._pause()  # the previous session of this job may still be ending
+            if source.lock():
+                return
+            if stored := stored_positions(graph).get(self._slot):
+                self._memory.refresh_reason, self._memory.has_slot = "", False
+                self.progress.set_aside(stored.set_aside, tuple(stored.set_aside_names))
+                self.progress.enter("waiting", f"another subscriber has the slot {self._slot}")
+            elif time.monotonic() > deadline:
+                raise FileProblem(
+                    f"a subscriber of another graph has the slot {self._slot}. Give each graph its "
+                    "own, with --slot NAME"
+                )
+
+    def _has_rival(self, graph: FencedGraph) -> bool:
+        """Whether another subscriber takes the position back.
+
+        This job has the slot's lock, so that one follows another server. No identifier can tell
+        that from a source that has moved, because copies of a server have the same one.
+        """
+        deadline = time.monotonic() + _RIVAL_SECONDS
+        while graph.has_claim():
+            if time.monotonic() > deadline:
+                return False
+            self._pause()
+        return True
+
+    def _leave_name(self, source: Replication, rival: str) -> None:
+        if not self._may_rename:
+            raise FileProblem(
+                f"this graph follows {rival} through a slot that is also called {self._slot}. Give "
+                "each source its own name, with --slot NAME"
+            )
+        source.drop_slot()
+        drop_publication(source.sql, self._slot)
+        self._may_rename, self._memory.has_slot = False, False
+        self._set_slot(second_slot_name(self._slot, self.address))
+        self.progress.report(f"note: the graph also follows {rival}, so this slot is {self._slot}")

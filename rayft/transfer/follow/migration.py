@@ -1,0 +1,221 @@
+"""Derives how a graph must change from one applied mapping to the next. This has no effects.
+
+A refresh makes the labels, types and properties of the new mapping equal to the tables, and knows
+no others. The steps here come before it. They rename whatever lives on under another name, so that
+it keeps what the graph has added, and remove whatever only the earlier mapping has written.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Container, Hashable, Iterator, Sequence
+from dataclasses import dataclass
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from rayft.transfer.constraints import key_constraint_name
+from rayft.transfer.follow.applied import AppliedColumn, AppliedTable, Scope, Step
+from rayft.transfer.refresh.difference import FormerKey
+
+_SPARE: Final = "RayftRenamed"  # the name of one of several things that exchange their names
+
+
+class Succession(NamedTuple):
+    """A mapped table before and after. ``old`` is None if it is new, and ``new`` if it is gone."""
+
+    old: AppliedTable | None
+    new: AppliedTable | None
+    columns: dict[str, str]  # maps the old names of the columns to the new ones
+    same_columns: frozenset[str] = frozenset()  # the old ones that were not replaced by a copy
+
+    @property
+    def keeps_kind(self) -> bool:
+        old, new = self.old, self.new
+        return bool(old and new and ((old.labels and new.labels) or (old.type and new.type)))
+
+
+@dataclass(frozen=True, slots=True)
+class Migration:
+    steps: tuple[Step, ...]
+    tables: list[AppliedTable]  # the new ones, with what they must remember of the old
+    labels: dict[str, str]  # maps the labels that change to their new names
+    constraints: list[str]  # the names of the subscriber's own constraints that are outdated
+    notes: list[str]
+
+
+def plan_migration(
+    successions: Sequence[Succession], required: Container[tuple[str, str]]
+) -> Migration:
+    """``required`` has the (label or type, property) pairs that no entity may lose."""
+    olds = [one.old for one in successions if one.old]
+    news = [one.new for one in successions if one.new]
+    pairs = [one for one in successions if one.keeps_kind]
+    labels = _renamed_labels(pairs, olds, news)
+
+    def relabelled(scope: Scope) -> Scope:
+        ends = tuple(labels.get(label, label) for label in scope.ends)
+        return Scope(scope.name if ends else labels.get(scope.name, scope.name), ends)
+
+    steps = [*_dropped_nodes(olds, news, labels)]
+    steps += (Step("rename", Scope(old), new_name=new) for old, new in _in_order(labels, _SPARE))
+    old_links = [relabelled(scope) for old in olds for _, scope in old.links()]
+    new_links = {scope for new in news for _, scope in new.links()}
+    links = [(relabelled(old), new) for one in pairs for old, new in _paired_links(one)]
+    types = _one_to_one([(old, new) for old, new in links if old.ends == new.ends])
+    kept = new_links - {*types.values()}
+    steps += (Step("delete", s) for s in dict.fromkeys(old_links) if s not in (*types, *kept))
+    for ends in dict.fromkeys(scope.ends for scope in types):
+        renamed = {old.name: new.name for old, new in types.items() if old.ends == ends}
+        steps += (Step("rename", Scope(a, ends), new_name=b) for a, b in _in_order(renamed, _SPARE))
+
+    tables, notes, sharing = [], list[str](), Counter(new.scope for new in news)
+    written = {pair for new in news for pair in _properties(new, with_fallbacks=False)}
+    fallbacks = {pair for new in news for pair in _properties(new, with_fallbacks=True)}
+    for one in successions:
+        old, new = one.old, one.new
+        if old and new and one.keeps_kind:
+            renamed = _renamed_properties(one) if sharing[new.scope] == 1 else {}
+            own, left = _property_steps(old, new, renamed, written, fallbacks, required)
+            steps += [*own, *_lost_labels(old, new, news)]
+            notes += (_still_required(new, column.property) for column in left)
+            new = replace(new, columns=(*new.columns, *left), former_key=_former_key(one, renamed))
+        tables += [new] if new else []
+    return Migration(tuple(steps), tables, labels, [*_outdated_constraints(successions)], notes)
+
+
+def _one_to_one[H: Hashable](pairs: Sequence[tuple[H, H]]) -> dict[H, H]:
+    """Keep the pairs that change a name, and share neither side with another pair."""
+    olds, news = (Counter(pair[side] for pair in {*pairs}) for side in (0, 1))
+    return {old: new for old, new in pairs if old != new and olds[old] == news[new] == 1}
+
+
+def _in_order(renamed: dict[str, str], spare: str) -> Iterator[tuple[str, str]]:
+    """Order renames so that each new name is free. A cycle passes through ``spare``."""
+    left = dict(renamed)
+    while left:
+        if (old := next((name for name in left if left[name] not in left), None)) is None:
+            old = next(iter(left))
+            left[spare], left[old] = left[old], spare
+        yield old, left.pop(old)
+
+
+def _renamed_labels(
+    pairs: Sequence[Succession], olds: Sequence[AppliedTable], news: Sequence[AppliedTable]
+) -> dict[str, str]:
+    firsts = [(p.old.labels[0], p.new.labels[0]) for p in pairs if p.old and p.new and p.old.labels]
+    # A label that is also a second one belongs to the nodes of other tables, too.
+    shared = {label for table in (*olds, *news) for label in table.labels[1:]}
+    return {old: new for old, new in _one_to_one(firsts).items() if not shared & {old, new}}
+
+
+def _dropped_nodes(
+    olds: Sequence[AppliedTable], news: Sequence[AppliedTable], labels: dict[str, str]
+) -> Iterator[Step]:
+    kept = {label for new in news for label in new.labels} - {*labels.values()}
+    kept |= {one.label for new in news for one in new.references if one.create}
+    for label in dict.fromkeys(old.labels[0] for old in olds if old.labels):
+        if label not in labels and label not in kept:
+            yield Step("delete", Scope(label))
+
+
+def _lost_labels(
+    old: AppliedTable, new: AppliedTable, news: Sequence[AppliedTable]
+) -> Iterator[Step]:
+    wanted = {label for one in news if one.scope == new.scope for label in one.labels}
+    yield from (Step("remove label", new.scope, one) for one in old.labels[1:] if one not in wanted)
+
+
+def _paired_links(one: Succession) -> Iterator[tuple[Scope, Scope]]:
+    assert one.old and one.new
+    for columns, scope in one.old.links():
+        successors = tuple(map(one.columns.get, columns))
+        yield from ((scope, new) for others, new in one.new.links() if others == successors)
+
+
+def _properties(table: AppliedTable, *, with_fallbacks: bool) -> Iterator[tuple[Scope, str]]:
+    for column in table.columns:
+        scope = Scope(column.owner) if column.owner else table.scope
+        names = [column.property, *column.fallbacks * with_fallbacks]
+        yield from ((scope, name) for name in names if name)
+
+
+def _surviving(one: Succession) -> Iterator[tuple[AppliedColumn, AppliedColumn]]:
+    """Yield the columns that the table's own entities store both before and after."""
+    assert one.old and one.new
+    for old in one.old.columns:
+        new = one.new.column(one.columns.get(old.name, ""))
+        if old.property and new.property and not (old.owner or new.owner):
+            yield old, new
+
+
+def _renamed_properties(one: Succession) -> dict[str, str]:
+    return _one_to_one([(old.property, new.property) for old, new in _surviving(one)])
+
+
+def _property_steps(
+    old: AppliedTable,
+    new: AppliedTable,
+    renamed: dict[str, str],
+    written: Container[tuple[Scope, str]],
+    fallbacks: Container[tuple[Scope, str]],
+    required: Container[tuple[str, str]],
+) -> tuple[list[Step], list[AppliedColumn]]:
+    """Return the steps for a table's properties, and the columns that must stay for now."""
+    steps, left = [], []
+    renamed = {a: b for a, b in renamed.items() if (new.scope.name, a) not in required}
+    for column in old.columns:
+        scope = Scope(column.owner) if column.owner else new.scope
+        unwanted = [name for name in column.fallbacks if (scope, name) not in fallbacks]
+        name = column.property
+        if name and (column.owner or name not in renamed) and (scope, name) not in written:
+            if (scope.name, name) in required:
+                left.append(AppliedColumn("", property=name, owner=column.owner))
+            else:
+                unwanted.append(name)
+        steps += [Step("remove property", scope, name) for name in unwanted]
+    steps += [Step("rename property", new.scope, *pair) for pair in _in_order(renamed, _SPARE)]
+    return steps, left
+
+
+def _still_required(table: AppliedTable, name: str) -> str:
+    return (
+        f"{table.name} has no column for {name!r} now, but a constraint of :{table.scope.name} "
+        "requires that property. New rows are set aside until you change the constraint"
+    )
+
+
+def _former_key(one: Succession, renamed: dict[str, str]) -> FormerKey | None:
+    """The properties by which rows find their entities, if their key may not do that."""
+    old, new = one.old, one.new
+    assert old and new
+    pairs = [
+        (a, b) for a, b in _surviving(one) if renamed.get(a.property, a.property) == b.property
+    ]
+    steady = {a.property: b.property for a, b in pairs if _has_same_values(a, b)}
+    before: Sequence[str]
+    before = old.key_properties or [column.property for column in old.columns if column.property]
+    after = new.key_properties or [column.property for column in new.columns if column.property]
+    is_same_key = {*map(steady.get, before)} == {*after} and one.same_columns >= {*old.key}
+    if is_same_key and old.former_key is None:
+        return None
+    may_repeat = bool(new.type or not old.key_properties)
+    before, may_repeat = old.former_key or (before, may_repeat)
+    if steady.keys() >= {*before} and {*map(steady.get, before)} != {*after}:
+        return FormerKey(tuple(steady[name] for name in before), may_repeat)
+    others = tuple(name for name in steady.values() if name not in new.key_properties)
+    # Relationships also have their ends.
+    return FormerKey(others, may_repeat) if others or new.type else None
+
+
+def _has_same_values(old: AppliedColumn, new: AppliedColumn) -> bool:
+    return (old.source_type, old.type) == (new.source_type, new.type)
+
+
+def _outdated_constraints(successions: Sequence[Succession]) -> Iterator[str]:
+    for old, new, columns, _ in successions:
+        if old and old.labels and old.key:
+            key = tuple(map(columns.get, old.key))
+            before = old.scope, old.qualified_name, key, old.key_properties
+            if not new or before != (new.scope, new.qualified_name, new.key, new.key_properties):
+                yield key_constraint_name(old.labels[0], old.qualified_name)

@@ -1,0 +1,232 @@
+"""Finds what the changed rows of node tables mean for the graph. Nothing here writes.
+
+Old rows are looked up in the graph as it is. Everything that new rows refer to is looked up in the
+graph as it will be afterwards. New nodes have provisional ids, as in a refresh. Each step handles
+all tables before the next one begins, so that the tables share its round trip.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from typing import Final, NamedTuple
+
+import numpy as np
+
+from rayft.graph.storage.base.distinct import common, distinct
+from rayft.graph.values.vector import IntArray
+from rayft.transfer.cluster import ImportTarget
+from rayft.transfer.entity_batches import KEY_SEPARATOR, Batch, Keys, id_text
+from rayft.transfer.existing import SEVERAL, Existing
+from rayft.transfer.follow.errors import RefreshNeeded
+from rayft.transfer.follow.followed_table import ChangedRows
+from rayft.transfer.id_table import NOWHERE
+from rayft.transfer.refresh.difference import NEW, RefreshChanges, RefreshRows
+from rayft.transfer.refresh.hashes import cell_hashes
+from rayft.transfer.refresh.matching import as_stored
+from rayft.transfer.refresh.stored import StoredEntities, read_each
+
+NodeKey = tuple[str, tuple[str, ...]]  # a label, and the properties by which rows refer to it
+
+_BY_LABEL: Final = """
+UNWIND $ids AS i MATCH (n) WHERE id(n) = i UNWIND labels(n) AS label RETURN label, collect(i)
+"""
+
+
+class MatchedRows(NamedTuple):
+    """A batch of new rows, with the node or relationship that each row stands for."""
+
+    batch: Batch
+    ids: IntArray
+    changes: ChangedRows | None  # None for the nodes that references imply
+
+
+def node_key(keys: Keys) -> NodeKey:
+    assert keys.identity is not None
+    return keys.identity.label, keys.identity.properties
+
+
+def checked(batches: Iterable[Batch]) -> Iterator[Batch]:
+    """Yield the batches that have rows. A bad row that is left here needs a refresh to judge it."""
+    for batch in batches:
+        for row in batch.skipped:
+            raise RefreshNeeded(f"a row of {row.origin.file} cannot be imported")
+        if len(batch):
+            yield batch
+
+
+def compared(
+    database: ImportTarget, matched: Sequence[MatchedRows], *, of_nodes: bool
+) -> list[RefreshRows]:
+    """Return the rows of each batch, with the values marked that differ from the stored ones."""
+    found = [
+        RefreshRows(tuple(batch.names[0]), ids, batch.ends, as_stored(batch))
+        for batch, ids, _ in matched
+    ]
+    reads = [(rows.ids[rows.ids < NEW], list(rows.properties)) for rows in found]
+    answers = read_each(database, reads, of_nodes=of_nodes)
+    for (batch, ids, changes), rows, pages in zip(matched, found, answers, strict=True):
+        stored = np.flatnonzero(ids < NEW)
+        rows.differs = {name: np.zeros(len(ids), np.bool_) for name in rows.properties}
+        for some, page in pages:
+            for name, values in zip(rows.properties, page, strict=True):
+                wanted = rows.properties[name].take(stored[some])
+                rows.differs[name][stored[some]] = cell_hashes(values) != cell_hashes(wanted)
+        if changes:
+            _keep_omitted_values(rows, batch, changes)
+    return found
+
+
+def _keep_omitted_values(rows: RefreshRows, batch: Batch, changes: ChangedRows) -> None:
+    for name, mask in changes.omitted.items():
+        is_omitted = mask[changes.new_changes[batch.lines - 1]]
+        if (rows.ids[is_omitted] >= NEW).any():
+            raise changes.table.lacks_value(name)
+        rows.differs[name][is_omitted] = False
+
+
+class NodeChanges:
+    """The nodes that one batch of transactions creates, changes and deletes."""
+
+    def __init__(self, database: ImportTarget) -> None:
+        self._database = database
+        self._existing = Existing(database)
+        self._created_count = 0
+        self._kept: set[int] = set()  # the stored nodes that a changed row still stands for
+        self._new_keys: dict[NodeKey, dict[str, int]] = {}
+        self.labels: dict[str, RefreshChanges] = defaultdict(RefreshChanges)
+        self.gained_labels: dict[str, list[int]] = defaultdict(list)
+        self.deleted: set[int] = set()
+
+    def add(self, tables: Sequence[ChangedRows]) -> list[IntArray]:
+        """Add the changes of all node tables. Returns, for each table, the node of each change."""
+        found = self._old_nodes(tables)
+        for changes, ids in zip(tables, found, strict=True):
+            numbers = common(distinct(changes.old_changes), distinct(changes.new_changes))
+            updated = ids[numbers]
+            if not all(changes.changes[one].is_retry for one in numbers[updated < 0].tolist()):
+                name = changes.new.table.name
+                raise RefreshNeeded(f"the graph lacks the node of an updated row of {name}")
+            self._kept.update(updated[updated >= 0].tolist())
+            self.deleted.update(ids[ids >= 0].tolist())
+        new = [
+            (batch, changes, ids, changes.new_changes[batch.lines - 1])
+            for changes, ids in zip(tables, found, strict=True)
+            for batch in checked(changes.new.nodes())
+        ]
+        matched = [
+            MatchedRows(batch, ids[numbers], changes) for batch, changes, ids, numbers in new
+        ]
+        self._match_inserted(matched)
+        for (_, _, ids, numbers), rows in zip(new, matched, strict=True):
+            ids[numbers] = self._with_new_ids(rows.ids)
+        self._add_rows(matched)
+        self.deleted -= self._kept
+        return found
+
+    def _old_nodes(self, tables: Sequence[ChangedRows]) -> list[IntArray]:
+        """Return, for each table, the node of each change's old row, or ``NOWHERE``."""
+        found = [np.full(changes.count, NOWHERE, np.int64) for changes in tables]
+        keyed = []
+        for changes, ids in zip(tables, found, strict=True):
+            mapping, stored = changes.table.mapping, None
+            for batch in checked(changes.old.nodes()):
+                numbers = changes.old_changes[batch.lines - 1]
+                if mapping.key_properties:
+                    keyed.append((batch.keys[0], ids, numbers))
+                    continue
+                stored = stored or StoredEntities(self._database, mapping.labels[0], of_nodes=True)
+                ids[numbers] = stored.claim_equal((), as_stored(batch), len(batch))
+                if (ids[numbers] < 0).any():  # the graph may have changed one of its properties
+                    raise RefreshNeeded(f"no node equals a changed row of {changes.old.table.name}")
+        answers = self.find_stored([keys for keys, _, _ in keyed])
+        for (_, ids, numbers), nodes in zip(keyed, answers, strict=True):
+            ids[numbers] = nodes
+        return found
+
+    def _match_inserted(self, matched: Sequence[MatchedRows]) -> None:
+        """As in a refresh, an inserted row takes the node that has its key."""
+        keyed = [(rows, np.flatnonzero(rows.ids < 0)) for rows in matched if rows.batch.match_by]
+        answers = self.find_stored([rows.batch.keys[0].take(inserted) for rows, inserted in keyed])
+        for ((batch, ids, changes), inserted), found in zip(keyed, answers, strict=True):
+            for row, node in zip(inserted.tolist(), found.tolist(), strict=True):
+                if node >= 0 and node not in self._kept:
+                    if node not in self.deleted and changes and changes.table.may_repeat_keys:
+                        raise RefreshNeeded(f"a key of {changes.new.table.name} may repeat")
+                    self._kept.add(node)
+                    ids[row] = node
+                    for label in batch.names[0][1:]:
+                        self.gained_labels[label].append(node)
+
+    def _with_new_ids(self, ids: IntArray) -> IntArray:
+        count = int(np.count_nonzero(ids < 0))
+        ids[ids < 0] = NEW + self._created_count + np.arange(count)
+        self._created_count += count
+        return ids
+
+    def _add_rows(self, matched: Sequence[MatchedRows]) -> None:
+        for rows in compared(self._database, matched, of_nodes=True):
+            changes = self.labels[rows.names[0]]
+            changes.rows.append(rows)
+            changes.row_count += len(rows.ids)
+        self._new_keys.clear()
+
+    def add_implied(self, tables: Sequence[ChangedRows]) -> None:
+        """Add the nodes that references with the option ``create`` make or update."""
+        seen: dict[tuple[str, str], int] = {}
+        for with_properties in (True, False):
+            for changes in tables:
+                for batch in checked(changes.new.implied_nodes(seen, with_properties)):
+                    batch = batch.take(np.unique(batch.keys[0].texts(), return_index=True)[1])
+                    ids = self._with_new_ids(self.find(batch.keys[:1])[0])
+                    self._add_rows([MatchedRows(replace(batch, keys=()), ids, None)])
+
+    def find_stored(self, columns: Sequence[Keys]) -> list[IntArray]:
+        """Look nodes up in the graph as it is."""
+        found = self._existing.nodes_with_each(columns)
+        for keys, ids in zip(columns, found, strict=True):
+            if (ids == SEVERAL).any():
+                raise RefreshNeeded(f"several nodes {keys.space} have the same key")
+        return found
+
+    def find(self, columns: Sequence[Keys]) -> list[IntArray]:
+        """Look nodes up in the graph as it will be."""
+        found, others = [], []
+        for keys in columns:
+            written = self.new_keys(node_key(keys))
+            found.append(np.array([written.get(text, NOWHERE) for text in keys.texts()], np.int64))
+            others.append(keys.take(np.flatnonzero(found[-1] == NOWHERE)))
+        for keys, ids, stored in zip(others, found, self.find_stored(others), strict=True):
+            if len(stored):
+                is_lost = np.isin(stored, [*self.deleted, *self.rekeyed(node_key(keys))])
+                ids[ids == NOWHERE] = np.where(is_lost, NOWHERE, stored)
+        return found
+
+    def _rows_with(self, key: NodeKey) -> Iterator[RefreshRows]:
+        for changes in self.labels.values():
+            for rows in changes.rows:
+                if key[0] in rows.names and rows.properties.keys() >= set(key[1]):
+                    yield rows
+
+    def new_keys(self, key: NodeKey) -> dict[str, int]:
+        """Map the key of each node that a changed row stands for to the node's id."""
+        if key not in self._new_keys:
+            found = self._new_keys[key] = {}
+            for rows in self._rows_with(key):
+                columns = (rows.properties[name].to_list() for name in key[1])
+                for node, *values in zip(rows.ids.tolist(), *columns, strict=True):
+                    if None not in values:
+                        found[KEY_SEPARATOR.join(map(id_text, values))] = node
+        return self._new_keys[key]
+
+    def deleted_by_label(self) -> dict[str, list[int]]:
+        rows = self._database.run(_BY_LABEL, {"ids": list(self.deleted)}) if self.deleted else []
+        return {row[0]: row[1] for row in rows}
+
+    def rekeyed(self, key: NodeKey) -> list[int]:
+        """The stored nodes whose value of ``key`` changes."""
+        ids = []
+        for rows in self._rows_with(key):
+            ids += rows.ids[np.any([rows.differs[name] for name in key[1]], axis=0)].tolist()
+        return ids

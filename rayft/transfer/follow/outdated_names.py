@@ -1,0 +1,238 @@
+"""Reads the user's flags or mapping file in terms of today's catalog. This has no effects.
+
+They may name a table or column that a migration has renamed or dropped. A name that exists means
+what it says. Otherwise it stands for the successor of what it meant, so a column that is ignored
+stays ignored under a new name. A name that has never meant anything is left to the import, which
+refuses it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Final
+
+from msgspec.structs import replace as replace_fields
+
+from rayft.transfer.follow.applied import AppliedTable
+from rayft.transfer.follow.lineage import Lineage
+from rayft.transfer.mapping.mapping_entries import (
+    IGNORE,
+    ColumnEntry,
+    ReferenceEntry,
+    TableEntry,
+)
+from rayft.transfer.mapping.options import MappingOptions, column_among
+from rayft.transfer.sources.catalog import Relation
+from rayft.transfer.sources.sql_tables import means_table
+from rayft.transfer.tables.csv_columns import NATIVE
+
+_COLUMN_FLAGS: Final = ("id", "start", "end", "column", "reference", "extract", "keep_column")
+
+
+class OutdatedNames:
+    """Translates names, and keeps what the next ``AppliedMapping`` must remember of them."""
+
+    def __init__(self, lineage: Lineage) -> None:
+        self._lineage = lineage
+        self.table_aliases: dict[str, str] = {}
+        self.column_aliases: dict[Relation, dict[str, str]] = {}
+        self.dropped: set[str] = set()
+        self.ended: set[Relation] = set()  # tables of relationships that have lost an end
+        self.notes: list[str] = []
+
+    def _find(self, name: str) -> Relation | None:
+        lineage = self._lineage
+        named = (r for r in lineage.catalog if means_table(name, r.name, r.qualified_name))
+        found = min(named, key=lambda one: name not in (one.name, one.qualified_name), default=None)
+        if found and not found.is_table:  # migrations leave a view in place of a renamed table
+            olds = (old for old in lineage.earlier.tables if self._is_called(old, name))
+            return None if any(map(lineage.successor, olds)) else found
+        return found
+
+    def _is_called(self, old: AppliedTable, name: str) -> bool:
+        alias = self._lineage.earlier.aliases.get(name, name)
+        return means_table(alias, old.name, old.qualified_name)
+
+    def _is_dropped(self, name: str, *, was_known: bool) -> bool:
+        if was_known or name in self._lineage.earlier.dropped:
+            self.dropped.add(name)
+            self.notes.append(f"the mapping names {name}, which the source has dropped")
+        return name in self.dropped
+
+    def table(self, name: str) -> str:
+        """Today's name of a table; empty if it was dropped."""
+        if name.endswith(".*") or self._find(name):
+            return name
+        old = next(
+            (one for one in self._lineage.earlier.tables if self._is_called(one, name)), None
+        )
+        if old and (successor := self._lineage.successor(old)):
+            self.table_aliases[name] = successor.qualified_name
+            self.notes.append(f"the mapping names {name}, which is now called {successor.name}")
+            return successor.name
+        return "" if self._is_dropped(name, was_known=old is not None) else name
+
+    def _successor(self, old: AppliedTable, name: str) -> str | None:
+        """What a column has become; empty if it was dropped, and None if it was not known."""
+        known = column_among("", [*old.aliases, *(column.name for column in old.columns)], name)
+        if not known:
+            return None
+        new = self._lineage.columns(old).get(old.aliases.get(known, known), "")
+        if relation := new and self._lineage.successor(old):
+            self.column_aliases.setdefault(relation, {})[known] = new
+            self.notes.append(
+                f"the mapping names {name} of {relation.name}, which is now called {new}"
+            )
+        return new
+
+    # ----------------------------------------------------------------- flags
+
+    def options(self, options: MappingOptions) -> MappingOptions:
+        kinds = (text.rpartition("=") for text in options.kind)
+        kind = tuple(f"{table}={value}" for name, _, value in kinds if (table := self.table(name)))
+        options = replace(
+            options, kind=kind, table=tuple(filter(None, map(self.table, options.table)))
+        )
+        chosen = [
+            one
+            for one in self._lineage.catalog
+            if any(means_table(name, one.name, one.qualified_name) for name in options.table)
+            or not (options.table or one.why_left_out)
+        ]
+        flags = {
+            flag: tuple(new for text in getattr(options, flag) for new in self._flag(text, chosen))
+            for flag in _COLUMN_FLAGS
+        }
+        return replace(options, **flags)  # type: ignore[arg-type]
+
+    def _flag(self, text: str, chosen: Sequence[Relation]) -> list[str]:
+        """The values that stand for ``COLUMN=VALUE``, ``COLUMN,COLUMN`` or ``TABLE.none`` today."""
+        columns, equals, value = text.partition("=")
+        if columns.endswith(".none"):
+            table = self.table(columns.removesuffix(".none"))
+            return [f"{table}.none{equals}{value}"] if table else []
+        parts = columns.split(",")
+        fitting = [
+            one
+            for one in chosen
+            if column_among(one.name, one.column_names, columns)
+            or all(column_among(one.name, one.column_names, part) for part in parts)
+        ]
+        found, was_known = [text] if fitting else [], False
+        for old in self._lineage.earlier.tables:
+            if (relation := self._lineage.successor(old)) not in fitting:
+                names = [self._in_flag(old, part) for part in parts]
+                was_known |= None not in names
+                if relation in chosen and relation and all(names):
+                    found.append(",".join(f"{relation.name}.{n}" for n in names) + equals + value)
+        return found or ([] if self._is_dropped(columns, was_known=was_known) else [text])
+
+    def _in_flag(self, old: AppliedTable, text: str) -> str | None:
+        """Resolve ``COLUMN`` or ``TABLE.COLUMN`` within one table, as ``_successor`` does."""
+        table, _, name = text.rpartition(".")
+        relation = self._lineage.successor(old)
+        if table:
+            named = self._find(table)
+            if not (named is relation if named else self._is_called(old, table)):
+                return None
+            self.table(table)
+        present = relation and column_among("", relation.column_names, name)
+        return present or self._successor(old, name)
+
+    # ----------------------------------------------------------------- a mapping file
+
+    def entries(self, entries: Sequence[TableEntry]) -> list[TableEntry]:
+        """Translate a file's entries. Its labels, types and properties keep their names."""
+        found = [new for entry in entries if (new := entry if entry.query else self._entry(entry))]
+        lost = _stored_properties(entries) - _stored_properties(found)
+        kept = []
+        for entry in found:
+            unfit = [r for r in entry.all_references if not r.create and _keys_of(r) & lost]
+            self.notes += [
+                f"the mapping lets {entry.table} refer to :{one.label} by {', '.join(one.key)}, "
+                "which the source has dropped"
+                for one in unfit
+            ]
+            if unfit and entry.start:
+                self.ended.update(filter(None, [self._find(entry.table)]))
+                continue
+            columns = {n: _stored(entry, n, n) for one in unfit for n in one.columns}
+            references = tuple(one for one in entry.references if one not in unfit)
+            kept.append(
+                replace_fields(entry, references=references, columns=entry.columns | columns)
+            )
+        return kept
+
+    def _entry(self, entry: TableEntry) -> TableEntry | None:
+        if not (table := self.table(entry.table)):
+            return None
+        if (relation := self._find(table)) is None:
+            return entry
+        names = {
+            name: self._in_entry(relation, entry, name)
+            for name in (*entry.columns, *sorted(entry.used_columns))
+        }
+        start, end = (one and _reference(one, names) for one in (entry.start, entry.end))
+        if entry.start and not (start and end):
+            self.ended.add(relation)
+            return None
+        columns = {name: column for name, column in entry.columns.items() if names[name] == name}
+        ends = {name for one in (entry.start, entry.end) if one for name in one.columns}
+        for name, new in names.items():
+            if new not in ("", name) and new not in columns:
+                stored = entry.property_of(name) if name in entry.columns or name in ends else name
+                columns[new] = _stored(entry, name, stored)
+        key = tuple(names[name] for name in entry.key)
+        if not all(key):
+            key = relation.primary_key
+            unstored = (n for n in key if not (entry.start or entry.property_of(n)))
+            columns = {name: _stored(entry, name, name) for name in unstored} | columns
+        references = tuple(filter(None, (_reference(one, names) for one in entry.references)))
+        return replace_fields(
+            entry,
+            table=table,
+            key=key,
+            start=start,
+            end=end,
+            references=references,
+            columns=columns,
+        )
+
+    def _in_entry(self, relation: Relation, entry: TableEntry, name: str) -> str:
+        if name in relation.column_names or entry.ignores(name):
+            return name
+        olds = self._lineage.predecessors(relation)
+        new = self._successor(olds[0], name) if olds else None
+        if new:
+            return new
+        return "" if self._is_dropped(f"{entry.table}.{name}", was_known=new == "") else name
+
+
+def _reference(reference: ReferenceEntry, names: dict[str, str]) -> ReferenceEntry | None:
+    columns = tuple(names[name] for name in reference.columns)
+    properties = tuple(filter(None, (names[name] for name in reference.properties)))
+    return (
+        replace_fields(reference, columns=columns, properties=properties) if all(columns) else None
+    )
+
+
+def _stored(entry: TableEntry, name: str, stored: str) -> ColumnEntry:
+    """A column's entry with the property ``stored``."""
+    column = entry.columns.get(name, NATIVE)
+    if isinstance(column, str):
+        column = ColumnEntry(NATIVE if column == IGNORE else column)
+    return replace_fields(column, property=stored)
+
+
+def _stored_properties(entries: Sequence[TableEntry]) -> set[tuple[str, str]]:
+    return {
+        (label, entry.property_of(name))
+        for entry in entries
+        for label in entry.labels
+        for name in entry.columns
+    }
+
+
+def _keys_of(reference: ReferenceEntry) -> set[tuple[str, str]]:
+    return {(reference.label, name) for name in reference.key}

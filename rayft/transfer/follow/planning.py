@@ -1,0 +1,375 @@
+"""Plans what a subscriber does with a source's tables, from the user's request and its last plan.
+
+The first plan is that of any import. A later one is what a fresh import would plan, except that
+guesses stay (``precedents.py``), and that nothing is refused which a migration may have caused: a
+question gets its most cautious answer, and a table that cannot be followed is set aside.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+from msgspec.structs import replace as replace_fields
+
+from rayft.transfer.cluster import ImportTarget, stores_nested
+from rayft.transfer.entities import FileProblem
+from rayft.transfer.files import Files, Location, find_files
+from rayft.transfer.follow import precedents
+from rayft.transfer.follow.applied import AppliedMapping, AppliedTable
+from rayft.transfer.follow.errors import Interrupted
+from rayft.transfer.follow.exposure import exposures, guarded_places
+from rayft.transfer.follow.followed_table import mapping_problems
+from rayft.transfer.follow.graph_names import read_graph_names
+from rayft.transfer.follow.lineage import Lineage
+from rayft.transfer.follow.migration import Migration, Succession, plan_migration
+from rayft.transfer.follow.outdated_names import OutdatedNames
+from rayft.transfer.follow.snapshot import (
+    ONLY_POSTGRESQL,
+    CatalogWatch,
+    Reading,
+    SourceSnapshot,
+    unfit_tables,
+)
+from rayft.transfer.follow.source_tables import Member
+from rayft.transfer.follow.table_copies import replaced_tables
+from rayft.transfer.follow.taken_names import TakenNames
+from rayft.transfer.guarded_names import read_guards
+from rayft.transfer.mapping.earlier_imports import usual_subjects
+from rayft.transfer.mapping.mapped_table import MappedTable
+from rayft.transfer.mapping.mapping_file import MappingFile
+from rayft.transfer.mapping.model import TableMapping
+from rayft.transfer.mapping.names import label_of
+from rayft.transfer.mapping.options import Choice, MappingOptions
+from rayft.transfer.mapping.proposal import Proposal
+from rayft.transfer.mapping.rounding import exact_columns
+from rayft.transfer.plan import ImportPlan, propose_for, saved_proposal
+from rayft.transfer.refresh.run import tables_to_refresh
+from rayft.transfer.sources.address import SourceAddress, SourceLogin
+from rayft.transfer.sources.catalog import Relation
+from rayft.transfer.sources.external import ExternalSources
+from rayft.transfer.sources.sql_tables import SqlTable, TableRequest
+from rayft.transfer.tables.table import Table
+
+
+class _AddressFound(Exception):
+    """Ends the opening of a source early. Its argument is the address."""
+
+
+class _AddressFinder(ExternalSources):
+    def tables_at(
+        self, address: SourceAddress, request: TableRequest, nested: bool
+    ) -> tuple[list[Table], list[str]]:
+        raise _AddressFound(address)
+
+
+@dataclass(frozen=True, slots=True)
+class FollowRequest:
+    """What the user wants to follow, in the terms of ``find_files`` or of a mapping file."""
+
+    locations: Sequence[Location]
+    nodes: Sequence[str]
+    relationships: Sequence[str]
+    options: MappingOptions
+    mapping: Path | None
+    login: SourceLogin
+    spelling: Callable[[Choice], str] = str  # how messages name the answer to a question
+
+    def read_mapping(self) -> MappingFile | None:
+        return MappingFile(self.mapping) if self.mapping else None
+
+    def open(
+        self,
+        saved: MappingFile | None,
+        options: MappingOptions,
+        nested: bool,
+        external: ExternalSources,
+    ) -> Files:
+        if saved:
+            return saved.open_files(self.locations, options, nested, external)
+        return find_files(self.locations, self.nodes, self.relationships, options, nested, external)
+
+    def address(self) -> SourceAddress:
+        """Find the database, without reading it. Raises ``FileProblem``."""
+        try:
+            with _AddressFinder(self.login) as finder:
+                self.open(self.read_mapping(), self.options, False, finder)
+        except _AddressFound as found:
+            address: SourceAddress = found.args[0]
+            if address.scheme == "postgresql":
+                return address.with_login(self.login)
+        raise FileProblem(ONLY_POSTGRESQL)
+
+
+@dataclass(frozen=True, slots=True)
+class FollowPlan:
+    plan: ImportPlan  # adapted to the graph type
+    tables: list[tuple[MappedTable, Sequence[Member]]]  # each with the members that store its rows
+    records: list[AppliedTable]  # one for each of ``tables``
+    applied: AppliedMapping  # with the steps from the earlier one
+    migration: Migration
+    digest: str  # of everything that decides what a changed row means for the graph
+    watch: CatalogWatch
+    left_out: list[str]  # why each table that is set aside cannot be followed
+    catalog_notes: list[str] = field(default_factory=list)  # those that do not depend on rows
+    exposures: list[str] = field(default_factory=list)  # the hidden data that the plan would show
+
+
+class Planner:
+    """Makes one plan. ``earlier`` is None before the first refresh of this release.
+
+    ``owned`` has the patterns that the subscriber has filled so far.
+    """
+
+    def __init__(
+        self,
+        request: FollowRequest,
+        graph: ImportTarget,
+        snapshot: SourceSnapshot,
+        source: str,
+        earlier: AppliedMapping | None,
+        owned: Sequence[str],
+    ) -> None:
+        self._request, self._graph, self._snapshot = request, graph, snapshot
+        self._has_precedents, self._owned = earlier is not None, owned
+        earlier, catalog = earlier or AppliedMapping(), snapshot.catalog()
+        traced = catalog if earlier.source == source else []
+        replaced = {*replaced_tables(snapshot.source.sql, earlier, traced)}
+        self._lineage = Lineage(earlier, catalog, source, replaced)
+        self._outdated = OutdatedNames(self._lineage)
+        self._names = read_graph_names(graph)
+        self._guards = read_guards(graph)
+        self._names.hold(guarded_places(earlier.tables, self._guards))
+        self._options = self._outdated.options(request.options)
+        self._saved = request.read_mapping()
+        self._shapes: dict[Relation, str] = {}  # of the chosen tables
+        self._notes: list[str] = []
+        snapshot.on_chosen = self._set_precedents
+
+    def _set_precedents(self, chosen: Sequence[Relation]) -> None:
+        self._shapes = {one: precedents.shape_of(one, self._options) for one in chosen}
+        if self._has_precedents:
+            precedents.set_precedents(self._lineage, chosen, self._names, self._options)
+            return
+        # Release 0.8.0 has given tables such as port and ports one label, under which they stay.
+        for relation, subject in zip(chosen, usual_subjects(chosen), strict=True):
+            if not relation.label and f"(:{label_of(subject)})" in self._owned:
+                relation.label = label_of(subject)
+
+    def plan(self) -> FollowPlan:
+        """Read the source. Raises ``FileProblem``, and ``Interrupted`` while it has no tables."""
+        files, snapshot = self._open(), self._snapshot
+        if files.paths or not all(isinstance(one.table, SqlTable) for one in files.tables):
+            raise FileProblem(ONLY_POSTGRESQL)
+        proposal = self._saved_proposal(files, self._saved) if self._saved else self._propose(files)
+        pairs = [(t, mapping) for t, mapping in proposal.tables if isinstance(t, SqlTable)]
+        pairs = [pair for pair in pairs if pair[0].relation not in snapshot.unfit]
+        proposal.tables = [*self._adapted(pairs)]
+        options = self._saved.options if self._saved else self._options
+        plan = ImportPlan.of(
+            files, proposal, options, append=False, spelling=self._request.spelling
+        )
+        declared = tables_to_refresh(self._graph, plan)
+        plan = replace(plan, tables=declared).fitted_to(self._graph)
+        in_file = [mapping for _, mapping in pairs] if self._saved else [None] * len(declared)
+        records = {
+            one: precedents.applied_table(self._lineage, one, unfitted.mapping, saved, options)
+            for one, unfitted, saved in zip(plan.tables, declared, in_file, strict=True)
+        }
+        tables = self._followable(plan.tables)
+        plan = replace(plan, tables=[mapped for mapped, _ in tables])
+        return self._with_migration(plan, tables, [records[mapped] for mapped in plan.tables])
+
+    def _open(self) -> Files:
+        request, saved = self._request, self._saved
+        if saved:
+            saved.replace_entries(self._outdated.entries(saved.document.tables))
+            has_tables = bool(saved.document.tables)
+        elif request.options.table:
+            has_tables = bool(self._options.table)
+        else:
+            has_tables = not all(one.why_left_out for one in self._lineage.catalog)
+        # More likely than the end of all tables is a database that is being filled again.
+        if self._has_precedents and not has_tables:
+            raise Interrupted("the source has none of the followed tables")
+        return request.open(saved, self._options, stores_nested(self._graph), self._snapshot)
+
+    def _saved_proposal(self, files: Files, saved: MappingFile) -> Proposal:
+        proposal = saved_proposal(files, saved, screens_rows=True)
+        self._notes += saved.notes
+        return proposal
+
+    def _propose(self, files: Files) -> Proposal:
+        unfit = self._snapshot.unfit
+        for relation in unfit:  # other tables go on referring to its nodes
+            for old in self._lineage.predecessors(relation):
+                relation.label = "".join(old.labels[:1])
+        options = replace(
+            self._options, kind=(*self._options.kind, *(f"{r.name}=skip" for r in unfit))
+        )
+        answers: dict[Choice, str] = {}
+        while True:
+            proposal = propose_for(files, options, self._graph, refreshes=True)
+            if self._snapshot.is_strict or not proposal.questions:
+                break
+            question = proposal.questions[0]
+            if (answer := question.choices[-1]) in answers:
+                break
+            choices = "; ".join(
+                f"{c.meaning}: {self._request.spelling(c)}" for c in question.choices
+            )
+            answers[answer] = f"{question.text} The last answer is assumed ({choices})"
+            options = options.answered(answer)
+        for relation in self._shapes:
+            for answer, text in answers.items():
+                if ("kind", f"{relation.name}=skip") in answer.flags:
+                    unfit[relation] = [text]
+        proposal.notes += answers.values()
+        proposal.notes += [doubt.as_note(self._request.spelling) for doubt in proposal.doubts]
+        proposal.doubts = []
+        return proposal
+
+    def _adapted(
+        self, pairs: list[tuple[SqlTable, TableMapping]]
+    ) -> Iterator[tuple[SqlTable, TableMapping]]:
+        lineage = self._lineage
+        if not self._saved:
+            pairs = precedents.with_declared_names(lineage, pairs, self._names)
+        if self._has_precedents and not self._saved:
+            pairs = TakenNames(self._graph, lineage, self._notes).avoided(pairs)
+        for table, mapping in pairs:
+            if self._saved:
+                mapping = precedents.with_source_types(lineage, table, mapping, self._notes)
+            if self._snapshot.mode is Reading.OUTLINE and not self._saved:
+                mapping = precedents.with_earlier_types(lineage, table, mapping)
+            chosen = (
+                self._saved.rounding[table] if self._saved else self._options.typed_columns(table)
+            )
+            table.keep_exact(exact_columns(table, mapping, chosen))
+            yield table, mapping
+
+    def _followable(
+        self, mapped: Sequence[MappedTable]
+    ) -> list[tuple[MappedTable, Sequence[Member]]]:
+        snapshot = self._snapshot
+        tables: list[tuple[MappedTable, Sequence[Member]]]
+        tables = [(one, snapshot.members[_relation(one).oid]) for one in mapped]
+        problems = list(mapping_problems(tables))
+        if problems and snapshot.is_strict:
+            raise unfit_tables([text for _, text in problems])
+        for one, text in problems:
+            snapshot.unfit.setdefault(_relation(one), []).append(text)
+        return [pair for pair in tables if _relation(pair[0]) not in snapshot.unfit]
+
+    def _with_migration(
+        self,
+        plan: ImportPlan,
+        tables: list[tuple[MappedTable, Sequence[Member]]],
+        records: list[AppliedTable],
+    ) -> FollowPlan:
+        lineage, outdated, snapshot = self._lineage, self._outdated, self._snapshot
+        relations = [_relation(mapped) for mapped in plan.tables]
+        records = [
+            replace_fields(one, shape=self._shapes[r], aliases=outdated.column_aliases.get(r, {}))
+            for one, r in zip(records, relations, strict=True)
+        ]
+        successions, frozen = self._successions(plan.tables, records)
+        migration = plan_migration(successions, self._names.required_properties)
+        records = migration.tables
+        opened = (
+            one.table.relation for one in plan.files.tables if isinstance(one.table, SqlTable)
+        )
+        known = {*relations, *map(lineage.successor, frozen)}
+        skipped = [
+            replace_fields(precedents.skipped_table(r), aliases=outdated.column_aliases.get(r, {}))
+            for r in opened
+            if r not in known
+        ]
+        applied = AppliedMapping(
+            lineage.source,
+            (*records, *(_relabelled(one, migration.labels) for one in frozen), *skipped),
+            migration.steps,
+            outdated.table_aliases,
+            frozenset(outdated.dropped),
+        )
+        columns = [(one.table.selected, members) for one, members in tables]  # type: ignore[attr-defined]
+        kept = [column for one in records for column in one.columns if not column.name]
+        text = (
+            f"{plan.meaning} {columns} {kept} {plan.files.nested} {snapshot.watch.version.followed}"
+        )
+        digest = hashlib.sha256(text.encode()).hexdigest()[:24]
+        left_out = [problems[0] for problems in snapshot.unfit.values()]
+        notes = [*plan.files.notes, *outdated.notes, *self._notes, *migration.notes]
+        shown = list(dict.fromkeys(exposures(successions, self._guards)))
+        watch = snapshot.watch
+        return FollowPlan(
+            plan, tables, records, applied, migration, digest, watch, left_out, notes, shown
+        )
+
+    def _successions(
+        self, mapped: Sequence[MappedTable], records: Sequence[AppliedTable]
+    ) -> tuple[list[Succession], list[AppliedTable]]:
+        """Pair the earlier mappings with the new. Also returns those that are set aside."""
+        lineage, found, frozen = self._lineage, [], []
+        if not self._has_precedents:
+            return list(map(_first_succession, mapped, records)), []
+        left = [old for old in lineage.earlier.tables if old.scope.name]
+        heirs = set(map(_relation, mapped))
+        for one, new in zip(mapped, records, strict=True):
+            olds = [old for old in lineage.predecessors(_relation(one)) if old in left]
+            olds = sorted(
+                olds, key=lambda old: (old.scope != new.scope, bool(old.type) != bool(new.type))
+            )
+            # Another table may take over the label or type of one that is no longer mapped.
+            olds = olds or [
+                o for o in left if o.scope == new.scope and lineage.successor(o) not in heirs
+            ]
+            if not olds:
+                found.append(Succession(None, new, {}))
+                continue
+            left.remove(old := olds[0])
+            columns = {column.name: column.name for column in new.columns}
+            if lineage.successor(old) is _relation(one):
+                columns = lineage.columns(old)
+            found.append(
+                Succession(old, new, columns, frozenset(lineage.same_columns(old) or columns))
+            )
+        for old in left:
+            relation = lineage.successor(old)
+            if relation is None or relation in heirs or self._has_ended(old, relation):
+                found.append(Succession(old, None, {}))
+            elif relation in self._snapshot.unfit or not relation.is_lockable:
+                self._snapshot.unfit.setdefault(
+                    relation, [f"this user may not read {relation.name}"]
+                )
+                frozen.append(old)
+            else:
+                self._notes.append(f"{relation.name} is no longer followed, and {old.scope} stays")
+        return found, frozen
+
+    def _has_ended(self, old: AppliedTable, relation: Relation) -> bool:
+        """Whether a migration, and not the user, has taken a table out of the import."""
+        is_moved = old.qualified_name.partition(".")[0] != relation.schema or relation.is_partition
+        is_unchosen = relation not in self._shapes and relation.is_lockable
+        return relation in self._outdated.ended or (is_moved and is_unchosen)
+
+
+def _relation(mapped: MappedTable) -> Relation:
+    assert isinstance(mapped.table, SqlTable)
+    return mapped.table.relation
+
+
+def _first_succession(mapped: MappedTable, new: AppliedTable) -> Succession:
+    """Releases up to 0.8.0 have stored other digits of a ``real``, which so identifies no row."""
+    assert isinstance(mapped.table, SqlTable)
+    reals = {column.name for column in mapped.table.selected if column.type.is_real}
+    columns = [replace_fields(c, source_type="") if c.name in reals else c for c in new.columns]
+    names = {column.name: column.name for column in new.columns}
+    return Succession(replace_fields(new, columns=tuple(columns)), new, names, frozenset(names))
+
+
+def _relabelled(table: AppliedTable, labels: dict[str, str]) -> AppliedTable:
+    references = (replace_fields(r, label=labels.get(r.label, r.label)) for r in table.references)
+    return replace_fields(table, references=tuple(references))

@@ -1,0 +1,218 @@
+"""A subscriber's position in the source's log, which is a node of the graph.
+
+Every transaction of a subscriber begins by replacing the *token* of that node, and only if the node
+still has the token of the subscriber's previous transaction. So the position is committed with the
+changes. A subscriber that another one has replaced, or whose graph was restored, can write nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, ExitStack, contextmanager
+from dataclasses import dataclass
+from typing import Any, Final, Protocol
+from uuid import uuid4
+
+from neo4j.exceptions import DriverError, Neo4jError
+
+from rayft.bolt import status as codes
+from rayft.graph.cypher.syntax.literals import shown
+from rayft.graph.errors import message_of
+from rayft.transfer.cluster import ImportStopped, ImportTarget, ScriptDatabase
+from rayft.transfer.entities import FileProblem
+from rayft.transfer.follow.errors import Interrupted
+
+_NODE: Final = "(p:RayftImport {import: $slot, phase: 4})"
+# Triggers skip the node only if it has the keys that ``graph/library/triggers/events.py`` lists,
+# also on servers of earlier releases. So the fields of ``StoredPosition`` have these keys.
+_KEYS: Final = {
+    "position": "position",
+    "digest": "digest",
+    "history": "history",
+    "address": "files",
+    "last_commit": "done",
+    "applied": "made",
+    "owns": "owns",
+    "rows_set_aside": "found",
+    "set_aside": "count",
+    "set_aside_names": "reason",
+}
+_CLAIM: Final = f"""
+MERGE {_NODE}
+SET p.token = $token, p.position = coalesce(p.position, 0), p.files = coalesce(p.files, $address)
+RETURN properties(p)
+"""
+# There may be several such nodes, because a user who may not see the node has made another one.
+_FENCE: Final = f"MATCH {_NODE} WHERE p.token = $token SET p += $values RETURN count(p) > 0"
+_HOLDS: Final = f"MATCH {_NODE} WHERE p.token = $token RETURN count(p) > 0"
+_FORGET: Final = f"MATCH {_NODE} DELETE p"
+_ALL: Final = """
+MATCH (p:RayftImport {phase: 4})
+RETURN p.import, p {.position, .files, .owns, .count, .reason}
+"""
+_PASSING: Final = (codes.COMMIT_OUTCOME_UNKNOWN, codes.TRANSACTION_TIMED_OUT)
+_REPLACED: Final = "the graph was restored, or another subscriber has taken over"
+# A refresh is one transaction up to this size. An id in a list counts with ``_ID_BYTES``.
+_REFRESH_BYTES_MAX: Final = 8 * 2**20
+_ID_BYTES: Final = 80
+
+
+class FollowTarget(ScriptDatabase, Protocol):
+    """A database that a subscriber can write to."""
+
+    def transaction(self) -> AbstractContextManager[ImportTarget]:
+        """Begin a transaction, which commits at the end of its block, and is not retried."""
+
+
+@dataclass(frozen=True, slots=True)
+class StoredPosition:
+    position: int = 0  # 0 until a refresh has ended
+    digest: str = ""  # identifies the mapping and the tables' definitions
+    history: str = ""  # identifies the source's log; empty before the first import has ended
+    address: str = ""  # the source's, without secrets
+    last_commit: str = ""  # see ``history.py``
+    applied: bytes = b""  # the encoded ``AppliedMapping``; 0.8.0 has stored none
+    owns: Sequence[str] = ()  # the patterns of the nodes and relationships that the tables fill
+    rows_set_aside: int = 0  # with references, but without tables
+    set_aside: int = 0
+    set_aside_names: Sequence[str] = ()
+
+
+def _stored(properties: Mapping[str, Any]) -> StoredPosition:
+    values = {name: properties.get(key) for name, key in _KEYS.items()}
+    return StoredPosition(**{name: value for name, value in values.items() if value is not None})
+
+
+def stored_positions(graph: ImportTarget) -> dict[str, StoredPosition]:
+    """The position of each slot that a graph follows, with its address, patterns and counts."""
+    return {slot: _stored(properties) for slot, properties in graph.run(_ALL, {})}
+
+
+def forget_position(graph: ImportTarget, slot: str) -> None:
+    graph.run(_FORGET, {"slot": slot})
+
+
+class FencedGraph:
+    """The graph, for a subscriber. A failure that may pass is raised as ``Interrupted``.
+
+    ``run`` takes a statement with an idempotency key for a write, which needs a ``writing`` block.
+    Other statements do not see that block's uncommitted writes.
+    """
+
+    def __init__(self, target: FollowTarget, slot: str, check_stop: Callable[[], None]) -> None:
+        self._target = target
+        self._reader: ImportTarget = target
+        self._slot = slot
+        self.check_stop = check_stop
+        self._token = self._committed_token = ""
+        self._stack = ExitStack()
+        self._transaction: ImportTarget | None = None
+        self._bytes = 0
+        self._is_atomic = True
+
+    def claim(self, address: str) -> StoredPosition:
+        """Shut out all earlier subscribers of the slot, and return the position that they left."""
+        self._committed_token = uuid4().hex
+        parameters = {"slot": self._slot, "token": self._committed_token, "address": address}
+        stored = _stored(self.run(_CLAIM, parameters)[0][0])
+        if stored_positions(self).get(self._slot) is None:
+            raise FileProblem(
+                "this user may not read the node that has the subscriber's position. Give one of "
+                "its roles the privilege: GRANT MATCH {*} ON GRAPH ... NODES RayftImport TO ..."
+            )
+        return stored
+
+    def has_claim(self) -> bool:
+        return self.run(_HOLDS, {"slot": self._slot, "token": self._committed_token}) == [[True]]
+
+    def forget(self) -> None:
+        forget_position(self._target, self._slot)
+
+    def check_claim(self) -> None:
+        """Raise ``Interrupted`` if the next write would be shut out."""
+        if not self.has_claim():
+            raise Interrupted(_REPLACED)
+
+    def refuse_rivals(self, owned: Sequence[str]) -> None:
+        """Raise ``FileProblem`` if another slot is followed into one of these labels or types."""
+        for slot, stored in stored_positions(self).items():
+            if slot != self._slot and (shared := set(owned).intersection(stored.owns)):
+                raise FileProblem(
+                    f"{min(shared)} is followed already, through the slot {slot}. Continue that "
+                    f"with --slot {slot}, or end it with --unfollow. If this graph is only a copy, "
+                    f"run: MATCH (p:RayftImport {{import: {shown(slot)}}}) DELETE p"
+                )
+
+    def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
+        self.check_stop()
+        with _passing_failures():
+            if not name:
+                return self._reader.run(text, parameters)
+            if self._bytes > _REFRESH_BYTES_MAX and not self._is_atomic:
+                self._transaction, self._bytes = None, 0
+                self._stack.close()
+                self._committed_token = self._token
+            self._bytes += sum(map(_size, parameters.values()))
+            return (self._transaction or self._fence({})).run(text, parameters)
+
+    def count_written(self, entities: int) -> None:
+        """Add the entities that a statement has changed to the size of its transaction."""
+        self._bytes += entities * _ID_BYTES
+
+    def run_once(self, text: str) -> None:
+        self._target.run_once(text)
+
+    def transact(self, name: str, work: Callable[[Any], None]) -> None:
+        self._target.transact(name, work)
+
+    @contextmanager
+    def reading(self) -> Iterator[None]:
+        """Put a block's reads into one transaction, so the leader confirms its role only once.
+
+        That is not the transaction of the writes, where they could conflict with other writers.
+        """
+        try:
+            with _passing_failures(), self._target.transaction() as self._reader:
+                yield
+        finally:
+            self._reader = self._target
+
+    @contextmanager
+    def writing(self, *, is_atomic: bool = True) -> Iterator[None]:
+        """Put the writes of a block into one transaction, or into several if they are large."""
+        self._transaction, self._bytes, self._is_atomic = None, 0, is_atomic
+        self._token = self._committed_token
+        with _passing_failures((DriverError, Neo4jError)), self._stack:
+            yield
+        self._committed_token = self._token
+
+    def store(self, **values: Any) -> None:
+        """Set fields of the ``StoredPosition``, within a ``writing`` block."""
+        with _passing_failures():
+            self._fence({_KEYS[name]: value for name, value in values.items()})
+
+    def _fence(self, values: dict[str, Any]) -> ImportTarget:
+        if self._transaction is None:
+            self._transaction = self._stack.enter_context(self._target.transaction())
+        values = {**values, "token": uuid4().hex}
+        parameters = {"slot": self._slot, "token": self._token, "values": values}
+        if self._transaction.run(_FENCE, parameters) != [[True]]:
+            raise Interrupted(_REPLACED)
+        self._token = values["token"]
+        return self._transaction
+
+
+def _size(parameter: Any) -> int:
+    return len(parameter) * (1 if isinstance(parameter, bytes) else _ID_BYTES)
+
+
+@contextmanager
+def _passing_failures(
+    kinds: tuple[type[Exception], ...] = (DriverError, Neo4jError, ImportStopped),
+) -> Iterator[None]:
+    try:
+        yield
+    except kinds as error:
+        if isinstance(error, Neo4jError) and not (error.is_retryable() or error.code in _PASSING):
+            raise
+        raise Interrupted(f"the graph: {message_of(error)}") from None

@@ -1,0 +1,325 @@
+"""Lets an applied mapping guide the next proposal, and records that as the next applied mapping.
+
+Nothing here has effects beyond the relations and mappings that it is given.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from typing import Final
+
+from rayft.transfer.follow.applied import AppliedColumn, AppliedReference, AppliedTable
+from rayft.transfer.follow.graph_names import GraphNames
+from rayft.transfer.follow.lineage import Lineage
+from rayft.transfer.mapping.declarations import declared_column
+from rayft.transfer.mapping.mapped_table import MappedTable
+from rayft.transfer.mapping.model import Reference, TableMapping
+from rayft.transfer.mapping.options import (
+    NODES,
+    RELATIONSHIPS,
+    MappingOptions,
+    column_among,
+)
+from rayft.transfer.sources.catalog import Precedent, Relation
+from rayft.transfer.sources.cells import DECIMAL, OTHER, SourceType
+from rayft.transfer.sources.sql_tables import SqlTable
+from rayft.transfer.tables.csv_columns import GEOMETRY, NATIVE
+from rayft.transfer.tables.table import ForeignKey
+
+_WHOLE: Final = "whole decimal"
+# The types that a saved mapping has for a source type, besides ``NATIVE`` and that type itself.
+_PROPOSED_TYPES: Final = {
+    DECIMAL: ("double", "long"),
+    f"{DECIMAL}[]": ("double[]",),
+    _WHOLE: ("long",),
+    GEOMETRY: ("point",),
+    OTHER: ("string",),
+}
+
+
+def _flagged(relation: Relation, texts: Sequence[str]) -> dict[str, str]:
+    """Map the columns of a table that flags name to the flags' values."""
+    pairs = (text.partition("=") for text in texts)
+    named = ((name, value) for names, _, value in pairs for name in names.split(","))
+    found = {column_among(relation.name, relation.column_names, n): value for n, value in named}
+    return {column: value for column, value in found.items() if column}
+
+
+def shape_of(relation: Relation, options: MappingOptions) -> str:
+    """A digest of what decides a table's kind and key, apart from names and rows."""
+    numbers = dict(zip(relation.column_names, relation.column_numbers, strict=True))
+    keys = [relation.primary_key, *relation.unique_keys, relation.referred_columns]
+    keys += [key.columns for key in relation.foreign_keys]
+    flags = options.id, options.start, options.end, options.reference, options.extract
+    keys += [tuple(_flagged(relation, texts)) for texts in flags]
+    named = (
+        text.lower().removeprefix(relation.name.lower()) for text in (*options.id, *options.kind)
+    )
+    parts = (
+        relation.column_numbers,
+        sorted(sorted(numbers[name] for name in key) for key in keys),
+        len(relation.primary_key),
+        [text for text in named if text == ".none" or text.startswith("=")],
+    )
+    return hashlib.sha256(str(parts).encode()).hexdigest()[:12]
+
+
+def set_precedents(
+    lineage: Lineage, chosen: Sequence[Relation], names: GraphNames, options: MappingOptions
+) -> None:
+    """Give the relations of a catalog their names in the graph, and their precedents.
+
+    A renamed table gets a new name, unless the graph type, a privilege or a flag has the old one.
+    """
+    written = {label for old in lineage.earlier.tables for label in old.labels}
+    targets = (
+        text.partition("=")[2] for text in (*options.reference, *options.start, *options.end)
+    )
+    fixed = names.declared | {target.partition(".")[0] for target in targets}
+    taken, is_chosen = frozenset(names.labels - written), set(chosen)
+    present = {one.qualified_name for one in chosen}
+    for relation in lineage.catalog:
+        old = next(iter(lineage.predecessors(relation)), None)
+        if old and old.scope.name:
+            keeps_name = old.name == relation.name or old.scope.name in fixed
+            if relation not in is_chosen:  # it leaves its label to a table that has taken its place
+                keeps_name = old.qualified_name not in present
+            relation.label = old.scope.name if keeps_name and old.labels else ""
+            relation.relationship_type = old.type if keeps_name else ""
+            relation.precedent = _precedent(lineage, old, relation, options, taken)
+        else:
+            is_own = relation.is_recorded or relation not in is_chosen or relation.label in fixed
+            relation.label = relation.label if is_own and relation.label not in written else ""
+            relation.relationship_type, relation.precedent = "", Precedent(taken)
+
+
+def _precedent(
+    lineage: Lineage,
+    old: AppliedTable,
+    relation: Relation,
+    options: MappingOptions,
+    taken: frozenset[str],
+) -> Precedent:
+    columns = lineage.columns(old)
+    for column in old.columns:
+        if name := columns.get(column.name):
+            relation.kept_columns.update([name] * column.is_kept)
+            relation.former_types[name] = column.former_type
+    by_label = {one.labels[0]: one for one in lineage.earlier.tables if one.labels}
+    foreign_keys, references = [], []
+    for one in (
+        one for one in old.references if one.is_guessed and columns.keys() >= {*one.columns}
+    ):
+        own = tuple(columns[name] for name in one.columns)
+        if (target := by_label.get(one.label)) is None:
+            references.append(Reference(own, one.label, one.key, type=one.type, create=one.create))
+        elif successor := lineage.successor(target):
+            now = lineage.columns(target)
+            by_property = {c.property: now.get(c.name, "") for c in target.columns}
+            if all(key := tuple(by_property.get(name, "") for name in one.key)):
+                foreign_keys.append(ForeignKey(own, successor.name, key, is_enforced=False))
+    precedent = Precedent(taken, foreign_keys=tuple(foreign_keys), references=tuple(references))
+    if old.shape != shape_of(relation, options):
+        return precedent
+    key = tuple(columns.get(name, "") for name in old.key)
+    return replace(precedent, kind=RELATIONSHIPS if old.type else NODES, key=key)
+
+
+def _earlier_columns(lineage: Lineage, table: SqlTable) -> Iterator[tuple[str, AppliedColumn]]:
+    """Yield the columns of a table that have a predecessor, each with it."""
+    for old in lineage.predecessors(table.relation)[:1]:
+        names = lineage.columns(old)
+        yield from ((names[c.name], c) for c in old.columns if names.get(c.name) in table.header)
+
+
+def with_declared_names(
+    lineage: Lineage, tables: Sequence[tuple[SqlTable, TableMapping]], names: GraphNames
+) -> list[tuple[SqlTable, TableMapping]]:
+    """Let proposed mappings keep the properties and types that a graph type or privilege has."""
+    found, renamed = [], {}
+    for table, mapping in tables:
+        owner, columns = mapping.type or "".join(mapping.labels[:1]), dict(mapping.columns)
+        for name, kept in _kept_properties(lineage, table, mapping, names).items():
+            columns[name] = replace(mapping.column(name), name=kept)
+            renamed[owner, name] = kept
+        types = {
+            tuple(map(lineage.columns(old).get, one.columns)): one.type
+            for old in lineage.predecessors(table.relation)
+            for one in old.references
+            if one.type in names.declared
+        }
+        references = tuple(
+            replace(r, type=types.get(r.columns, r.type)) for r in mapping.references
+        )
+        found.append((table, replace(mapping, columns=columns, references=references)))
+    return with_renamed_keys(found, renamed)
+
+
+def _kept_properties(
+    lineage: Lineage, table: SqlTable, mapping: TableMapping, names: GraphNames
+) -> dict[str, str]:
+    """Map the columns whose properties are declared to those, unless a new column takes them."""
+    referring = {name for one in mapping.references for name in one.columns}
+    earlier = {
+        name: old.property
+        for name, old in _earlier_columns(lineage, table)
+        for proposed in [mapping.column(name).name]
+        if old.property and (proposed == name or (not proposed and name in referring))
+    }
+    owners = [old.scope.name for old in lineage.predecessors(table.relation)[:1]]
+    takers = {mapping.column(name).name: name for name in table.header}
+    kept: dict[str, str] = {}
+    for name, held in earlier.items():
+        if (owners[0], held) in names.declared_properties:
+            # A column that would take the property keeps its own, as when two exchange names.
+            chain: dict[str, str] = {}
+            taker: str | None = name
+            while taker in earlier and taker not in chain:
+                chain[taker] = earlier[taker]
+                taker = takers.get(earlier[taker])
+            if taker is None or taker in chain:
+                kept |= chain
+    return kept
+
+
+def with_renamed_keys(
+    tables: Sequence[tuple[SqlTable, TableMapping]], renamed: Mapping[tuple[str, str], str]
+) -> list[tuple[SqlTable, TableMapping]]:
+    """Let references find their nodes. ``renamed`` maps a label and a property to a new name."""
+
+    def rekeyed(one: Reference) -> Reference:
+        return replace(one, key=tuple(renamed.get((one.label, name), name) for name in one.key))
+
+    return [
+        (
+            table,
+            replace(
+                mapping,
+                start=mapping.start and rekeyed(mapping.start),
+                end=mapping.end and rekeyed(mapping.end),
+                references=tuple(map(rekeyed, mapping.references)),
+            ),
+        )
+        for table, mapping in tables
+    ]
+
+
+def _type_name(kind: SourceType) -> str:
+    return (_WHOLE if kind.is_whole else kind.name) + "[]" * kind.is_array
+
+
+def _source_types(table: SqlTable) -> dict[str, str]:
+    return {column.name: _type_name(column.type) for column in table.selected}
+
+
+def _saved_types(
+    lineage: Lineage, table: SqlTable, saved: TableMapping
+) -> dict[str, tuple[str, str]]:
+    """Map each column to its type in the file, and the source type for which that was written."""
+    found = {name: (saved.column(name).type, kind) for name, kind in _source_types(table).items()}
+    for name, old in _earlier_columns(lineage, table):
+        if old.saved and old.saved[0] == found[name][0]:
+            found[name] = old.saved
+    return found
+
+
+def with_source_types(
+    lineage: Lineage, table: SqlTable, saved: TableMapping, notes: list[str]
+) -> TableMapping:
+    """Let a file's column follow a new type of the source, unless its type was edited."""
+    columns, source_types = dict(saved.columns), _source_types(table)
+    for name, (kind, written_for) in _saved_types(lineage, table, saved).items():
+        if written_for == source_types[name] or kind == NATIVE:
+            continue
+        is_edited = kind not in (written_for, *_PROPOSED_TYPES.get(written_for, ()))
+        if not is_edited:
+            columns[name] = declared_column(table, name, saved.column(name))
+        notes.append(
+            f"{table.origin}: the type of {name!r} has changed in the source. "
+            + (f"It keeps the edited type {kind}" if is_edited else f"It is no longer {kind}")
+        )
+    return replace(saved, columns=columns)
+
+
+def with_earlier_types(lineage: Lineage, table: SqlTable, mapping: TableMapping) -> TableMapping:
+    """For a proposal without rows, restore the types of decimals, which the rows have decided."""
+    columns, source_types = dict(mapping.columns), _source_types(table)
+    for name, old in _earlier_columns(lineage, table):
+        is_decimal = old.source_type == source_types[name] and old.source_type in (DECIMAL, _WHOLE)
+        if is_decimal and not mapping.column(name).declared:
+            columns[name] = replace(mapping.column(name), type=old.type)
+    return replace(mapping, columns=columns)
+
+
+def skipped_table(relation: Relation) -> AppliedTable:
+    pairs = zip(relation.column_names, relation.column_numbers, strict=True)
+    columns = tuple(AppliedColumn(name, number) for name, number in pairs)
+    return AppliedTable(relation.oid, relation.name, relation.qualified_name, columns)
+
+
+def applied_table(
+    lineage: Lineage,
+    mapped: MappedTable,
+    unfitted: TableMapping,
+    saved: TableMapping | None,
+    options: MappingOptions,
+) -> AppliedTable:
+    """Record a table. ``unfitted`` is its mapping before the graph type, ``saved`` the file's."""
+    table, mapping = mapped.table, mapped.mapping
+    assert isinstance(table, SqlTable)
+    relation, source_types = table.relation, _source_types(table)
+    earlier = dict(_earlier_columns(lineage, table))
+    saved_types = _saved_types(lineage, table, saved) if saved else {}
+    references = (*mapping.ends, *mapping.references)
+    owners = {name: one.label for one in references for name in one.properties}
+    fallbacks = [pair for r in mapping.references for pair in mapped.fallback_properties(r).items()]
+    columns = []
+    for name, number in zip(relation.column_names, relation.column_numbers, strict=True):
+        if name not in source_types:
+            columns.append(AppliedColumn(name, number))
+            continue
+        was_integer = source_types[name] == "long" or (
+            name in earlier and earlier[name].was_integer
+        )
+        columns.append(
+            AppliedColumn(
+                name,
+                number,
+                source_types[name],
+                mapping.column(name).name,
+                unfitted.column(name).type,
+                owners.get(name, ""),
+                tuple(dict.fromkeys(key for key, column in fallbacks if column == name)),
+                saved_types.get(name),
+                was_integer and mapping.column(name).type == "long",
+                name in relation.kept_columns,
+                relation.former_types.get(name, ""),
+            )
+        )
+    stated = {name for key in relation.foreign_keys for name in key.columns}
+    targets = _flagged(relation, (*options.start, *options.end, *options.reference))
+    stated.update(_flagged(relation, options.extract), filter(targets.get, targets))
+    applied_references = tuple(
+        AppliedReference(
+            r.columns,
+            r.label,
+            r.key,
+            r.type,
+            r.reverse,
+            r.create,
+            not (saved or stated & {*r.columns}),
+        )
+        for r in references
+    )
+    return AppliedTable(
+        relation.oid,
+        relation.name,
+        relation.qualified_name,
+        tuple(columns),
+        labels=mapping.labels,
+        type=mapping.type,
+        key=mapping.key,
+        references=applied_references,
+    )

@@ -1,0 +1,265 @@
+"""``TableRefresh``: makes the graph equal to a snapshot, except for the rows that it sets aside.
+
+It is the refresh of ``refresh/``, repeated without the rows that the last attempt found to be bad.
+Most are found before anything is written. If the servers refuse the writes all the same, as a
+trigger may, the rows are written in ever smaller parts until the refused ones are found.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import replace
+from typing import Any, Final
+
+import numpy as np
+from neo4j.exceptions import Neo4jError
+
+from rayft.graph.errors import ErrorText, GraphError
+from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.values.vector import IntArray
+from rayft.transfer.cluster import ImportStopped
+from rayft.transfer.entities import FileProblem, Origin
+from rayft.transfer.existing import Existing
+from rayft.transfer.follow.applier import Applier
+from rayft.transfer.follow.followed_table import links_of
+from rayft.transfer.follow.node_changes import NodeChanges
+from rayft.transfer.follow.position import FencedGraph
+from rayft.transfer.follow.relationship_changes import RelationshipChanges
+from rayft.transfer.follow.screening import refusal_for
+from rayft.transfer.follow.set_aside import Refusal, row_place
+from rayft.transfer.importer import OF_ROWS
+from rayft.transfer.mapping.mapped_table import MappedTable
+from rayft.transfer.refresh.comparison import TableComparison
+from rayft.transfer.refresh.difference import (
+    Difference,
+    Following,
+    FormerKey,
+    Handovers,
+    RefreshChanges,
+    RefreshRows,
+)
+from rayft.transfer.refresh.run import RefreshOptions, before_writing, too_many_removed
+from rayft.transfer.refresh.stored import joined_ids
+from rayft.transfer.refresh.summary import RefreshSummary
+from rayft.transfer.refresh.writer import DifferenceWriter
+from rayft.transfer.sources.sql_tables import SqlTable
+
+_OF_ROWS: Final = (*OF_ROWS, "Neo.ClientError.Transaction.TransactionHookFailed")
+_COMPARISONS_MAX: Final = 10  # a row that is set aside keeps its values, which others may need
+_ATTEMPTS_MAX: Final = 4  # nodes are written in parts first, and then relationships
+_PART_ROWS: Final = 2_000
+_REFUSED_ROWS_MAX: Final = 1_000  # beyond this, the servers refuse more than single rows
+
+
+def _is_of_rows(error: Exception) -> bool:
+    return not isinstance(error, Neo4jError) or (error.code or "").startswith(_OF_ROWS)
+
+
+def _reason(error: Exception) -> str:
+    return ErrorText.from_error(error).reason.partition("\n")[0].rstrip(".")
+
+
+def _table(mapped: MappedTable) -> SqlTable:
+    assert isinstance(mapped.table, SqlTable)
+    return mapped.table
+
+
+class TableRefresh:
+    """``former_keys`` is as in ``Following``. ``check`` is called often, and may raise."""
+
+    def __init__(
+        self,
+        graph: FencedGraph,
+        applier: Applier,
+        former_keys: Mapping[str, FormerKey],
+        check: Callable[[], None],
+        *,
+        has_filled: bool,
+    ) -> None:
+        self._graph, self._applier, self._check = graph, applier, check
+        self._former_keys, self._has_filled = former_keys, has_filled
+        self._tables = list(applier.screens)
+        # The refused rows of each table, by its origin and their lines.
+        self._refused: dict[str, dict[int, Refusal]] = {
+            one.table.origin: {} for one in self._tables
+        }
+        for mapped, screen in applier.screens.items():
+            self._refused[mapped.table.origin] |= screen.refusals(mapped.table)
+        self._following: Following
+        self._comparison: TableComparison
+
+    def compare(self, options: RefreshOptions) -> Difference:
+        """Raises ``FileProblem`` if too much would be removed. Nothing is written."""
+        with before_writing():
+            for _ in range(_COMPARISONS_MAX):
+                difference = self._compare_once()
+                if not self._refuse_bad_rows(difference):
+                    break
+            if problems := list(too_many_removed(difference, options)):
+                raise FileProblem("\n".join(problems))
+            if difference.bad_rows.skipped_count:
+                raise FileProblem(str(difference.bad_rows.skipped[0]))
+        return difference
+
+    def write(
+        self, difference: Difference, options: RefreshOptions, stored: Mapping[str, Any]
+    ) -> RefreshSummary:
+        """Write what ``compare`` has found, and at last these fields of the ``StoredPosition``."""
+        attempts = 0
+        while True:
+            try:
+                self._write(difference, stored)
+                return difference.summary()
+            except (GraphError, Neo4jError) as error:
+                attempts += 1
+                goes_on = _is_of_rows(error) and attempts < _ATTEMPTS_MAX
+                if not (goes_on and self._write_in_parts(self.compare(options))):
+                    raise ImportStopped(
+                        f"{_reason(error)}. The refresh stopped, and its earlier writes stay. "
+                        "Remove the cause and start the subscriber again."
+                    ) from None
+            difference = self.compare(options)
+
+    def _compare_once(self) -> Difference:
+        tables = [
+            one.with_table(_table(one).without_lines(lines)) if lines else one
+            for one in self._tables
+            for lines in [self._refused[one.table.origin]]
+        ]
+        kept = [pair for one in self._tables for pair in self._entities_of_refused(one)]
+        nodes, relationships = (joined_ids([pair[side] for pair in kept]) for side in (0, 1))
+        self._following = Following(self._has_filled, self._former_keys, nodes, relationships)
+        self._comparison = TableComparison(
+            self._graph,
+            tables,
+            lambda rows: self._check(),
+            skips_missing=True,
+            keeps_nodes=False,
+            following=self._following,
+        )
+        return self._comparison.run(tracks_ids=True)
+
+    def _entities_of_refused(self, mapped: MappedTable) -> Iterator[tuple[IntArray, IntArray]]:
+        """Yield the nodes and relationships that the graph has for a table's refused rows."""
+        names, mapping = self._applier.screens[mapped].names, mapped.mapping
+        refused = self._refused[mapped.table.origin]
+        lines = [line for line, refusal in refused.items() if not refusal.needs_refresh]
+        if not lines or names.is_whole_row:
+            return
+        rows = _table(mapped).with_lines(lines)
+        columns = {n: mapping.column(n) for n in rows.header}
+        columns |= {n: replace(columns[n], name="") for n in columns if n not in names.columns}
+        found = RelationshipChanges(self._graph, NodeChanges(self._graph))
+        if mapping.ends:
+            named = MappedTable(rows, replace(mapping, columns=columns))
+            yield (
+                np.arange(0),
+                joined_ids([ids[ids >= 0] for _, ids in found.of_rows(named, names.columns)]),
+            )
+            return
+        links = list(links_of(mapping))
+        for batch in MappedTable(rows, replace(mapping, references=(), columns=columns)).nodes():
+            nodes = Existing(self._graph).nodes_with(batch.keys[0]) if len(batch) else np.arange(0)
+            nodes = nodes[nodes >= 0]
+            own = (found.at_nodes(link, link.ends.index(None), nodes.tolist()) for link in links)
+            yield nodes, np.array([one for some in own for one in some], np.int64)
+
+    def _refuse(self, origin: Origin, refusal: Refusal) -> None:
+        self._refused[origin.file].setdefault(origin.line, refusal)
+
+    def _refuse_bad_rows(self, difference: Difference) -> bool:
+        """Refuse the rows that a comparison has found to be bad. Returns whether there are any."""
+        count = sum(map(len, self._refused.values()))
+        for row in self._following.bad_rows:
+            if not row.is_reference:
+                self._refuse(row.origin, Refusal(row.reason, needs_refresh=True))
+        mappings = {one.table.origin: one.mapping for one in self._tables}
+        for of_nodes in (True, False):
+            broken = {
+                v.entity: v for v in difference.violations if v.constraint.of_nodes == of_nodes
+            }
+            origins = self._comparison.origins([*broken], of_nodes=of_nodes) if broken else {}
+            for entity, origin in origins.items():
+                self._refuse(origin, refusal_for(broken[entity], mappings[origin.file]))
+        return sum(map(len, self._refused.values())) > count
+
+    def _write(self, difference: Difference, stored: Mapping[str, Any]) -> None:
+        graph, set_aside = self._graph, self._applier.set_aside
+        set_aside.roll_back()
+        self._note_set_aside()
+        with graph.writing(is_atomic=False):
+            writer = DifferenceWriter(graph, difference)
+            writer.write_nodes()
+            writer.write_relationships()
+            writer.remove()
+            set_aside.prepare(stored["position"], writer.in_graph)
+            graph.store(**stored, **set_aside.stored_changes())
+        set_aside.commit()
+        set_aside.ignore_free_values(graph)
+
+    def _note_set_aside(self) -> None:
+        set_aside, following = self._applier.set_aside, self._following
+        for mapped, screen in self._applier.screens.items():
+            origin = mapped.table.origin
+            partly = Refusal(
+                "another row has other values for the node it refers to", is_written=True
+            )
+            refused = {
+                row.origin.line: partly for row in following.bad_rows if row.origin.file == origin
+            }
+            if refused := refused | self._refused[origin]:
+                for line, name in screen.names.of_table(_table(mapped).with_lines(refused)).items():
+                    set_aside.add(row_place(screen.names, name), refused[line])
+            types = {link.type for link in links_of(mapped.mapping)}
+            for batch in following.unlinked:
+                is_own = batch.file == origin and batch.names[0][0] in types
+                if is_own and bool(mapped.mapping.ends) == (batch.own_end is None):
+                    set_aside.add_unlinked(screen.names, batch)
+
+    def _write_in_parts(self, difference: Difference) -> bool:
+        """Write the new and changed nodes, or else relationships, and refuse those that fail.
+
+        Returns whether there were any.
+        """
+        for of_nodes in (True, False):
+            groups = [rows for rows in difference.rows(of_nodes=of_nodes) if len(_written(rows))]
+            refused: dict[int, Refusal] = {}
+            for rows in groups:
+                numbers = _written(rows)
+                for start in range(0, len(numbers), _PART_ROWS):
+                    part = rows.take(numbers[start : start + _PART_ROWS])
+                    self._write_halves(difference, part, refused)
+            origins = self._comparison.origins([*refused], of_nodes=of_nodes)
+            for entity, origin in origins.items():
+                self._refuse(origin, refused[entity])
+            if groups:
+                return len(refused) <= _REFUSED_ROWS_MAX
+        return False
+
+    def _write_halves(
+        self, whole: Difference, rows: RefreshRows, refused: dict[int, Refusal]
+    ) -> None:
+        if len(refused) > _REFUSED_ROWS_MAX:
+            return
+        count = sum(changes.row_count for changes in whole.labels.values())
+        changes = {"": RefreshChanges(count, rows=[rows])}
+        part = Difference({} if rows.ends else changes, changes if rows.ends else {})
+        # The rows may need unique values of entities that are to be deleted.
+        part.node_handovers = Handovers(whole.node_handovers.deleted)
+        part.relationship_handovers = Handovers(whole.relationship_handovers.deleted)
+        try:
+            with self._graph.writing():
+                writer = DifferenceWriter(self._graph, part)
+                writer.write_nodes()
+                writer.write_relationships()
+        except (GraphError, Neo4jError) as error:
+            if not _is_of_rows(error):
+                raise
+            if len(rows.ids) == 1:
+                refused[rows.ids.item()] = Refusal(_reason(error))
+            for half in np.array_split(np.arange(len(rows.ids)), 2) if len(rows.ids) > 1 else ():
+                self._write_halves(whole, rows.take(half), refused)
+
+
+def _written(rows: RefreshRows) -> IntArray:
+    return distinct(np.concatenate([rows.added, rows.changed]))

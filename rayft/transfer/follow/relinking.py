@@ -1,0 +1,195 @@
+"""Finds what a batch means for the relationships of rows that it does not change. Nothing writes.
+
+Such a row refers to another node than before if the source does not enforce its foreign key, or if
+a key passes from row to row. Its relationship then follows the key, or is set aside until a node
+has that key. Meanwhile a node has its foreign key as a property, as after a fresh import.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from typing import Any, NamedTuple
+
+import numpy as np
+
+from rayft.graph.values.vector import IntArray, Vector
+from rayft.transfer.cluster import ImportTarget
+from rayft.transfer.entity_batches import KEY_SEPARATOR, Keys, NodeIdentity, id_text
+from rayft.transfer.follow.errors import RefreshNeeded
+from rayft.transfer.follow.followed_table import ChangedRows, Link
+from rayft.transfer.follow.node_changes import NodeChanges
+from rayft.transfer.follow.relationship_changes import RelationshipChanges
+from rayft.transfer.follow.row_names import RowNames
+from rayft.transfer.follow.set_aside import (
+    Place,
+    SetAside,
+    Unlinked,
+    reference_place,
+    row_place,
+)
+from rayft.transfer.mapping.model import Reference
+from rayft.transfer.refresh.difference import NEW, RefreshRows
+from rayft.transfer.refresh.stored import read_pages
+
+
+class _Loose(NamedTuple):
+    """A relationship whose ends must be looked up again."""
+
+    place: Place
+    entry: Unlinked
+    values: Sequence[Any] | None = None  # the key that it has just lost; None if it was set aside
+
+
+class Relinking:
+    """``links`` has the table that fills each link."""
+
+    def __init__(
+        self,
+        database: ImportTarget,
+        nodes: NodeChanges,
+        relationships: RelationshipChanges,
+        set_aside: SetAside,
+        links: Mapping[Link, RowNames],
+    ) -> None:
+        self._database, self._nodes, self._relationships = database, nodes, relationships
+        self._set_aside, self._links = set_aside, links
+
+    def run(self, tables: Sequence[ChangedRows], nodes: Sequence[IntArray], rows_max: int) -> None:
+        """Add to the relationships' changes. ``nodes`` has the node of each change of ``tables``.
+
+        Raises ``RefreshNeeded``.
+        """
+        set_aside = self._set_aside
+        for link, names in self._links.items():
+            if None in link.ends and set_aside.has_any(names):
+                pairs = zip(tables, nodes, strict=True)
+                changed = [ids[r.new_changes] for r, ids in pairs if r.table.mapped is names.mapped]
+                for node in (*self._nodes.deleted, *(n for ids in changed for n in ids.tolist())):
+                    set_aside.take(reference_place(names, link, node))
+        loose = [*self._arrived(), *self._orphans(rows_max)]
+        if len(loose) > rows_max:
+            raise RefreshNeeded(f"more than {rows_max:,} rows refer to a key that has arrived")
+        by_link: dict[Link, list[_Loose]] = defaultdict(list)
+        for one in loose:
+            by_link[one.entry.link].append(one)
+        for link, some in by_link.items():
+            self._look_up(link, some)
+        tables_by_mapping = {names.mapped: names for names in self._links.values()}
+        for mapped, batch in self._relationships.unlinked:
+            set_aside.add_unlinked(tables_by_mapping[mapped], batch)
+
+    def _arrived(self) -> Iterator[_Loose]:
+        set_aside = self._set_aside
+        for key in set_aside.awaited():
+            for place in set_aside.waiting_for(key, self._nodes.new_keys(key)):
+                for one in set_aside.take(place):
+                    if isinstance(one, Unlinked):
+                        yield _Loose(place, one)
+                    else:
+                        set_aside.add(place, one)
+
+    def _orphans(self, rows_max: int) -> Iterator[_Loose]:
+        """Delete and yield the relationships whose rows refer to a key that is gone."""
+        nodes, relationships = self._nodes, self._relationships
+        deleted = nodes.deleted_by_label() if self._links else {}
+        for link, names in self._links.items():
+            found = {}
+            for end, reference in enumerate(link.ends):
+                if reference is None:
+                    continue
+                lost = [*deleted.get(reference.label, ()), *nodes.rekeyed(_node_key(reference))]
+                if lost and reference.label in self._set_aside.ambiguous_labels:
+                    raise RefreshNeeded(f"a key of :{reference.label} may be unique again")
+                for one, ends in relationships.at_nodes(link, end, lost).items():
+                    goes_with_row = not link.ends[1 - end] and ends[1 - end] in nodes.deleted
+                    if not (goes_with_row or relationships.is_decided(one)):
+                        found[one] = ends
+            if len(found) > rows_max or (found and any(one and one.create for one in link.ends)):
+                raise RefreshNeeded(
+                    f"rows of {names.mapped.table.name} still refer to a former key"
+                )
+            if found:
+                relationships.deleted.update(found)
+                yield from self._read_orphans(link, names, found)
+
+    def _read_orphans(
+        self, link: Link, names: RowNames, found: dict[int, tuple[int, int]]
+    ) -> Iterator[_Loose]:
+        mapping = names.mapped.mapping
+        values = []
+        for end, reference in enumerate(link.ends):
+            key = reference.key if reference else mapping.key_properties
+            values.append(self._read([ends[end] for ends in found.values()], key, of_nodes=True))
+        keys = [(_key_text(start), _key_text(end)) for start, end in zip(*values, strict=True)]
+        if None in link.ends:
+            own = link.ends.index(None)
+            for ends, key, lost in zip(found.values(), keys, values[1 - own], strict=True):
+                place = reference_place(names, link, ends[own])
+                yield _Loose(place, Unlinked(link, key, 1 - own), lost)
+            return
+        stored = [mapping.column(n).name for n in mapping.own_columns(names.mapped.table.header)]
+        for key, row in zip(keys, self._read([*found], stored, of_nodes=False), strict=True):
+            if names.is_whole_row and any(isinstance(value, list | dict) for value in row):
+                raise RefreshNeeded(
+                    f"rows of {names.mapped.table.name} still refer to a former key"
+                )
+            properties = dict(zip(stored, row, strict=True))
+            place = row_place(names, names.of_relationship(key, properties))
+            yield _Loose(place, Unlinked(link, key, 0, properties))
+
+    def _read(self, ids: list[int], keys: Sequence[str], *, of_nodes: bool) -> list[Sequence[Any]]:
+        if not keys:
+            return [()] * len(ids)
+        pages = read_pages(self._database, np.array(ids, np.int64), keys, of_nodes=of_nodes)
+        return [row for _, page in pages for row in zip(*(c.to_list() for c in page), strict=True)]
+
+    def _look_up(self, link: Link, loose: Sequence[_Loose]) -> None:
+        """Create the relationships whose ends exist, and set the others aside."""
+        mapping, ends = self._links[link].mapped.mapping, []
+        for end, reference in enumerate(link.ends):
+            if reference is None:
+                ends.append(np.array([one.place.row for one in loose], np.int64))
+                continue
+            types = tuple(mapping.column(name).type for name in reference.columns)
+            identity = NodeIdentity(reference.label, reference.key, types)
+            keys = Keys(reference.label, [one.entry.keys[end] for one in loose], identity)
+            ends += self._nodes.find([keys])
+        is_linked = np.minimum(*ends) >= 0
+        for row in np.flatnonzero(~is_linked).tolist():
+            self._set_aside.add(
+                loose[row].place, replace(loose[row].entry, end=int(ends[0][row] >= 0))
+            )
+        linked = [loose[row].entry.properties or {} for row in np.flatnonzero(is_linked).tolist()]
+        names = dict.fromkeys(name for row in linked for name in row)
+        properties = {name: Vector.from_values([row.get(name) for row in linked]) for name in names}
+        rows = RefreshRows(
+            (link.type,), np.full(len(linked), NEW), [n[is_linked] for n in ends], properties
+        )
+        self._relationships.types[link.type].rows.append(rows)
+        if None in link.ends:
+            pairs = zip(loose, is_linked.tolist(), strict=True)
+            self._store_keys(link, [one for one, is_so in pairs if is_so == (one.values is None)])
+
+    def _store_keys(self, link: Link, changed: Sequence[_Loose]) -> None:
+        """Store the foreign keys that have lost their node, and remove those that have found it."""
+        mapped, reference = self._links[link].mapped, next(filter(None, link.ends))
+        others = {n for one in mapped.mapping.references if one != reference for n in one.columns}
+        ids = np.array([one.place.row for one in changed], np.int64)
+        for key, name in mapped.stored_fallbacks(reference).items() if changed else ():
+            place = reference.columns.index(name)
+            cells = [one.values[place] if one.values else None for one in changed]
+            values, wrong = mapped.mapping.column(name).vector(cells)
+            if wrong or name in others:
+                raise RefreshNeeded(f"rows of {mapped.table.name} have lost or found a key")
+            rows = RefreshRows((), ids, (), {key: values}, {key: ids >= 0})
+            self._relationships.foreign_keys.append(rows)
+
+
+def _node_key(reference: Reference) -> tuple[str, tuple[str, ...]]:
+    return reference.label, reference.key
+
+
+def _key_text(values: Sequence[Any]) -> str:
+    return KEY_SEPARATOR.join(map(id_text, values))

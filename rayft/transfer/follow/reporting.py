@@ -1,0 +1,91 @@
+"""Makes a subscriber a job that its graph's cluster shows (``database/jobs/DESIGN.md``).
+
+A report counts what is set aside, but does not name it, because names quote the source's keys.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from typing import Final
+
+from neo4j.exceptions import Neo4jError
+
+from rayft.actors.base.errors import RayftError
+from rayft.actors.database.databases.directory import SEPARATOR
+from rayft.actors.database.jobs.reports import SECONDS_MAX, JobKind, JobReport, JobState
+from rayft.job_reporter import FORGET_JOB, LIST_JOBS, JobReporter
+from rayft.transfer.cluster import ImportTarget
+from rayft.transfer.follow.session import JobMemory
+from rayft.transfer.follow.status import FollowStatus
+
+# A subscriber that has reconnected for this long is failing. A first import becomes a job after
+# this time, so that one that is refused at once leaves nothing to forget.
+PATIENCE_SECONDS: Final = 10.0
+
+
+class _Reports:
+    """Translates a subscriber's status."""
+
+    def __init__(self, memory: JobMemory) -> None:
+        self._memory = memory
+        self._is_active = False  # whether this process, and no other subscriber, does the work
+        self.has_failed = False
+
+    def describe(self) -> JobReport | None:
+        memory, status = self._memory, self._memory.progress.status()
+        is_importing = status.state == "refreshing" and status.lag_seconds >= PATIENCE_SECONDS
+        if memory.has_slot or is_importing or status.state == "waiting":
+            self._is_active = status.state != "waiting"
+        has_trouble = self.has_failed or status.state == "reconnecting"
+        if not status.slot or not (self._is_active or has_trouble):
+            return None
+        detail = f"{status.state}: {status.reason}" if status.reason else status.state
+        if status.waits_for:
+            detail = f"the refresh waits for {status.waits_for}"
+        lag = min(max(status.lag_seconds, 0.0), SECONDS_MAX)
+        return JobReport(
+            JobKind.POSTGRESQL,
+            status.slot,
+            self._state(status),
+            detail=memory.address.without_secrets(detail) if _is_unusual(status) else "",
+            error=memory.address.without_secrets(status.last_error),
+            success_seconds=lag if status.state == "following" else None,
+            lag_seconds=lag,
+            set_aside=status.set_aside,
+            only_if_known=not self._is_active,
+        )
+
+    def _state(self, status: FollowStatus) -> JobState:
+        if status.state == "stopped":
+            return JobState.FAILED if self.has_failed else JobState.STOPPED
+        if status.state == "reconnecting" and status.lag_seconds >= PATIENCE_SECONDS:
+            return JobState.FAILING
+        return JobState.WAITING if status.waits_for else JobState.RUNNING
+
+
+def _is_unusual(status: FollowStatus) -> bool:
+    return bool(status.waits_for) or status.state not in ("following", "stopped")
+
+
+@contextmanager
+def reported(graph: ImportTarget, memory: JobMemory) -> Iterator[None]:
+    """Report the subscriber that runs within the ``with`` block, and how it ends."""
+    reports = _Reports(memory)
+    with JobReporter(graph.run, reports.describe, memory.progress.report):
+        try:
+            yield
+        except Exception:
+            reports.has_failed = True
+            raise
+
+
+def forget_job(graph: ImportTarget, slot: str) -> None:
+    """Forget a slot's jobs, as far as the servers' release and the user's rights allow."""
+    with suppress(Neo4jError, RayftError):
+        ((name,),) = graph.run("CALL db.info() YIELD name", {})
+        found = graph.run(f"{LIST_JOBS} YIELD id, kind, name, database", {})
+        for id, kind, job, database in found:
+            is_here = database in (name, name.partition(SEPARATOR)[0])
+            if (kind, job) == (JobKind.POSTGRESQL, slot) and is_here:
+                graph.run(FORGET_JOB, {"job": id})

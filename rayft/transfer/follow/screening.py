@@ -1,0 +1,190 @@
+"""``RowScreen``: finds the rows of a table that the graph cannot take, and sorts them out.
+
+The node or relationship of a row that is set aside stays as it was, with what the graph has added.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+from decimal import Decimal
+
+from rayft.graph.storage.base.value_codec import encode_value
+from rayft.transfer.follow.errors import RefreshNeeded
+from rayft.transfer.follow.followed_table import ChangedRows, SelectedChange
+from rayft.transfer.follow.row_names import RowName, RowNames
+from rayft.transfer.follow.set_aside import Entry, Refusal, SetAside, row_place
+from rayft.transfer.follow.source_tables import Member
+from rayft.transfer.importer import ROW_BYTES_MAX
+from rayft.transfer.mapping.mapped_table import MappedTable
+from rayft.transfer.mapping.model import TableMapping
+from rayft.transfer.refresh.difference import Violation
+from rayft.transfer.sources.cells import DECIMAL, SourceType
+from rayft.transfer.sources.sql_tables import SqlTable
+from rayft.transfer.tables.csv_columns import NATIVE, ImportColumn
+from rayft.transfer.tables.table import Table
+
+
+def refusal_for(violation: Violation, mapping: TableMapping) -> Refusal:
+    constraint = violation.constraint
+    columns = [
+        name for name, one in mapping.columns.items() if (one.name,) == constraint.properties
+    ]
+    what = "is not unique" if violation.is_duplicate else "is missing or has another type"
+    reason = f"{', '.join(constraint.properties)} {what}, against the constraint {constraint.name}"
+    return Refusal(reason, "".join(columns[:1]), violation if violation.is_duplicate else None)
+
+
+def _always_fits(column: ImportColumn, source: SourceType) -> bool:
+    if column.type == NATIVE or (column.type, source.name) == ("double", DECIMAL):
+        return type(column) is ImportColumn  # a graph type's subclass is stricter
+    is_plain = source.name in ("boolean", "double", "long", "string") and not source.is_array
+    return is_plain and column.type == source.name
+
+
+class RowScreen:
+    """``integers`` are the columns that the graph stores as integers, because they once were.
+
+    If they are text now, a cell such as '007' is refused rather than changed.
+    """
+
+    def __init__(
+        self, mapped: MappedTable, members: Sequence[Member], integers: Collection[str]
+    ) -> None:
+        table, mapping = mapped.table, mapped.mapping
+        assert isinstance(table, SqlTable)
+        self.names, self._mapping = RowNames(mapped, members), mapping
+        references = (*mapping.ends, *mapping.references)
+        used = {*mapping.key, *(name for one in references for name in one.columns)}
+        self._used = {name for name in table.header if name in used or mapping.column(name).name}
+        types = {one.name: one.type for one in table.selected if one.name in self._used}
+        self._doubtful = [
+            n for n, kind in types.items() if not _always_fits(mapping.column(n), kind)
+        ]
+        self._lists = {name for name, kind in types.items() if kind.is_array}
+        self._integers = [name for name in integers if types.get(name) == SourceType("string")]
+        self._nullable_key = () if mapping.ends else table.nullable_columns & {*mapping.key}
+
+    def refusals(self, table: Table) -> dict[int, Refusal]:
+        """Find the rows with a value that is too large or does not fit, by their lines."""
+        assert isinstance(table, SqlTable)
+        found = {}
+        for line, sizes in self._large_values(table).items():
+            if sum(sizes.values()) > ROW_BYTES_MAX:
+                name = max(sizes, key=sizes.__getitem__)
+                reason = f"{name} has {sizes[name]:,} bytes, and a row may have {ROW_BYTES_MAX:,}"
+                found[line] = Refusal(reason, name)
+        for block in table.blocks() if table.exact_decimals else ():
+            for name in table.exact_decimals:
+                refusal = Refusal(f"a Float would round the value of {name}", name)
+                cells = block.columns[table.header.index(name)]
+                for row in (n for n, cell in enumerate(cells) if type(cell) is Decimal):
+                    found.setdefault(block.lines.item(row), refusal)
+        if self._doubtful or self._nullable_key:
+            for line, refusal in self._misfits(table):
+                found.setdefault(line, refusal)
+        return found
+
+    def _large_values(self, table: SqlTable) -> dict[int, dict[str, int]]:
+        """The bytes of the large values by line and column. A list has more than its text."""
+        found = {
+            line: {name: size for name, size in cells.items() if name in self._used}
+            for line, cells in table.large_cells.items()
+        }
+        lists = [line for line, sizes in found.items() if not self._lists.isdisjoint(sizes)]
+        for block in table.with_lines(lists).blocks() if lists else ():
+            for row, line in enumerate(block.lines.tolist()):
+                for name in self._lists.intersection(found[line]):
+                    value = block.columns[table.header.index(name)][row]
+                    found[line][name] = len(encode_value(value))
+        return found
+
+    def _misfits(self, table: Table) -> Iterator[tuple[int, Refusal]]:
+        for block in table.blocks():
+            for name in dict.fromkeys([*self._doubtful, *self._nullable_key]):
+                column = self._mapping.column(name)
+                cells = column.cleaned(block.columns[table.header.index(name)])
+                vector, wrong = column.vector(cells, table.allows_nested)
+                rows = set(wrong)
+                if name in self._integers:
+                    pairs = enumerate(zip(cells, vector.to_list(), strict=True))
+                    rows.update(n for n, (cell, value) in pairs if cell not in (None, str(value)))
+                refusal = Refusal(f"the value of {name} does not fit the type {column.type}", name)
+                yield from ((block.lines.item(row), refusal) for row in sorted(rows))
+                if name in self._nullable_key:
+                    refusal = Refusal(f"its key {name} is null", name)
+                    yield from (
+                        (line, refusal) for line in block.lines[vector.null_mask()].tolist()
+                    )
+
+    def refused_changes(self, rows: ChangedRows) -> dict[int, Refusal]:
+        """Find the changes whose new row is refused, by their numbers."""
+        found = self.refusals(rows.new.table)
+        return {rows.new_changes.item(line - 1): refusal for line, refusal in found.items()}
+
+    def sorted_out(
+        self, rows: ChangedRows, refused: dict[int, Refusal], set_aside: SetAside
+    ) -> ChangedRows:
+        """Update ``set_aside`` for some changes, and return them as the graph is to see them.
+
+        Raises ``RefreshNeeded``.
+        """
+        names = self.names
+        if not (refused or set_aside.has_any(names)):
+            return rows
+        old, new = (
+            {numbers.item(line - 1): name for line, name in names.of_table(some.table).items()}
+            for some, numbers in ((rows.old, rows.old_changes), (rows.new, rows.new_changes))
+        )
+        for name in (*old.values(), *new.values()):
+            entries = set_aside.at(row_place(names, name))
+            # The entry may be that of another row with this key.
+            is_unclear = names.has_key and rows.table.may_repeat_keys and None not in name
+            if any(is_unclear or (isinstance(e, Refusal) and e.needs_refresh) for e in entries):
+                raise RefreshNeeded(f"{names.shown(name)} was set aside, and has changed")
+        earlier = {
+            number: set_aside.take(row_place(names, name), only_one=self._may_repeat(name))
+            for number, name in old.items()
+        }
+        changes = list(rows.changes)
+        for number, change in enumerate(changes):
+            left_out = [one for one in earlier.get(number, ()) if not _is_written(one)]
+            refusal = refused.get(number)
+            if left_out:
+                refusal = refusal or self._lasting(rows, change, left_out)
+                change = self._retried(rows, change, old[number], left_out)
+            if refusal:
+                set_aside.add(row_place(names, new[number]), refusal)
+                stays = old.get(number) == new[number] and not names.is_whole_row
+                change = SelectedChange(None if stays else change.old, None)
+            changes[number] = change
+        return rows if changes == rows.changes else rows.table.converted(changes)
+
+    def _may_repeat(self, name: RowName) -> bool:
+        return self.names.is_whole_row or None in name
+
+    def _lasting(
+        self, rows: ChangedRows, change: SelectedChange, entries: Sequence[Entry]
+    ) -> Refusal | None:
+        """The earlier refusal of a row, if an update has left the value to blame as it was."""
+        if change.new is None or not change.unsent:
+            return None
+        for one in entries:
+            if isinstance(one, Refusal) and one.column in change.unsent:
+                return one
+        raise rows.table.lacks_value(min(change.unsent))
+
+    def _retried(
+        self, rows: ChangedRows, change: SelectedChange, name: RowName, entries: Sequence[Entry]
+    ) -> SelectedChange:
+        """Reduce an old row that was set aside to what finds its entity, if it can have one."""
+        columns = self.names.columns
+        has_bad_name = any(isinstance(one, Refusal) and one.column in columns for one in entries)
+        if self._may_repeat(name) or has_bad_name or change.old is None:
+            return change._replace(old=None)
+        cells = zip(rows.old.table.header, change.old, strict=True)
+        old = tuple(cell if column in columns else None for column, cell in cells)
+        return change._replace(old=old, is_retry=True)
+
+
+def _is_written(entry: Entry) -> bool:
+    return isinstance(entry, Refusal) and entry.is_written

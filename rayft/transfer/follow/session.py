@@ -1,0 +1,336 @@
+"""``Session``: what a subscriber does while it has its connections, the slot's lock and its claim.
+
+It continues from the graph's position if it can, refreshes the graph otherwise, and streams.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field, replace
+from typing import Any, Final
+
+from msgspec.structs import replace as replace_fields
+
+from rayft.transfer.entities import FileProblem
+from rayft.transfer.follow.applied import AppliedMapping
+from rayft.transfer.follow.applier import Applier
+from rayft.transfer.follow.errors import CopyAbandoned, Interrupted
+from rayft.transfer.follow.former_primary import SlotSweeper, switchover_warning
+from rayft.transfer.follow.graph_names import schema_version
+from rayft.transfer.follow.history import History, commit_mark
+from rayft.transfer.follow.planning import FollowPlan, FollowRequest, Planner
+from rayft.transfer.follow.position import FencedGraph, StoredPosition
+from rayft.transfer.follow.progress import FollowProgress
+from rayft.transfer.follow.publication import drop_publication, withdraw_unsafe
+from rayft.transfer.follow.refreshing import TableRefresh
+from rayft.transfer.follow.replication import Replication
+from rayft.transfer.follow.snapshot import Reading, SourceSnapshot
+from rayft.transfer.follow.source_tables import CatalogVersion, catalog_version
+from rayft.transfer.follow.steps import describe_step, drop_constraints, run_steps
+from rayft.transfer.follow.stream import ChangeStream, FollowedPlan
+from rayft.transfer.follow.unreadable_tables import UnreadableTables
+from rayft.transfer.mapping.description import describe
+from rayft.transfer.plan import goes_on
+from rayft.transfer.refresh.run import RefreshOptions
+from rayft.transfer.sources.address import SourceAddress
+from rayft.transfer.sources.sql_tables import SourceChanged, listed
+from rayft.transfer.table_import import constrain_keys
+
+_READINGS_MAX: Final = 3  # how often in a row the source's tables may be unreadable
+# How long copies give way to other sessions. Then one holds its locks to its end, so that a table
+# which is truncated every minute does not put a long copy off for ever.
+_GIVING_WAY_SECONDS_MAX: Final = 600.0
+_CHECK_SECONDS: Final = 1.0  # how often a refresh looks after its claim and its publication
+
+
+@dataclass(slots=True)
+class JobMemory:
+    """What the sessions of one job share."""
+
+    request: FollowRequest
+    options: RefreshOptions
+    address: SourceAddress
+    progress: FollowProgress
+    followed: FollowedPlan | None = None
+    refresh_reason: str = ""
+    has_slot: bool = False  # whether the source keeps its log for this job
+    failed_readings: int = 0
+    unreadable: UnreadableTables = field(default_factory=UnreadableTables)
+    copying_since: float | None = None  # the first attempt of a copy that has not succeeded yet
+
+
+class Session:
+    def __init__(
+        self, memory: JobMemory, source: Replication, graph: FencedGraph, stored: StoredPosition
+    ) -> None:
+        self._memory, self._progress = memory, memory.progress
+        self._source, self._graph, self._stored = source, graph, stored
+        self._applied = AppliedMapping.decode(stored.applied) if stored.applied else None
+        self._history, self._database = source.identify(), source.database_id()
+        earlier = History.parse(stored.history)
+        self._is_same_source = earlier.source == self._history.source and (
+            self._applied is None or self._applied.source == self._database
+        )
+        if self._is_same_source and earlier != self._history:
+            self._progress.report_once([switchover_warning(memory.address, source.slot)])
+        self._checked_at = time.monotonic()
+
+    def run(self, on_following: Callable[[], None]) -> None:
+        """Stream until something is raised."""
+        stream = self._continued() or self._refreshed()
+        assert self._memory.followed is not None
+        applier = self._memory.followed.applier
+        applier.check_privileges(self._graph)
+        if not stream.is_draining:
+            on_following()
+            self._progress.set_aside(*applier.set_aside.summary())
+            self._progress.advance(stream.position)
+            self._progress.enter("following")
+        sweeper = SlotSweeper(self._memory.address, self._source.slot)
+        while True:
+            self._graph.check_stop()
+            stream.step()
+            if not stream.is_draining:
+                sweeper.step(stream.position)
+
+    def _check(self) -> None:
+        self._graph.check_stop()
+        if time.monotonic() > self._checked_at + _CHECK_SECONDS:
+            self._checked_at = time.monotonic()
+            self._graph.check_claim()
+            if not self._source.is_sql_busy:
+                withdraw_unsafe(self._source.sql, self._source.slot)
+
+    def _identity(self) -> dict[str, Any]:
+        return {"history": str(self._history), "address": str(self._memory.address)}
+
+    # ----------------------------------------------------------------- plans
+
+    @contextmanager
+    def _planned(self, mode: Reading) -> Iterator[tuple[FollowPlan, FollowedPlan, int]]:
+        """Plan, and yield the slot's position too. The copied rows last until the block ends."""
+        memory, graph, stored = self._memory, self._graph, self._stored
+        since = memory.copying_since
+        gives_way = since is None or time.monotonic() < since + _GIVING_WAY_SECONDS_MAX
+        schema, is_strict = schema_version(graph), not stored.history
+        with SourceSnapshot(
+            self._source,
+            graph,
+            mode,
+            self._progress,
+            self._check,
+            memory.unreadable,
+            is_strict=is_strict,
+            gives_way=gives_way,
+        ) as snapshot:
+            planner = Planner(
+                memory.request, graph, snapshot, self._database, self._applied, stored.owns
+            )
+            plan = planner.plan()
+            integers = [[c.name for c in one.columns if c.was_integer] for one in plan.records]
+            applier = Applier(plan.tables, integers)
+            applier.set_aside.tables = plan.left_out
+            yield plan, FollowedPlan(applier, plan.digest, plan.watch, schema), snapshot.position
+
+    def _outline(self, digest: str, mode: Reading = Reading.OUTLINE) -> FollowedPlan | None:
+        """Plan without changing the source. Returns None if the plan has another digest."""
+        try:
+            with self._planned(mode) as (plan, followed, _):
+                if digest in ("", plan.digest):
+                    self._progress.report_once([f"note: {note}" for note in plan.catalog_notes])
+                    return followed
+        except SourceChanged as change:
+            raise CopyAbandoned(str(change)) from None
+        except FileProblem:  # a proposal may need rows. The refresh reports a problem that is real
+            pass
+        return None
+
+    def _is_current(self) -> bool:
+        followed = self._memory.followed
+        assert followed is not None
+        if outline := self._outline(followed.digest):
+            followed.watch, followed.schema = outline.watch, outline.schema
+            followed.applier.set_aside.tables = outline.applier.set_aside.tables
+        return outline is not None
+
+    def _stream(self, position: int) -> ChangeStream:
+        followed = self._memory.followed
+        assert followed is not None
+        return ChangeStream(
+            self._source, self._graph, followed, self._progress, position, self._is_current
+        )
+
+    # ----------------------------------------------------------------- continuing
+
+    def _gap(self, slot_position: int | None) -> str:
+        """Why the slot cannot continue from the graph's position; empty if it may."""
+        stored = self._stored
+        if not stored.history:
+            return "this is the first import"
+        if not self._is_same_source or stored.position > self._source.log_end():
+            return "the source was restored or replaced"
+        if not stored.position:
+            return "an earlier refresh did not end"
+        if slot_position is None:
+            return "the slot was lost"
+        return "the graph is older than the slot" * (slot_position > stored.position)
+
+    def _continued(self) -> ChangeStream | None:
+        memory, stored = self._memory, self._stored
+        slot_position = self._source.slot_position()
+        memory.has_slot = slot_position is not None
+        memory.refresh_reason = memory.refresh_reason or self._gap(slot_position)
+        if memory.refresh_reason or slot_position is None:
+            return None
+        is_upgrade = not (self._applied and stored.last_commit)
+        if is_upgrade:
+            memory.followed = self._outline("", Reading.ROWS)
+        elif not (memory.followed and memory.followed.digest == stored.digest):
+            memory.followed = self._outline(stored.digest or "none")
+        if memory.followed is None:
+            memory.refresh_reason = "the mapping or the tables have changed"
+            return None
+        stream = self._stream(stored.position)
+        stream.start(slot_position, "" if is_upgrade else stored.last_commit)
+        is_known = memory.followed.applier.set_aside.reach(stored.position, stored.rows_set_aside)
+        if is_upgrade or not is_known:
+            stream.drain(
+                "an earlier release has followed so far" if is_upgrade else "rows are set aside"
+            )
+        elif self._identity() != {"history": stored.history, "address": stored.address}:
+            with self._graph.writing():
+                self._graph.store(**self._identity())
+        return stream
+
+    # ----------------------------------------------------------------- refreshing
+
+    def _refreshed(self) -> ChangeStream:
+        """Replace the slot, make the graph equal to its snapshot, and stream from there."""
+        memory, source, graph = self._memory, self._source, self._graph
+        self._progress.enter("refreshing", memory.refresh_reason)
+        with graph.writing():
+            graph.store(position=0)
+        if self._applied and self._applied.steps:
+            self._applied = run_steps(graph, self._applied)
+        try:
+            position = self._refresh()
+        except BaseException as error:
+            # The next session needs a new slot anyway. Until then, this one would only keep log.
+            with suppress(Exception):
+                source.release_snapshot()  # fails if the lock is lost, and with it the slot
+                source.drop_slot()
+                memory.has_slot = False
+                if not self._stored.history and not isinstance(error, Interrupted):
+                    drop_publication(source.sql, source.slot)
+                    graph.forget()
+            raise
+        memory.refresh_reason, memory.has_slot, memory.failed_readings = "", True, 0
+        memory.unreadable.end_refresh()
+        self._progress.count_refresh()
+        stream = self._stream(position)
+        stream.start()
+        return stream
+
+    def _refresh(self) -> int:
+        memory, is_read = self._memory, False
+        memory.copying_since = memory.copying_since or time.monotonic()
+        version = self._catalog_version()
+        try:
+            with self._planned(Reading.NEW_SLOT) as (plan, followed, position):
+                is_read, memory.copying_since = True, None
+                self._source.release_snapshot()
+                self._apply(plan, followed, position)
+                return position
+        except FileProblem as problem:
+            if is_read:
+                raise
+            self._source.release_snapshot()  # if the source is gone, that is the cause
+            if isinstance(problem, SourceChanged) or self._catalog_version() != version:
+                raise CopyAbandoned(str(problem).removesuffix(". Nothing was written")) from None
+            if not memory.unreadable.take_blame():
+                memory.failed_readings += 1
+            if not self._stored.history or memory.failed_readings >= _READINGS_MAX:
+                raise
+            raise Interrupted(str(problem)) from None
+
+    def _catalog_version(self) -> CatalogVersion:
+        return catalog_version(self._source.sql, [], [], "")
+
+    def _apply(self, plan: FollowPlan, followed: FollowedPlan, position: int) -> None:
+        graph, progress, tables = self._graph, self._progress, plan.plan.tables
+        if not self._stored.history:
+            shows = progress.shows_values
+            progress.report_once(
+                [line for one in tables for line in describe(one, shows_values=shows)]
+            )
+        progress.report_once([f"note: {note}" for note in (*plan.plan.notes, *plan.catalog_notes)])
+        if plan.exposures:
+            cause = "the source has changed, and following it would show what a denial hides:"
+            remedy = "Then start the subscriber again. Nothing was written"
+            raise FileProblem("\n".join([cause, *plan.exposures, remedy]))
+        owned = followed.applier.patterns()
+        graph.refuse_rivals(owned)
+        goes_on(graph, [])
+        pairs = zip(tables, plan.records, strict=True)
+        former_keys = {t.table.origin: r.former_key for t, r in pairs if r.former_key is not None}
+        refresh = TableRefresh(
+            graph, followed.applier, former_keys, self._check, has_filled=self._is_same_source
+        )
+        # The guard is against a wrong source. What the same source has deleted is always deleted.
+        options = self._memory.options
+        if self._is_same_source:
+            options = replace(options, max_removed=1.0)
+        is_migrated = bool(plan.applied.steps or plan.migration.constraints)
+        if is_migrated and options.max_removed < 1:
+            self._guard(plan)
+            refresh.compare(options)
+        if is_migrated:
+            is_constrained, difference = self._migrate(plan, followed), refresh.compare(options)
+        else:
+            difference, is_constrained = refresh.compare(options), self._migrate(plan, followed)
+        settled = tuple(replace_fields(one, former_key=None) for one in plan.applied.tables)
+        applied = replace_fields(plan.applied, tables=settled, steps=())
+        fields = {"position": position, "last_commit": commit_mark(position), **self._identity()}
+        fields |= {"digest": plan.digest, "owns": owned, "applied": applied.encode()}
+        summary = refresh.write(difference, options, fields)
+        self._applied, self._memory.followed = applied, followed
+        self._stored = replace(self._stored, history=str(self._history))
+        if not is_constrained:
+            self._constrain(plan, is_final=False)
+        progress.report_once([f"note: {note}" for note in plan.plan.late_notes()])
+        progress.report(str(summary))
+
+    def _guard(self, plan: FollowPlan) -> None:
+        """Raise ``FileProblem`` if a new source lacks tables, and so looks like a wrong one."""
+        flag = "--max-removed 1" if self._memory.options.has_flags else "max_removed=1"
+        if lost := [str(one.scope) for one in plan.applied.steps if one.action == "delete"]:
+            raise FileProblem(
+                f"the graph has followed {self._stored.address}, and this database has nothing "
+                f"for {listed(lost)}. If it is another source, give it its own --slot NAME. If it "
+                f"replaces that one, allow their removal with {flag}. Nothing was written"
+            )
+
+    def _migrate(self, plan: FollowPlan, followed: FollowedPlan) -> bool:
+        """Give the graph the names and constraints of a plan. Returns whether all keys have one."""
+        graph = self._graph
+        is_planned = schema_version(graph) == followed.schema
+        for step in plan.applied.steps:
+            self._progress.report(f"migration: {describe_step(step)}")
+        drop_constraints(graph, plan.migration.constraints)
+        run_steps(graph, plan.applied)
+        is_constrained = self._constrain(plan, is_final=not self._stored.history)
+        if is_planned:
+            followed.schema = schema_version(graph)
+        return is_constrained
+
+    def _constrain(self, plan: FollowPlan, *, is_final: bool) -> bool:
+        """Give the keys their constraints. A new key may repeat until the refresh has ended."""
+        try:
+            constrain_keys(self._graph, plan.plan.tables)
+        except FileProblem:
+            if is_final:
+                raise
+            return False
+        return True

@@ -1,0 +1,270 @@
+"""``SetAside``: the rows and references of the source that the graph lacks, and why.
+
+A refresh finds them all, and the stream keeps them up to date. They are kept in memory, and the
+graph stores only their number and a few names. So a subscriber that starts while any are set aside
+needs a refresh.
+
+The changes of a batch count only once the graph has committed it. If that outcome is lost, the
+graph's position tells it later.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from itertools import islice
+from typing import Any, Final, NamedTuple
+
+import numpy as np
+
+from rayft.graph.cypher.syntax.literals import CONTROLS
+from rayft.graph.values.vector import IntArray
+from rayft.transfer.cluster import ImportTarget
+from rayft.transfer.constraints import Constraint
+from rayft.transfer.entity_batches import Batch
+from rayft.transfer.existing import SEVERAL
+from rayft.transfer.follow.followed_table import Link, links_of
+from rayft.transfer.follow.node_changes import NodeKey
+from rayft.transfer.follow.row_names import RowName, RowNames, shown_key
+from rayft.transfer.refresh.constraint_check import changed_in
+from rayft.transfer.refresh.difference import NEW, Difference, Violation
+
+NAMES_MAX: Final = 10
+_WATCHED_CONFLICTS_MAX: Final = 1_000  # the others are resolved by their own change, or a refresh
+
+
+class Place(NamedTuple):
+    """A row by its name, or one foreign key of a row by the row's node."""
+
+    table: RowNames
+    row: RowName | int
+    link: tuple[str, tuple[str, str]] | None = None  # its type and labels
+
+
+def row_place(table: RowNames, name: RowName) -> Place:
+    return Place(table, name)
+
+
+def reference_place(table: RowNames, link: Link, node: int) -> Place:
+    return Place(table, node, (link.type, link.labels))
+
+
+@dataclass(frozen=True, slots=True)
+class Refusal:
+    """A row that the graph cannot take. ``reason`` quotes no value but a key."""
+
+    reason: str
+    column: str = ""  # the one that is to blame, if any
+    conflict: Violation | None = None  # if another entity has the row's unique value
+    needs_refresh: bool = False  # whether only all rows together show what a change of it means
+    is_written: bool = False  # whether only a part of the row is left out
+
+
+@dataclass(frozen=True, slots=True)
+class Unlinked:
+    """A relationship that lacks the node at one of its ends."""
+
+    link: Link
+    keys: tuple[str, str]  # of both ends
+    end: int
+    properties: Mapping[str, Any] | None = None  # None for a foreign key
+    is_ambiguous: bool = False  # whether several nodes have the key
+
+    @property
+    def missing(self) -> tuple[NodeKey, str]:
+        reference = self.link.ends[self.end]
+        assert reference is not None
+        return (reference.label, reference.key), self.keys[self.end]
+
+    @property
+    def reason(self) -> str:
+        (label, key), text = self.missing
+        verb = "several nodes" if self.is_ambiguous else "no node"
+        return f"it refers to {verb} :{label} with {shown_key(key, text)}"
+
+
+Entry = Refusal | Unlinked
+
+
+class SetAside:
+    def __init__(self) -> None:
+        self._entries: dict[Place, tuple[Entry, ...]] = {}  # rows without a key may be equal
+        self._counts: dict[RowNames, int] = defaultdict(int)
+        self._refusal_count = 0
+        self._conflicts: dict[Place, Violation] = {}
+        self._waiting: dict[NodeKey, dict[str, set[Place]]] = defaultdict(dict)
+        self.ambiguous_labels: set[str] = set()
+        self._before: dict[Place, tuple[Entry, ...]] = {}  # of the places that a batch has changed
+        self._position = self._prepared_position = -1
+        self._stored: tuple[int, int, tuple[str, ...]] | None = None
+        self.tables: Sequence[str] = ()  # why whole tables are not followed
+
+    # ----------------------------------------------------------------- entries
+
+    def _set(self, place: Place, entries: tuple[Entry, ...]) -> None:
+        old = self._entries.pop(place, ())
+        self._counts[place.table] += len(entries) - len(old)
+        self._conflicts.pop(place, None)
+        for one in old:
+            if isinstance(one, Refusal):
+                self._refusal_count -= 1
+            elif places := (texts := self._waiting[one.missing[0]]).get(one.missing[1]):
+                places.discard(place)
+                if not places:
+                    del texts[one.missing[1]]
+        for one in entries:
+            self._entries[place] = entries
+            if isinstance(one, Unlinked):
+                self._waiting[one.missing[0]].setdefault(one.missing[1], set()).add(place)
+                self.ambiguous_labels.update([one.missing[0][0]] * one.is_ambiguous)
+            else:
+                self._refusal_count += 1
+                if one.conflict:
+                    self._conflicts[place] = one.conflict
+
+    def _change(self, place: Place, entries: tuple[Entry, ...]) -> None:
+        self._before.setdefault(place, self.at(place))
+        self._set(place, entries)
+
+    def at(self, place: Place) -> tuple[Entry, ...]:
+        return self._entries.get(place, ())
+
+    def has_any(self, table: RowNames) -> bool:
+        return bool(self._counts.get(table))
+
+    def has_refusals(self) -> bool:
+        return bool(self._refusal_count)
+
+    def add(self, place: Place, *entries: Entry) -> None:
+        self._change(place, (*self.at(place), *entries))
+
+    def take(self, place: Place, *, only_one: bool = False) -> tuple[Entry, ...]:
+        entries = self.at(place)
+        if entries:
+            self._change(place, entries[1:] if only_one else ())
+        return entries[:1] if only_one else entries
+
+    def remove_rows(self, table: RowNames) -> None:
+        for place in [one for one in self._entries if one.table is table]:
+            self.take(place)
+
+    def add_unlinked(self, table: RowNames, batch: Batch) -> None:
+        """Add a table's relationships that lack a node. The batch has their keys and ends."""
+        links = (one for one in links_of(table.mapped.mapping) if one.type == batch.names[0][0])
+        labels = [keys.identity.label if keys.identity else "" for keys in batch.keys]
+        link = next(one for one in links if all(_fits(one, n, labels[n], batch) for n in (0, 1)))
+        keys = zip(*(one.texts() for one in batch.keys), strict=True)
+        ends = zip(*(ids.tolist() for ids in batch.ends), strict=True)
+        for key, nodes, properties in zip(keys, ends, batch.rows(), strict=True):
+            end = int(nodes[0] >= 0)
+            if batch.own_end is None:
+                place, values = row_place(table, table.of_relationship(key, properties)), properties
+            else:
+                place, values = reference_place(table, link, nodes[batch.own_end]), None
+            self.add(place, Unlinked(link, key, end, values, nodes[end] == SEVERAL))
+
+    def awaited(self) -> list[NodeKey]:
+        return [key for key, texts in self._waiting.items() if texts]
+
+    def waiting_for(self, key: NodeKey, texts: Iterable[str]) -> set[Place]:
+        waiting = self._waiting[key]
+        return {place for text in texts for place in waiting.get(text, ())}
+
+    # ----------------------------------------------------------------- unique values
+
+    def _free_conflicts(
+        self, graph: ImportTarget, is_affected: Callable[[Constraint], bool]
+    ) -> Iterator[Place]:
+        by_constraint: dict[Constraint, list[Place]] = defaultdict(list)
+        for place, conflict in islice(self._conflicts.items(), _WATCHED_CONFLICTS_MAX):
+            by_constraint[conflict.constraint].append(place)
+        for constraint, places in by_constraint.items():
+            if is_affected(constraint):
+                values = [self._conflicts[place].values for place in places]
+                held = {number for number, _ in constraint.holders(graph, values)}
+                yield from (place for number, place in enumerate(places) if number not in held)
+
+    def has_free_values(self, graph: ImportTarget, written: Difference | None) -> bool:
+        """Whether a unique value has become free, perhaps by ``written``, that a row waits for."""
+
+        def is_affected(constraint: Constraint) -> bool:
+            if written is None or written.handovers(of_nodes=constraint.of_nodes).deleted:
+                return True
+            groups = written.rows(of_nodes=constraint.of_nodes)
+            return any(changed_in(rows, constraint.properties).any() for rows in groups)
+
+        return any(self._free_conflicts(graph, is_affected))
+
+    def ignore_free_values(self, graph: ImportTarget) -> None:
+        """Stop watching the values that are free already, such as those of hidden entities."""
+        while free := list(self._free_conflicts(graph, lambda constraint: True)):
+            for place in free:
+                del self._conflicts[place]
+
+    # ----------------------------------------------------------------- with the graph's commits
+
+    def prepare(self, position: int, in_graph: Callable[[IntArray], IntArray]) -> None:
+        """Say that the graph is about to commit the changes, and give new nodes their ids."""
+        new = [one for one in self._before if isinstance(one.row, int) and one.row >= NEW]
+        nodes = in_graph(np.array([place.row for place in new], np.int64)).tolist()
+        for place, node in zip(new, nodes, strict=True):
+            self.add(place._replace(row=node), *self.take(place))
+        self._prepared_position = position
+
+    def commit(self) -> None:
+        self._before, self._position = {}, self._prepared_position
+        self._stored = (self.row_count, *self.summary())
+
+    def roll_back(self) -> None:
+        for place, entries in self._before.items():
+            self._set(place, entries)
+        self._before, self._prepared_position = {}, self._position
+
+    def reach(self, position: int, row_count: int) -> bool:
+        """Adapt to the graph's position and count. Returns False if the entries are unknown."""
+        if position == self._prepared_position:
+            self.commit()
+        self.roll_back()
+        if position != self._position:
+            for place in list(self._entries):
+                self._set(place, ())
+            self._position = self._prepared_position = position
+        self._stored = None
+        return self.row_count == row_count
+
+    # ----------------------------------------------------------------- for the user
+
+    @property
+    def row_count(self) -> int:
+        return sum(self._counts.values())
+
+    def summary(self) -> tuple[int, tuple[str, ...]]:
+        """The number of all that is set aside, and the names of the oldest."""
+        texts = (_shown(place, one) for place, found in self._entries.items() for one in found)
+        names = [*self.tables[:NAMES_MAX], *islice(texts, NAMES_MAX)][:NAMES_MAX]
+        return len(self.tables) + self.row_count, tuple(one.translate(CONTROLS) for one in names)
+
+    def stored_changes(self) -> dict[str, Any]:
+        """The fields of the ``StoredPosition`` to write with the next commit."""
+        count, names = self.summary()
+        if self._stored == (self.row_count, count, names):
+            return {}
+        return {"rows_set_aside": self.row_count, "set_aside": count, "set_aside_names": [*names]}
+
+
+def _fits(link: Link, end: int, label: str, batch: Batch) -> bool:
+    return link.ends[end] is None if end == batch.own_end else link.labels[end] == label
+
+
+def _shown(place: Place, entry: Entry) -> str:
+    table = place.table
+    if not isinstance(place.row, int):
+        return f"{table.shown(place.row)}: {entry.reason}"
+    assert isinstance(entry, Unlinked)
+    key = (
+        shown_key(table.columns, entry.keys[1 - entry.end])
+        if table.has_key
+        else "a row without a key"
+    )
+    return f"{table.mapped.table.name} ({key}): {entry.reason}"

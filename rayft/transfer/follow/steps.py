@@ -1,0 +1,82 @@
+"""Carries out the steps of a migration in the graph.
+
+The mapping that is stored has the steps that are left, and is committed with their writes. So a
+large migration can take several transactions, and goes on at the right step after a failure.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Final
+
+from msgspec.structs import replace
+from neo4j.exceptions import Neo4jError
+
+from rayft.graph.cypher.syntax.literals import quoted_name
+from rayft.transfer.follow.applied import AppliedMapping, Scope, Step
+from rayft.transfer.follow.position import FencedGraph
+
+_ENTITIES_A_STATEMENT: Final = 50_000
+
+
+def run_steps(graph: FencedGraph, applied: AppliedMapping) -> AppliedMapping:
+    """Store a mapping, carry out its steps, and return it without them."""
+    with graph.writing(is_atomic=False):
+        graph.store(applied=applied.encode())
+        while applied.steps:
+            statement, count = _statement(applied.steps[0]), _ENTITIES_A_STATEMENT
+            while count == _ENTITIES_A_STATEMENT:
+                ((count,),) = graph.run(statement, {}, "step")
+                graph.count_written(count)
+            applied = replace(applied, steps=applied.steps[1:])
+            graph.store(applied=applied.encode())
+    return applied
+
+
+def drop_constraints(graph: FencedGraph, names: Sequence[str]) -> None:
+    for name in names:
+        # The user may lack the privilege, or a closed schema may need the constraint.
+        with suppress(Neo4jError):
+            graph.run(f"DROP CONSTRAINT {quoted_name(name)} IF EXISTS", {})
+
+
+def pattern_of(scope: Scope) -> str:
+    """A pattern that binds a scope's entities to ``x``, and their ends to ``a`` and ``b``."""
+    if not scope.ends:
+        return f"(x:{quoted_name(scope.name)})"
+    start, end = (label and f":{quoted_name(label)}" for label in scope.ends)
+    return f"(a{start})-[x:{quoted_name(scope.name)}]->(b{end})"
+
+
+def _statement(step: Step) -> str:
+    """A statement that changes some entities, so that it finds others next time."""
+    own, name, new = map(quoted_name, (step.scope.name, step.name, step.new_name))
+    kept, condition = "a, x, b" if step.scope.ends else "x", "true"
+    match step.action:
+        case "delete":
+            change = "DELETE x" if step.scope.ends else "DETACH DELETE x"
+        case "rename" if step.scope.ends:
+            change = f"CREATE (a)-[y:{new}]->(b) SET y = properties(x) DELETE x"
+        case "rename":
+            change = f"SET x:{new} REMOVE x:{own}"
+        case "remove label":
+            condition, change = f"x:{name}", f"REMOVE x:{name}"
+        case "remove property":
+            condition, change = f"x.{name} IS NOT NULL", f"REMOVE x.{name}"
+        case "rename property":
+            condition, change = f"x.{name} IS NOT NULL", f"SET x.{new} = x.{name} REMOVE x.{name}"
+    some = f"WITH {kept} LIMIT {_ENTITIES_A_STATEMENT}"
+    return f"MATCH {pattern_of(step.scope)} WHERE {condition} {some} {change} RETURN count(*)"
+
+
+def describe_step(step: Step) -> str:
+    match step.action:
+        case "delete":
+            return f"{step.scope} is removed"
+        case "rename":
+            return f"{step.scope} becomes :{step.new_name}"
+        case "rename property":
+            return f"{step.name!r} of {step.scope} becomes {step.new_name!r}"
+        case _:
+            return f"{step.scope} loses {step.name!r}"

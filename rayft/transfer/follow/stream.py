@@ -1,0 +1,224 @@
+"""``ChangeStream``: reads a slot's transactions, and commits them to the graph in batches."""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any, Final
+
+from neo4j.exceptions import Neo4jError
+
+from rayft.graph.errors import ErrorText, GraphError
+from rayft.transfer.cluster import ImportStopped
+from rayft.transfer.entities import FileProblem
+from rayft.transfer.follow.applier import Applier
+from rayft.transfer.follow.errors import RefreshNeeded
+from rayft.transfer.follow.graph_names import schema_version
+from rayft.transfer.follow.history import Replay
+from rayft.transfer.follow.pgoutput import (
+    Keepalive,
+    Message,
+    PgoutputDecoder,
+    TableLayout,
+)
+from rayft.transfer.follow.position import FencedGraph
+from rayft.transfer.follow.progress import FollowProgress
+from rayft.transfer.follow.publication import withdraw_unsafe
+from rayft.transfer.follow.replication import Replication, source_errors
+from rayft.transfer.follow.snapshot import CatalogWatch
+from rayft.transfer.follow.transactions import TransactionBatch, TransactionGatherer
+from rayft.transfer.importer import OF_ROWS
+from rayft.transfer.refresh.difference import Difference
+from rayft.transfer.refresh.writer import DifferenceWriter
+
+# The least time from the start of one write to the start of the next. Transactions also gather
+# during a write, so a slow write is followed by no pause. If only the position has advanced, the
+# time is longer.
+_GATHER_SECONDS: Final = 0.1
+_IDLE_SECONDS: Final = 0.5
+# How long after a write the subscriber may go on reading messages that have arrived already.
+_READ_SECONDS_MAX: Final = 2.0
+_POLL_SECONDS: Final = 0.05
+_CHECK_SECONDS: Final = 2.0  # how often a subscriber looks at the graph's constraints and its claim
+_DRAIN_SECONDS_MAX: Final = 5.0  # how long a refresh waits for the stream's next transaction
+_CHANGED: Final = "the definition of a table has changed"
+
+
+@dataclass(slots=True)
+class FollowedPlan:
+    """What a subscriber keeps of a plan."""
+
+    applier: Applier
+    digest: str
+    watch: CatalogWatch
+    schema: int  # the graph's ``schema_version`` before the plan was made
+
+
+class ChangeStream:
+    """The stream of one session, from ``position`` on.
+
+    ``is_current`` plans again, after the catalog or the graph type has changed in some way, and
+    says whether the result is still ``plan``.
+    """
+
+    def __init__(
+        self,
+        source: Replication,
+        graph: FencedGraph,
+        plan: FollowedPlan,
+        progress: FollowProgress,
+        position: int,
+        is_current: Callable[[], bool],
+    ) -> None:
+        self._source, self._graph, self._plan, self._progress = source, graph, plan, progress
+        self._is_current = is_current
+        self._decoder = PgoutputDecoder()
+        self._gatherer = TransactionGatherer(plan.applier, position)
+        self.position = position
+        self._write_began_at = time.monotonic() - _GATHER_SECONDS
+        self._write_ended_at = self._checked_at = self._write_began_at
+        # Once a refresh is due: its reason, and the position up to which the stream goes on.
+        self._refresh_reason, self._last_position = "", math.inf
+
+    @property
+    def is_draining(self) -> bool:
+        return bool(self._refresh_reason)
+
+    def start(self, slot_position: int = 0, last_commit: str = "") -> None:
+        """Begin to stream. With the graph's ``last_commit``, first check that the log has it."""
+        self._source.start(slot_position if last_commit else self.position)
+        if not last_commit:
+            return
+        replay, message, size = Replay(slot_position, self.position, last_commit), None, 0
+        while not replay.is_over:
+            self._graph.check_stop()
+            if data := self._source.receive(_POLL_SECONDS):
+                message, size = self._decode(data), len(data)
+                replay.add(message)
+        if not replay.is_same_log:
+            raise RefreshNeeded("the source was restored or replaced")
+        self._source.confirm(self.position)
+        self._gatherer.add(message, size)
+
+    def drain(self, reason: str) -> None:
+        """Apply what the source has committed so far, and then ask for a refresh.
+
+        The refresh would do that too, but would replace the nodes whose keys have changed. The
+        plan may be outdated for these transactions, so the graph no longer claims a position.
+        """
+        if not self._refresh_reason:
+            withdraw_unsafe(self._source.sql, self._source.slot)
+            self._refresh_reason, self._last_position = reason, self._source.log_end()
+            self._write_ended_at = time.monotonic()
+            self._progress.enter("refreshing", reason)
+
+    def step(self) -> None:
+        """Wait briefly for a message, and write if that is due. Raises what ends a session."""
+        batch, now = self._gatherer.batch, time.monotonic()
+        pause = _GATHER_SECONDS if batch.transactions or self._refresh_reason else _IDLE_SECONDS
+        is_due = batch.position > self.position and now - self._write_began_at >= pause
+        # A batch takes all that has arrived. So a subscriber that is behind makes larger batches,
+        # and catches up.
+        if data := self._source.receive(0 if is_due else _POLL_SECONDS):
+            self._gather(data)
+        has_read_enough = not data or now - self._write_ended_at > _READ_SECONDS_MAX
+        if batch.is_full or (is_due and has_read_enough):
+            self._write(self._gatherer.take())
+        elif self._refresh_reason:
+            is_silent = not data and now - self._write_ended_at > _DRAIN_SECONDS_MAX
+            if is_silent or self.position >= self._last_position:
+                raise RefreshNeeded(self._refresh_reason)
+        elif now - self._checked_at > _CHECK_SECONDS and not batch.transactions:
+            self._graph.check_claim()
+            self._check_plan()
+            if not self._refresh_reason:
+                self._progress.advance(self.position)
+
+    def _decode(self, data: bytes) -> Message | None:
+        message = self._decoder.decode(data)
+        if isinstance(message, Keepalive) and message.wants_reply:
+            self._source.report()
+        return message
+
+    def _gather(self, data: bytes) -> None:
+        message, batch = self._decode(data), self._gatherer.batch
+        try:
+            self._gatherer.add(message, len(data))
+            if isinstance(message, TableLayout) and message.table not in self._plan.applier.members:
+                self._check_plan()  # it may be a new partition
+        except RefreshNeeded:
+            self._write(batch)  # a refresh would replace the nodes whose keys have changed
+            raise
+        if batch.transactions and self._progress.behind_since is None:
+            self._progress.behind_since = self._source.local_time(batch.first_commit_at)
+
+    def _check_plan(self) -> None:
+        """Begin to drain the stream if the plan no longer fits the source or the graph."""
+        plan = self._plan
+        if self._refresh_reason:
+            return
+        version = plan.watch.read(self._source)
+        if version.followed != plan.watch.version.followed:
+            self.drain(_CHANGED)
+        elif version != plan.watch.version and not self._is_current():
+            self.drain("the source has new tables or keys")
+        elif time.monotonic() - self._checked_at > _CHECK_SECONDS:
+            self._checked_at = time.monotonic()
+            if schema_version(self._graph) != plan.schema:
+                if plan.applier.set_aside.has_refusals() or not self._is_current():
+                    self.drain("the constraints of the graph have changed")
+            else:
+                self._check_conflicts(None)
+
+    def _check_conflicts(self, difference: Difference | None) -> None:
+        if self._plan.applier.set_aside.has_free_values(self._graph, difference):
+            self.drain("a unique value is free for a row that was set aside")
+
+    def _write(self, batch: TransactionBatch) -> None:
+        """Commit a batch with its position, and then let the source discard it."""
+        self._write_began_at = time.monotonic()
+        # A change of a table's definition leaves no trace in the stream. It may be within this
+        # batch, whose position the graph must then not claim.
+        self._check_plan()
+        try:
+            try:
+                difference = self._commit(batch)
+            except Neo4jError as error:
+                if not (error.code or "").startswith(OF_ROWS):
+                    raise
+                difference = self._commit(batch, is_checked=True)
+        except (FileProblem, GraphError, ImportStopped, Neo4jError) as error:
+            reason = ErrorText.from_error(error).reason.partition("\n")[0].rstrip(".")
+            # The reason may quote a value.
+            reason = f": {reason}" if self._progress.shows_values else ""
+            raise RefreshNeeded(
+                self._refresh_reason or f"a transaction was refused{reason}"
+            ) from None
+        self.position, self._write_ended_at = batch.position, time.monotonic()
+        self._check_conflicts(difference)
+        if self.position >= self._last_position:
+            raise RefreshNeeded(self._refresh_reason)
+        if not self._refresh_reason:
+            self._progress.set_aside(*self._plan.applier.set_aside.summary())
+            self._progress.advance(batch.position, batch.transactions)
+            self._source.confirm(batch.position)
+
+    def _commit(self, batch: TransactionBatch, *, is_checked: bool = False) -> Difference:
+        applier, graph, difference = self._plan.applier, self._graph, Difference()
+        set_aside = applier.set_aside
+        if batch.transactions:
+            find = applier.checked_difference if is_checked else applier.difference
+            with source_errors(self._source.address), graph.reading():
+                difference = find(graph, self._source.sql, batch.changes)
+        values: dict[str, Any] = {"position": 0 if self._refresh_reason else batch.position}
+        values |= {"last_commit": batch.last_commit} if batch.last_commit else {}
+        with graph.writing():
+            graph.store(**values, **set_aside.stored_changes())
+            writer = DifferenceWriter(graph, difference)
+            writer.write_nodes()
+            writer.write_relationships()
+            set_aside.prepare(batch.position, writer.in_graph)
+        set_aside.commit()
+        return difference

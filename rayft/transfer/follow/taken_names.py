@@ -1,0 +1,121 @@
+"""Keeps a migration from taking a property or type that the graph uses for its own data.
+
+A refresh makes all that is mapped equal to the tables. So a new column ``score`` would overwrite
+the scores that the graph has added. It becomes ``public_score`` instead, and keeps that name.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from functools import cached_property
+from typing import Final
+
+from rayft.graph.cypher.syntax.literals import quoted_name
+from rayft.transfer.cluster import ImportTarget, rows_if_allowed
+from rayft.transfer.follow.applied import AppliedTable, Scope
+from rayft.transfer.follow.lineage import Lineage
+from rayft.transfer.follow.precedents import with_renamed_keys
+from rayft.transfer.follow.steps import pattern_of
+from rayft.transfer.mapping.model import Reference, TableMapping
+from rayft.transfer.sources.sql_tables import SqlTable
+
+_NUMBERS_MAX: Final = 100
+
+
+def _choices(name: str, prefix: str) -> list[str]:
+    return [name, f"{prefix}_{name}", *(f"{prefix}_{name}_{n}" for n in range(2, _NUMBERS_MAX))]
+
+
+class TakenNames:
+    """Adapts proposed mappings. The graph still has the names of ``lineage.earlier``."""
+
+    def __init__(self, graph: ImportTarget, lineage: Lineage, notes: list[str]) -> None:
+        self._graph, self._lineage, self._notes = graph, lineage, notes
+        self._links = {scope for old in lineage.earlier.tables for _, scope in old.links()}
+        self._former_labels: dict[str, str] = {}
+
+    def avoided(
+        self, tables: Sequence[tuple[SqlTable, TableMapping]]
+    ) -> list[tuple[SqlTable, TableMapping]]:
+        olds = [next(iter(self._lineage.predecessors(t.relation)), None) for t, _ in tables]
+        for (_, mapping), old in zip(tables, olds, strict=True):
+            if mapping.labels and old and old.labels:
+                self._former_labels[mapping.labels[0]] = old.labels[0]
+        found, renamed = [], dict[tuple[str, str], str]()
+        for (table, proposed), old in zip(tables, olds, strict=True):
+            mapping = proposed
+            if mapping.ends and (old is None or old.scope.name):
+                ends = [end.label for end in mapping.ends]
+                kind = self._type(table, mapping.type, ends, old.type if old else "")
+                mapping = replace(mapping, type=kind)
+            if old and (old.type if mapping.ends else old.labels):
+                names = dict(self._properties(table, mapping, old))
+                columns = {n: replace(mapping.column(n), name=new) for n, new in names.items()}
+                references = tuple(self._references(table, mapping, old))
+                mapping = replace(
+                    mapping, columns={**mapping.columns, **columns}, references=references
+                )
+                renamed |= {(label, n): names[n] for label in mapping.labels for n in names}
+            found.append((table, mapping))
+        return with_renamed_keys(found, renamed)
+
+    def _properties(
+        self, table: SqlTable, mapping: TableMapping, old: AppliedTable
+    ) -> Iterator[tuple[str, str]]:
+        """Yield the columns that cannot have the property of their name, each with another."""
+        earlier = {new: old.column(name) for name, new in self._lineage.columns(old).items()}
+        written = {name for one in old.columns for name in (one.property, *one.fallbacks)}
+        used = {mapping.column(name).name for name in table.header}
+        for name in mapping.own_columns(table.header):
+            before = earlier.get(name)
+            if mapping.column(name).name != name or (before and before.property == name):
+                continue
+            choices = [c for c in _choices(name, table.relation.schema) if c not in used - {name}]
+            if before and before.name == name:
+                new = before.property if before.property in choices else name
+            else:
+                new = next(c for c in choices if c in written or not self._has(old.scope, c))
+                if new != name:
+                    self._note(table, f"the property {name!r}", repr(new))
+            if new != name:
+                yield name, new
+
+    def _references(
+        self, table: SqlTable, mapping: TableMapping, old: AppliedTable
+    ) -> Iterator[Reference]:
+        columns = self._lineage.columns(old)
+        earlier = {tuple(map(columns.get, one.columns)): one.type for one in old.references}
+        for one in mapping.references:
+            ends = [mapping.labels[0], one.label][:: -1 if one.reverse else 1]
+            yield replace(one, type=self._type(table, one.type, ends, earlier.get(one.columns, "")))
+
+    def _type(self, table: SqlTable, name: str, ends: Sequence[str], before: str) -> str:
+        choices = _choices(name, table.relation.schema.upper())
+        if before in choices:
+            return before
+        labels = tuple(self._former_labels.get(label, label) for label in ends)
+        scopes = (Scope(choice, labels) for choice in choices)
+        new = next(one.name for one in scopes if one in self._links or not self._has(one))
+        if new != name:
+            self._note(table, f"relationships :{name}", f":{new}")
+        return new
+
+    def _note(self, table: SqlTable, what: str, new: str) -> None:
+        self._notes.append(f"the graph has added {what} itself, so {table.name} fills {new}")
+
+    def _has(self, scope: Scope, name: str = "") -> bool:
+        """Whether the graph has an entity of a scope, with the property ``name`` if given."""
+        if (name or scope.name) not in (self._keys if name else self._types):
+            return False
+        condition = f"x.{quoted_name(name)} IS NOT NULL" if name else "true"
+        query = f"MATCH {pattern_of(scope)} WHERE {condition} RETURN 1 LIMIT 1"
+        return bool(self._graph.run(query, {}))
+
+    @cached_property
+    def _keys(self) -> set[str]:
+        return {name for (name,) in rows_if_allowed(self._graph, "CALL db.propertyKeys()")}
+
+    @cached_property
+    def _types(self) -> set[str]:
+        return {name for (name,) in rows_if_allowed(self._graph, "CALL db.relationshipTypes()")}

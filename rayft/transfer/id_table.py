@@ -1,0 +1,224 @@
+"""Maps the ids in an import's files to the ids of nodes in the graph.
+
+The number of ids is unbounded, so a table that outgrows its share of the memory becomes a mapped
+file. A smaller one does not, because the system would write its scattered changes to the disk again
+and again. It is a hash table with open addressing. A slot has three 64-bit integers: two for the
+id's 128-bit fingerprint, and one for the node's sequence number in the import. Sequence numbers map
+to graph ids through runs of consecutive ids; a batch of new nodes forms one run.
+
+The fingerprint of a non-negative integer is its value, whether it comes as a number or as text.
+That of another id consists of two 64-bit hashes, so collisions are negligible.
+"""
+
+from __future__ import annotations
+
+import secrets
+import tempfile
+from typing import Any, Final
+
+import numpy as np
+import numpy.typing as npt
+
+from rayft.actors.platform.process_memory import machine_bytes
+from rayft.frames.text_cells import in_utf8
+from rayft.graph.values.vector import BoolArray, IntArray
+from rayft.transfer.entity_batches import KEY_SEPARATOR, Keys
+from rayft.transfer.text_hashes import text_hashes
+
+# The placeholder for the id of a node that does not exist, or was rejected.
+NOWHERE: Final = -1
+_FIRST_SIZE: Final = 1 << 16
+_SLOT_BYTES: Final = 24
+_MEMORY_PARTS: Final = 16  # the table may take the available memory divided by this
+_FACTORS: Final = np.array([secrets.randbits(64) | 1 for _ in range(2)], np.uint64)
+_NUMBER: Final = 0  # the second half of an integer's fingerprint
+_DIGITS_MAX: Final = 19  # the longest numbers that always fit in 64 bits
+_SPAN_BITS: Final = 9  # a directory has the run of every 512th node
+# Marks a free slot, since a new table is filled with zeros. Node numbers are therefore stored plus
+# one.
+_FREE: Final = 0
+
+
+class IdTable:
+    """A hash table from file ids to node ids. Leaving its ``with`` block deletes it."""
+
+    def __init__(self) -> None:
+        self._rows = _empty_slots(_FIRST_SIZE)
+        self._count = 0  # the number of keys
+        # For each run of consecutive ids: the number of its first node, and that node's id.
+        self._runs = np.empty((0, 2), np.int64)
+        self._directory: IntArray | None = None  # made by the first lookup after a change of runs
+        self.known = 0  # the number of nodes whose graph ids are recorded
+
+    def __enter__(self) -> IdTable:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        del self._rows
+
+    def add(self, keys: Keys, first: int) -> BoolArray:
+        """Insert file ids, numbering new ones from ``first``. Returns a mask of the new ones."""
+        names = _names(keys)
+        self._make_room(len(names))
+        places, fresh = self._enter(names)
+        self._rows[places[fresh], 2] = np.arange(first + 1, first + 1 + np.count_nonzero(fresh))
+        self._count += int(np.count_nonzero(fresh))
+        return fresh
+
+    def find(self, keys: Keys) -> IntArray:
+        """Look up the node id for each of a file's ids; ``NOWHERE`` for unknown ones."""
+        if not self._count:
+            return np.full(len(keys.values), NOWHERE, np.int64)
+        names = _names(keys)
+        mask = len(self._rows) - 1
+        places = _places(names, len(self._rows))
+        numbers = np.empty(len(names), np.int64)
+        left = np.arange(len(names))
+        while len(left):
+            held = self._rows.take(places, axis=0)
+            numbers[left] = held[:, 2]  # a later probe replaces the number of another id
+            more = np.flatnonzero(~_equal(held, names) & (held[:, 2] != _FREE))
+            left = left.take(more)
+            names = names.take(more, axis=0)
+            places = (places.take(more) + 1) & mask
+        return self._ids(numbers - 1)
+
+    def add_graph_ids(self, ids: IntArray) -> None:
+        """Record the graph's ids for the next nodes; ``NOWHERE`` for those that were refused."""
+        steps = np.diff(ids, prepend=NOWHERE - 2)
+        starts = np.flatnonzero((steps != 1) | (ids == 0))
+        runs = np.column_stack((starts + self.known, ids[starts]))
+        self._runs = np.concatenate((self._runs, runs))
+        self._directory = None
+        self.known += len(ids)
+
+    def _ids(self, numbers: IntArray) -> IntArray:
+        if not len(self._runs):
+            return np.full(len(numbers), NOWHERE, np.int64)
+        starts, firsts = self._runs.T
+        if self._directory is None:
+            spans = np.arange((self.known >> _SPAN_BITS) + 2) << _SPAN_BITS
+            self._directory = starts.searchsorted(spans, "right") - 1
+        # A binary search is slow for unsorted numbers. It is needed only in a span with two runs.
+        spans = numbers >> _SPAN_BITS
+        runs = self._directory.take(spans, mode="clip")
+        rows = np.flatnonzero(runs != self._directory[1:].take(spans, mode="clip"))
+        runs[rows] = starts.searchsorted(numbers[rows], "right") - 1
+        first = firsts[runs]
+        found: IntArray = np.where(
+            (numbers < 0) | (first == NOWHERE), NOWHERE, first + numbers - starts[runs]
+        )
+        return found
+
+    def _enter(self, names: npt.NDArray[np.int64]) -> tuple[IntArray, BoolArray]:
+        """Insert fingerprints. Returns the slot of each one, and a mask of those that are new."""
+        rows, mask = self._rows, len(self._rows) - 1
+        places = _places(names, len(self._rows))
+        fresh = np.zeros(len(names), np.bool_)
+        left = np.arange(len(names))
+        while len(left):
+            free = left[rows[places[left], 2] == _FREE]
+            # If several keys compete for a slot, the first one wins, because it is written last.
+            rows[places[free[::-1]], 2] = free[::-1] + 1
+            won = free[rows[places[free], 2] == free + 1]
+            rows[places[won], :2] = names[won]
+            fresh[won] = True
+            left = left[~_equal(rows.take(places[left], axis=0), names[left])]
+            places[left] = (places[left] + 1) & mask
+        return places, fresh
+
+    def _make_room(self, count: int) -> None:
+        """Grow the table so that a third of it stays free after ``count`` more ids."""
+        size = len(self._rows)
+        while 3 * (self._count + count) > 2 * size:
+            size *= 2
+        if size == len(self._rows):
+            return
+        old = self._rows
+        self._rows = _empty_slots(size)
+        for start in range(0, len(old), _FIRST_SIZE):
+            some: Any = old[start : start + _FIRST_SIZE]
+            some = some[some[:, 2] != _FREE]
+            places, _ = self._enter(some[:, :2])
+            self._rows[places, 2] = some[:, 2]
+
+
+def _empty_slots(size: int) -> npt.NDArray[np.int64]:
+    """Allocate a table in memory if it is small enough, and else in a file without a name."""
+    if size * _SLOT_BYTES <= _available_bytes() // _MEMORY_PARTS:
+        return np.zeros((size, 3), np.int64)
+    with tempfile.TemporaryFile(prefix="rayft-import-") as file:
+        return np.asarray(np.memmap(file, np.int64, "w+", shape=(size, 3)))
+
+
+def _available_bytes() -> int:
+    """The memory that this process may use; 0 on Windows, where only the client runs."""
+    try:
+        import resource
+    except ImportError:
+        return 0
+    limit = resource.getrlimit(resource.RLIMIT_DATA)[0]
+    return machine_bytes() if limit == resource.RLIM_INFINITY else min(machine_bytes(), limit)
+
+
+def _equal(rows: npt.NDArray[np.int64], names: npt.NDArray[np.int64]) -> BoolArray:
+    same: BoolArray = (rows[:, 0] == names[:, 0]) & (rows[:, 1] == names[:, 1])
+    return same
+
+
+def _places(names: npt.NDArray[np.int64], size: int) -> IntArray:
+    """The first slot to probe for each id, in a table of ``size`` slots."""
+    halves = names.view(np.uint64)
+    mixed = halves[:, 0] * _FACTORS[0] + halves[:, 1] * _FACTORS[1]
+    # A product alone would put evenly spaced ids into long clusters, for some of the factors.
+    mixed ^= mixed >> np.uint64(32)
+    mixed *= _FACTORS[0]
+    places: IntArray = (mixed >> np.uint64(65 - size.bit_length())).view(np.int64)
+    return places
+
+
+def _names(keys: Keys) -> npt.NDArray[np.int64]:
+    """The 128-bit fingerprint of each id, by which the table stores it."""
+    if keys.is_joined:
+        keys = Keys(keys.space, [text.replace(KEY_SEPARATOR, "") for text in keys.texts()])
+    values = keys.values
+    found = np.empty((len(values), 2), np.int64)
+    if isinstance(values, np.ndarray) and len(values) and values.min() >= 0:
+        found[:, 0] = values
+        found[:, 1] = _NUMBER
+    else:
+        _name_texts(keys, found)
+    for half in range(2):
+        found[:, half] ^= hash((keys.space, half))
+    return found
+
+
+def _name_texts(keys: Keys, found: npt.NDArray[np.int64]) -> None:
+    """Fill ``found`` with the fingerprints of the ids' texts."""
+    offsets, data = in_utf8(keys.texts())
+    for half in range(2):
+        found[:, half] = text_hashes(offsets, data, half)
+    padded = np.append(data, np.zeros(_DIGITS_MAX, np.uint8))
+    rows, numbers = _numbers(padded, offsets[:-1], np.diff(offsets))
+    found[rows, 0] = numbers
+    found[rows, 1] = _NUMBER
+
+
+def _numbers(
+    data: npt.NDArray[np.uint8], starts: IntArray, lengths: IntArray
+) -> tuple[IntArray, IntArray]:
+    """Find the texts that spell a non-negative integer as ``str`` does. Returns rows and values."""
+    firsts = data.take(starts) - np.uint8(ord("0"))
+    rows = np.flatnonzero(
+        (firsts <= 9) & (lengths <= _DIGITS_MAX) & np.where(firsts > 0, lengths > 0, lengths == 1)
+    )
+    starts = starts[rows]
+    lengths = lengths[rows]
+    numbers = np.zeros(len(rows), np.uint64)
+    are_numbers = np.ones(len(rows), np.bool_)
+    for place in range(lengths.max(initial=0)):
+        digits = data[place:].take(starts) - np.uint8(ord("0"))
+        has_digit = lengths > place
+        are_numbers &= (digits <= 9) | ~has_digit
+        np.copyto(numbers, numbers * np.uint64(10) + digits, where=has_digit)
+    return rows[are_numbers], numbers[are_numbers].view(np.int64)

@@ -1,0 +1,134 @@
+"""Finds the labels and types under which earlier imports have stored the tables of a catalog.
+
+The name that a table gets depends on the other tables of its import: three tables ``shop_*`` lose
+their prefix, and ``auth.users`` keeps its schema only beside another ``users``. So a later import
+of other tables must take the names from the graph.
+
+An import records a label's table in the name of the key's constraint. For all else, namely tables
+without a key, relationships, and graphs of releases up to 0.7.0, the graph is searched for each
+name that an import could have given the table.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
+
+from rayft.transfer.cluster import ImportTarget
+from rayft.transfer.constraints import key_constraint_name
+from rayft.transfer.mapping import names
+from rayft.transfer.mapping.graph_types import GraphTypes
+from rayft.transfer.sources.catalog import Relation
+
+# An import drops only a prefix or suffix that at least this many of its tables share.
+_SHARING_TABLES_MIN: Final = 3
+# A shortened name counts only if this fraction of the label's properties are columns of the table.
+_FIT_MIN: Final = 0.5
+
+
+class _Spelling(NamedTuple):
+    """A name that an import could have given a table."""
+
+    subject: names.Words
+    affixes: tuple[tuple[str, names.Words], ...] = ()  # the dropped prefix and suffix
+    is_full: bool = False  # whether it has the schema or number that tells two tables apart
+
+
+class _Match(NamedTuple):
+    """A label or type of the graph that may hold a table's rows."""
+
+    relation: Relation
+    spelling: _Spelling
+    name: str
+    of_nodes: bool
+    fit: float
+
+
+def recognize_tables(
+    database: ImportTarget | None, catalog: Sequence[Relation], chosen: Sequence[Relation]
+) -> None:
+    """Set ``label`` and ``relationship_type`` of the relations that the graph has."""
+    if database is None or not (graph := GraphTypes(database)).labels:
+        return
+    usual = dict(zip(chosen, usual_subjects(chosen), strict=True))
+    relations = [one for one in catalog if one in usual or not one.is_partition]
+    recorded = _recorded_labels(graph, relations)
+    for relation, labels in recorded.items():
+        wanted = names.label_of(usual.get(relation, ()))
+        relation.label = wanted if wanted in labels else labels[0]
+        relation.is_recorded = True
+    matches = [match for one in relations for match in _matches(graph, one, usual.get(one))]
+    support: Counter[tuple[str, names.Words]] = Counter()
+    for match in matches:
+        is_certain = match.of_nodes and match.name == match.relation.label
+        for affix in match.spelling.affixes:
+            support[affix] += _SHARING_TABLES_MIN if is_certain else 1
+
+    def rank(match: _Match) -> tuple[float, ...]:
+        relation, (subject, _, is_full) = match.relation, match.spelling
+        is_whole_name = subject == names.words(relation.name)
+        return match.fit, is_full, subject == usual.get(relation), len(subject), is_whole_name
+
+    taken = {label for labels in recorded.values() for label in labels}
+    for match in sorted(matches, key=rank, reverse=True):
+        relation, spelling = match.relation, match.spelling
+        is_shared = all(support[affix] >= _SHARING_TABLES_MIN for affix in spelling.affixes)
+        if not (is_shared or spelling.subject == usual.get(relation)):
+            continue
+        if not match.of_nodes:
+            relation.relationship_type = relation.relationship_type or match.name
+        elif not relation.label and match.name not in taken:
+            relation.label = match.name
+            taken.add(match.name)
+
+
+def subject_of_label(relation: Relation) -> names.Words:
+    """The subject from which a relation's label was made, and so the types of its references."""
+    subjects = (spelling.subject for spelling in _spellings(relation))
+    own = (subject for subject in subjects if names.label_of(subject) == relation.label)
+    return next(own, names.subjects([relation.label])[0])
+
+
+def usual_subjects(chosen: Sequence[Relation]) -> list[names.Words]:
+    """The subjects that these tables get in an empty graph."""
+    subjects = names.subjects([one.name for one in chosen])
+    counts = Counter(subjects)
+    pairs = zip(chosen, subjects, strict=True)
+    return [s if counts[s] == 1 else names.words(one.name) or s for one, s in pairs]
+
+
+def _recorded_labels(graph: GraphTypes, relations: Sequence[Relation]) -> dict[Relation, list[str]]:
+    tables = {one.qualified_name: one for one in relations}
+    found: dict[Relation, list[str]] = {}
+    for constraint in graph.constraints:
+        start = key_constraint_name(constraint.owner, "")
+        if constraint.name.startswith(start) and (one := tables.get(constraint.name[len(start) :])):
+            found.setdefault(one, []).append(constraint.owner)
+    return found
+
+
+def _spellings(relation: Relation) -> Iterator[_Spelling]:
+    (plain,) = names.subjects([relation.name])
+    for name in dict.fromkeys([relation.name, relation.qualified_name]):
+        if names.words(name) not in (plain, ()):
+            yield _Spelling(names.words(name), is_full=True)
+    if names.spelled(relation.name) not in (names.words(relation.name), ()):
+        yield _Spelling(names.spelled(relation.name), is_full=True)
+    for start in range(len(plain)):
+        for stop in range(len(plain), start, -1):
+            affixes = ("prefix", plain[:start]), ("suffix", plain[stop:])
+            yield _Spelling(plain[start:stop], tuple(affix for affix in affixes if affix[1]))
+
+
+def _matches(graph: GraphTypes, relation: Relation, usual: names.Words | None) -> Iterator[_Match]:
+    for spelling in _spellings(relation):
+        label = names.label_of(spelling.subject)
+        if label in graph.labels:
+            properties = graph.properties_of(label)
+            fit = len(properties.intersection(relation.column_names)) / max(len(properties), 1)
+            if fit >= _FIT_MIN or not spelling.affixes or spelling.subject == usual:
+                yield _Match(relation, spelling, label, of_nodes=True, fit=fit)
+        kind = names.type_of_table(relation.name, spelling.subject)
+        if kind in graph.relationship_types:
+            yield _Match(relation, spelling, kind, of_nodes=False, fit=0)

@@ -1,0 +1,483 @@
+"""The one rule that decides whether a column refers to some nodes. A guess is closed by default.
+
+Each target gets a *weight*, the sum of the evidence for and against it. Its unit is roughly a bit:
+one more doubles the odds. The evidence is of four kinds:
+
+* what the names say;
+* how unlikely the fit of the values is by chance. Small integers fit every counter, so their fit
+  counts for little, and only by how they spread over it;
+* whether the column may be its own table's key, which fits the key of any similar table;
+* whether the other references of the two tables contradict each other in the joined rows.
+
+A column is linked if its best-named target has the weight ``STRONG`` and no rival. Otherwise the
+targets that the values allow, and for which something speaks, are offered to the user.
+``benchmarks/references.py`` measures the rule.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Final
+
+from rayft.graph.values.vector import IntArray
+from rayft.transfer.mapping import chance, names
+from rayft.transfer.mapping.drafts import MappingDraft
+from rayft.transfer.mapping.targets import GraphKeys, Target
+
+STRONG: Final = 6  # the least weight that links a column
+_MARGIN: Final = 2  # the lead that a target needs over a rival
+_FIT_MIN: Final = 0.5  # the least fraction of a column's distinct values that a target must have
+_UNNAMED_FIT_MIN: Final = 0.8  # the same, if the column's name does not suggest a reference
+_OFFERED_FIT_MIN: Final = 0.9  # the same for a link that is offered, and that no name suggests
+_OFFERED: Final = 3  # the least weight of such an offer, unless the name is that of some reference
+_LONG_ID_CHARS: Final = 10  # even one such id does not fit by chance
+_TREE_PARENTS_MIN: Final = 8  # fewer values name only earlier rows by chance
+
+# The weight of a name, with and without a word such as "id".
+_NAMES_TABLE: Final = (12, 7.5)  # customer_id, customer
+_NAMES_KEY: Final = (10, 7.5)  # cust_no or sku, if the key has that name
+_ENDS_IN_TABLE: Final = (8, 6.5)  # billing_customer_id, home_team
+_ENDS_IN_KEY: Final = (8, 4)  # billing_cust_no, birth_year
+_ABBREVIATES: Final = (6.5, 0)  # cust_id
+_NAMES_PART: Final = (3.5, 0)  # status_id for order_statuses, outside the table of orders
+_ROLE: Final = 8  # manager_id, created_by
+_PLACE: Final = 4  # origin, for a table of airports
+_POINTER: Final = 0.5  # thing_id
+_NAMES_OTHER_KIND: Final = -4  # userId for movieId
+_NAMES_OTHER_TABLE: Final = -10  # team_id for the key of franchises, beside a table of teams
+_NAMES_OTHER_NUMBERING: Final = -7  # legacy_film_id for film_id
+# The weight of a column of which no value fits. A partial fit has its share of that.
+_MISSES: Final = -8
+_OWN_COUNTER: Final = -3  # the column numbers its table's rows from the start
+_SAME_KIND: Final = -4  # by its name or its columns, that table has the same kind of rows
+_SAME_COLUMNS: Final = -7  # the tables are copies, or parts of one table
+_OTHER_REFERENCES: Final = 4  # for or against, as they agree in the joined rows
+_NO_KEY: Final = "its values are those of a column that is not the key"
+_AUDIT_WORDS: Final = frozenset({"created", "updated", "modified", "update", "rowguid"})
+_GENERIC: Final = frozenset({(), ("name",), ("title",), ("type",), ("email",), ("date",)})
+
+
+@dataclass(frozen=True, slots=True)
+class TargetVerdict:
+    """The target that a column refers to, or the candidates if that is undecided."""
+
+    target: Target | None = None
+    candidates: tuple[Target, ...] = ()
+    doubt: str = ""  # why no candidate is linked, as a clause for the user
+
+
+class Evidence:
+    """The evidence from a column's name and values that it refers to a target."""
+
+    def __init__(
+        self, draft: MappingDraft, column: str, graph: GraphKeys, others: Sequence[MappingDraft]
+    ):
+        self.profile = draft.profile
+        self.column = column
+        # ``column`` may also stand for the members of a column's lists.
+        lists = [name for name, members in draft.profile.members.items() if members == column]
+        self.has_members = bool(lists)
+        self.name = (
+            names.member_name(lists[0]) if lists else draft.profile.columns[column].name or column
+        )
+        self._draft = draft
+        self._subject = draft.subject
+        self._samples = draft.profile.samples[column]
+        self._graph = graph
+        self._others = others
+        self._shares: dict[Target, float] = {}
+        self._is_upward = names.points_upward(self.name, draft.subject)
+        self._is_role = self._is_upward or names.is_role(self.name)
+        self.has_id_word = names.is_id_like(self.name) or names.is_pointer(self.name)
+
+    @cached_property
+    def values(self) -> IntArray:
+        return self.profile.values(self.column)
+
+    @cached_property
+    def is_text(self) -> bool:
+        """Whether no sampled value is an integer."""
+        return bool(self._samples) and not any(t.lstrip("-").isdigit() for t in self._samples)
+
+    def share(self, target: Target) -> float:
+        """The fraction of the column's distinct values that occur among the target's ids."""
+        if target not in self._shares:
+            share = float(target.has(self.values).mean()) if len(self.values) else 0.0
+            if share < 1 and (target.is_key or not target.columns) and target.property:
+                share = max(share, self._graph.share(target, self._samples))
+            self._shares[target] = share
+        return self._shares[target]
+
+    def is_own(self, target: Target) -> bool:
+        return any(profile is self.profile for profile, _ in target.columns)
+
+    def naming(self, target: Target) -> int:
+        """Score how clearly the column's name refers to the target, from 0 to 3."""
+        return max(self._table_naming(target), self._key_naming(target))
+
+    def _table_naming(self, target: Target) -> int:
+        own = names.words(self.name)
+        other = names.words(target.property)
+        found = names.likeness(self.name, target.subject)
+        # The column may be named after the table and the property, as in ``customer_email``.
+        if other and len(own) > len(other) and own[-len(other) :] == other:
+            found = max(found, names.likeness("_".join(own[: -len(other)]), target.subject))
+        return 3 if target.is_second_id else found
+
+    def _key_naming(self, target: Target) -> int:
+        if not target.is_key or names.stem(target.property) in _GENERIC:
+            return 0
+        own = names.words(self.name)
+        other = names.words(target.property)
+        return 3 if own == other else 2 if own[-len(other) :] == other else 0
+
+    # ----------------------------------------------------------------- which targets are possible
+
+    def rank(self, target: Target) -> float:
+        """How well the name singles a target out. Only the targets of the best rank are weighed."""
+        naming = self.naming(target)
+        if self.is_own(target) and not self._is_role and not (self.has_id_word and naming > 1):
+            # Neither ``categories.category`` nor ``post_tags.tag_id`` names a row of its own table.
+            return 0.75 if naming and self.has_id_word else 0
+        if naming > 1 or (naming and (self.has_id_word or self.is_text)):
+            return naming if self._name_weight(target) > _POINTER or self.is_text else 0
+        if self._is_upward and self.is_own(target):
+            return 0.5
+        return 0.25 if self._is_role and names.fills_role(self.name, target.subject) else 0
+
+    def fits(self, target: Target) -> bool:
+        """Whether the values allow a reference to the target at all."""
+        if (self.profile, self.column) in target.columns or target.is_row_number:
+            return False
+        if self.rank(target) < 0.75 and not (target.is_key or (self._is_role and self.is_text)):
+            return False
+        if self._is_unique_by_chance(target):
+            return False
+        # A code may repeat its own row's id. So may a parent, but only in the root.
+        own = [name for profile, name in target.columns if profile is self.profile]
+        echo = self.profile.equal_share(self.column, own[0]) if own and not self.has_members else 0
+        if echo >= (1 if self._is_role else 0.5):
+            return False
+        is_expected = self.rank(target) >= 0.5 or names.is_pointer(self.name)
+        return self.share(target) >= (_FIT_MIN if is_expected else _UNNAMED_FIT_MIN)
+
+    def _is_unique_by_chance(self, target: Target) -> bool:
+        """Whether no name speaks for the key of a single row, in which every column is unique."""
+        is_named = self._is_role or self._table_naming(target) or names.is_id_like(target.property)
+        is_alike = names.words(self.name) == names.words(target.property)
+        return target.row_count() == 1 and is_alike and not is_named
+
+    def is_namesake(self, target: Target) -> bool:
+        """Whether the column repeats the values of a unique one that has its name."""
+        if self.is_own(target) or names.words(self.name) != names.words(target.property):
+            return False
+        if self._is_unique_by_chance(target) or self._has_same_columns(target):
+            return False
+        is_telling = names.stem(self.name) not in _GENERIC and self.profile.has_repeats(self.column)
+        return is_telling and self.share(target) >= _UNNAMED_FIT_MIN
+
+    def is_named_key(self, target: Target) -> bool:
+        """Whether the column is named as the id of another table, whatever its values are."""
+        is_other = target.is_key and not self.is_own(target)
+        return is_other and self.has_id_word and self.naming(target) == 3
+
+    def other_ids(self, key: Target) -> Iterator[Target]:
+        """Yield the further unique ids of a key's table that have this column's values."""
+        tables = [profile for profile, _ in key.columns]
+        stored = [column.name for table in tables[:1] for column in table.columns.values()]
+        for name in stored or self._graph.properties.get(key.label, []):
+            is_alike = names.words(name) == names.words(self.name)
+            if name == key.property or not (names.is_id_like(name) or is_alike):
+                continue
+            columns = tuple((t, n) for t in tables for n, c in t.columns.items() if c.name == name)
+            other = Target(key.label, name, key.subject, columns, is_key=False)
+            if (self.profile, self.column) in columns or self.share(other) < _OFFERED_FIT_MIN:
+                continue
+            repeats = [table.has_repeats(column) for table, column in columns]
+            if not any(repeats or [self._graph.has_repeats(key.label, name)]):
+                yield other
+
+    def is_rare_fit(self, target: Target) -> bool:
+        """Whether the values alone speak strongly for a target."""
+        return self._surprise(target) >= STRONG and not self._has_same_columns(target)
+
+    def is_worth_offering(self, target: Target) -> bool:
+        """Whether anything speaks for a target whose name the column does not have.
+
+        A small number fits some counter in most imports, which alone is worth no question.
+        """
+        if self.share(target) < (_FIT_MIN if self.rank(target) else _OFFERED_FIT_MIN):
+            return False
+        if self.is_own(target) and self._relates_own_rows(target):
+            return True
+        weight = self.weight(target)
+        if self.rank(target):
+            return weight > 0
+        if names.measures(self.name) and not self.is_text:
+            return weight >= STRONG
+        return weight + self.spread(target) > (0 if self._name_weight(target) > 0 else _OFFERED)
+
+    def _relates_own_rows(self, target: Target) -> bool:
+        """Whether the name relates two rows, or each row names an earlier one, as in a tree."""
+        if names.ends_in_relation(self.name):
+            return {*self._samples} != {"0", "1"}
+        if len(self.values) < _TREE_PARENTS_MIN or self.has_members or names.measures(self.name):
+            return False
+        key = next(name for profile, name in target.columns if profile is self.profile)
+        return chance.names_earlier_rows(self.profile.cells(self.column), self.profile.cells(key))
+
+    # ----------------------------------------------------------------- the weight
+
+    def weight(self, target: Target) -> float:
+        """The sum of all evidence, except for the spread of the values."""
+        # One value without a row is usual: it stands for "none", as 0 does.
+        misses = max(1 - self.share(target) - 1 / len(self.values), 0)
+        by_name = self._name_weight(target)
+        total = by_name + _MISSES * misses + self.own_key_weight(target)
+        if self._fits_anyway(target):
+            return total + _MISSES * misses
+        # Without a name, a partial fit may only show that two kinds of codes are made alike.
+        trust = 1 if by_name >= STRONG else max(1 - 3 * misses, 0)
+        return total + trust * self._surprise(target)
+
+    def _surprise(self, target: Target) -> float:
+        """The evidence of the fit itself. One value that few rows have may well be a stray one."""
+        filled = self.profile.filled_count(self.column)
+        is_sparse = 2 * filled <= self.profile.table.row_count
+        is_id = (
+            names.is_pointer(self.name) and min(map(len, self._samples or [""])) >= _LONG_ID_CHARS
+        )
+        if is_sparse and not is_id and round(self.share(target) * len(self.values)) < 2:
+            return 0
+        return chance.surprise(self._samples, target)
+
+    def spread(self, target: Target) -> float:
+        """The evidence from how far the values reach into a target that is a counter."""
+        if self._fits_anyway(target):
+            return 0
+        is_named = self.naming(target) != 1 or self._is_role
+        count = self.profile.filled_count(self.column)
+        return chance.spread(self.values, count, target, is_named=is_named)
+
+    def _name_weight(self, target: Target) -> float:
+        form = 0 if self.has_id_word else 1
+        by_table = (0, self._abbreviation(target)[form], _ENDS_IN_TABLE[form], _NAMES_TABLE[form])
+        by_key = (0, 0, _ENDS_IN_KEY[form], _NAMES_KEY[form])
+        weight = max(by_table[self._table_naming(target)], by_key[self._key_naming(target)])
+        if self.is_own(target) and not (self._is_role or self.has_id_word):
+            weight = 0
+        is_filled = self._is_upward and self.is_own(target)
+        is_filled |= self._is_role and names.fills_role(self.name, target.subject)
+        if is_filled and not self._describes_role():
+            weight = max(weight, _ROLE)
+        if names.names_place(self.name, target.subject):
+            weight = max(weight, _PLACE if self.is_text else 0)
+        own_words = (*target.subject, *names.words(target.property))
+        if target.has_second_id or names.is_of_other_system(self.name, own_words):
+            return weight + _NAMES_OTHER_NUMBERING
+        if self.has_id_word and weight < _ROLE and self._names_other_table(target):
+            return weight + _NAMES_OTHER_TABLE
+        if weight or self.naming(target):
+            return weight
+        if not self._is_role and names.contradicts(self.name, target.subject, target.property):
+            return _NAMES_OTHER_KIND
+        return _POINTER if names.is_pointer(self.name) else 0
+
+    def _describes_role(self) -> bool:
+        """Whether the column says something about a role, as ``owner_height`` does."""
+        if self.has_id_word or self.is_text:
+            return names.measures(self.name)
+        return {*self._samples} == {"0", "1"} or not names.ends_in_role(self.name)
+
+    def _names_other_table(self, target: Target) -> bool:
+        others = (draft.subject for draft in self._others if draft.subject != target.subject)
+        return any(names.likeness(self.name, subject) == 3 for subject in others)
+
+    def _abbreviation(self, target: Target) -> tuple[float, float]:
+        """The weights of a name that is only a part of the target's."""
+        stem = names.stem(self.name)
+        subject = target.subject
+        if len(subject) == 1 or not {*stem} <= {*subject}:
+            # A name that is nearly as long is another word, such as county beside country.
+            is_short = 4 * len("".join(stem[-1:])) <= 3 * len("".join(subject))
+            is_bare_own = self.is_own(target) and len(stem) == 1
+            return _ABBREVIATES if is_short and not is_bare_own else (0, 0)
+        if stem[-1:] != subject[-1:]:  # ``order_id`` is not the id of an order item
+            return 0, 0
+        return _ENDS_IN_KEY if {*subject[:-1]} & {*self._subject} else _NAMES_PART
+
+    # ----------------------------------------------------------------- a table's own key
+
+    def _may_be_own_key(self, target: Target) -> bool:
+        if self.profile.has_repeats(self.column) or self.has_members:
+            return False
+        if self.is_own(target):  # a second id of the same rows
+            return not names.relates_rows(self.name, target.subject)
+        draft = self._draft
+        if draft.key == (self.column,) or self._names_own_table:
+            return True
+        is_first = not draft.key and draft.plain_columns[:1] == [self.column]
+        if not is_first or not self.has_id_word or self._is_role:
+            return False
+        # In a few rows, a foreign key is often unique by chance, so the columns must be alike, too.
+        own, theirs = self._other_columns(target)
+        return len(self.values) > 3 or (len(own & theirs) > 1 and self._has_same_columns(target))
+
+    @property
+    def _names_own_table(self) -> bool:
+        stem = names.stem(self.name)
+        return bool(stem) and self._subject[-len(stem) :] == stem
+
+    def _fits_anyway(self, target: Target) -> bool:
+        """Whether the values would fit as well if they were the ids of the table's own rows."""
+        if not self._may_be_own_key(target):
+            return False
+        if self.is_own(target):
+            return chance.is_counter(target)
+        return self._has_same_columns(target) or self._counts_rows(target)
+
+    def _counts_rows(self, target: Target) -> bool:
+        return chance.counts_from_start(self.values, target)
+
+    def own_key_weight(self, target: Target) -> float:
+        """The evidence that tells a table's own key from that of a one-to-one extension."""
+        if not self._may_be_own_key(target):
+            return 0
+        if self.is_own(target):
+            return _NAMES_OTHER_NUMBERING if chance.is_counter(target) else 0
+        if self._has_same_columns(target):
+            return _SAME_COLUMNS
+        weight = _OTHER_REFERENCES * self._agreement(target)
+        if not self._counts_rows(target):
+            return weight
+        # Two counters rarely end at the same number.
+        count = target.row_count() if target.columns else self._graph.count(target.label)
+        weight += 0 if len(self.values) == count else _OWN_COUNTER
+        names_neither = not (self._table_naming(target) or self.is_text or self._is_role)
+        own, theirs = self._other_columns(target)
+        is_alike = self._names_own_table or 2 * len(own & theirs) >= max(len(own), 1)
+        return weight + (_SAME_KIND if is_alike or names_neither else 0)
+
+    def is_own_id(self, target: Target) -> bool:
+        """Whether the column rather identifies its own table's rows than those of the target."""
+        return not self.is_own(target) and self.own_key_weight(target) < 0
+
+    def _other_columns(self, target: Target) -> tuple[set[names.Words], set[names.Words]]:
+        """The names of both tables' further columns, except those that any table may have."""
+        stored = [c.name for table, _ in target.columns[:1] for c in table.columns.values()]
+        stored = stored or self._graph.properties.get(target.label, [])
+        theirs = {names.words(name) for name in stored if name != target.property}
+        own = {names.words(name) for name in self._draft.plain_columns if name != self.column}
+        audits = {words for words in own | theirs if _AUDIT_WORDS.intersection(words)}
+        return own - audits, theirs - audits
+
+    def _has_same_columns(self, target: Target) -> bool:
+        own, theirs = self._other_columns(target)
+        shared = len(own & theirs)
+        if shared < 2:
+            return bool(own) and (own == theirs or (own <= theirs and self._repeats_rows(target)))
+        return own <= theirs or shared >= 0.6 * len(own | theirs)
+
+    def _repeats_rows(self, target: Target) -> bool:
+        """Whether the joined rows have the same value in a further column of the same name."""
+        return any(
+            self.profile.joined_equal_share((self.column, name), table, (key, name)) >= 0.95
+            for table, key in target.columns[:1]
+            for name in self._draft.id_columns
+            if name not in (self.column, key) and name in table.columns
+            if not (names.is_pointer(name) or self.profile.has_repeats(name))
+        )
+
+    def _agreement(self, target: Target) -> int:
+        """1 if the joined rows agree in a reference that both have, -1 if in none, and else 0."""
+        shares = [
+            self.profile.joined_equal_share((self.column, name), table, (key, other))
+            for table, key in target.columns[:1]
+            for name in self._draft.id_columns
+            if name != self.column and names.is_pointer(name) and names.stem(name)
+            if len(self.profile.values(name)) > 1
+            for other in table.columns
+            if other != key and names.words(other) == names.words(name)
+        ]
+        if not shares:
+            return 0
+        return 1 if max(shares) >= 0.95 else -1 if max(shares) <= 0.6 else 0
+
+
+def judge_foreign_key(evidence: Evidence, targets: Sequence[Target]) -> TargetVerdict:
+    """Decide whether a column is a foreign key, and to which of ``targets`` it refers."""
+    if not len(evidence.values) or (names.is_amount(evidence.name) and not evidence.is_text):
+        return TargetVerdict()
+    fitting = [target for target in targets if evidence.fits(target)]
+    rank = max(map(evidence.rank, fitting), default=0)
+    named = [target for target in targets if evidence.is_named_key(target)]
+    if named and rank < 3:
+        # The values of a large table are known only in part, so there the name decides.
+        if len(named) == 1 and not all(profile.is_whole for profile, _ in named[0].columns):
+            return TargetVerdict(named[0])
+        if others := tuple(other for key in named for other in evidence.other_ids(key)):
+            return TargetVerdict(None, others, _NO_KEY)
+        some = tuple(target for target in named if evidence.share(target) > 0)
+        return TargetVerdict(None, some, "few of its values fit")
+    rivals = _best([target for target in fitting if evidence.rank(target) == rank], evidence)
+    weights = {target: evidence.weight(target) for target in rivals}
+    rivals.sort(key=lambda target: -weights[target])
+    if not rivals:
+        return _beside_keys(evidence, targets)
+    best = rivals[0]
+    is_clear = len(rivals) == 1 or weights[best] >= weights[rivals[1]] + _MARGIN
+    if is_clear and weights[best] + evidence.spread(best) >= STRONG:
+        return TargetVerdict(best)
+    is_telling = rank >= 2 or (evidence.has_members and evidence.is_own(best))
+    possible = tuple(one for one in rivals if is_telling or evidence.is_worth_offering(one))
+    if rank == 0 and len(possible) > 1:
+        totals = {one: weights[one] + evidence.spread(one) for one in possible}
+        possible = tuple(one for one in possible if totals[one] > max(totals.values()) - _OFFERED)
+    if not possible and (verdict := _beside_keys(evidence, targets)).candidates:
+        return verdict
+    if evidence.own_key_weight(best) < 0:
+        return TargetVerdict(None, possible, "it may be an id of its own table's rows")
+    doubt = "its values may fit by chance" if is_clear else "its values fit several keys"
+    return TargetVerdict(None, possible, doubt)
+
+
+def _beside_keys(evidence: Evidence, targets: Sequence[Target]) -> TargetVerdict:
+    """Offer the unique columns that are no keys, if their names or their values speak for them."""
+    found = {str(target): target for target in targets if evidence.is_namesake(target)}
+    for key in targets:
+        is_named = evidence.naming(key) > 1 and evidence.has_id_word
+        if key.is_key and not evidence.is_own(key) and (key.columns or is_named):
+            for other in evidence.other_ids(key):
+                if is_named or evidence.is_rare_fit(other):
+                    found.setdefault(str(other), other)
+    return TargetVerdict(None, tuple(found.values()), _NO_KEY if found else "")
+
+
+def judge_end(evidence: Evidence, targets: Sequence[Target]) -> TargetVerdict:
+    """Decide which nodes a relationship's start or end column refers to.
+
+    An end must refer to something, so the only target that fits needs no further evidence.
+    """
+    keys = [target for target in targets if target.is_key or target.is_second_id]
+    named = [target for target in keys if evidence.naming(target) >= 2]
+    if len(named) == 1 and (evidence.share(named[0]) > 0 or not len(evidence.values)):
+        return TargetVerdict(named[0])
+    fitting = _best([target for target in keys if evidence.share(target) > 0], evidence)
+    fitting = fitting or _best([t for t in targets if evidence.share(t) >= _FIT_MIN], evidence)
+    is_role = names.is_role(evidence.name)
+    imported = [t for t in fitting if t.columns and evidence.share(t) == 1]
+    people = [t for t in fitting if is_role and names.fills_role(evidence.name, t.subject)]
+    for some in (fitting, people, imported):
+        if len(some) == 1:
+            return TargetVerdict(some[0])
+    return TargetVerdict(candidates=tuple(fitting or named))
+
+
+def _best(targets: Sequence[Target], evidence: Evidence) -> list[Target]:
+    """The targets that match nearly as many values as the best one, preferring keys."""
+    most = max(map(evidence.share, targets), default=0.0)
+    close = [target for target in targets if evidence.share(target) >= 0.8 * most]
+    seconds = [target for target in close if target.is_second_id]
+    return seconds or [target for target in close if target.is_key] or close

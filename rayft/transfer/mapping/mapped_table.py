@@ -1,0 +1,449 @@
+"""Converts a table's rows to batches of nodes and relationships, according to its mapping."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from copy import copy
+from dataclasses import replace
+from itertools import chain
+from typing import Any, Final
+
+import numpy as np
+
+from rayft.frames.text_cells import TextCells, null_mask, taken
+from rayft.graph.values.temporal.vector import TemporalVector
+from rayft.graph.values.vector import IntArray, Kind, Vector
+from rayft.transfer.entities import Origin, Skipped
+from rayft.transfer.entity_batches import (
+    Batch,
+    Keys,
+    Matching,
+    NodeIdentity,
+    composite_ids,
+    id_text,
+)
+from rayft.transfer.mapping.model import Reference, TableMapping, key_space
+from rayft.transfer.tables.csv_blocks import TableBlock, take_records
+from rayft.transfer.tables.csv_columns import NATIVE, ImportColumn
+from rayft.transfer.tables.footers import without_footers
+from rayft.transfer.tables.spreadsheets import unguarded
+from rayft.transfer.tables.table import BLOCK_ROWS, Table
+from rayft.transfer.typed_text import split_list
+
+_SHOWN_CHARS: Final = 240
+_NULL_ENDS: Final = "rows with a null in place of their start or end give no relationship"
+
+
+class MappedTable:
+    """A table with its mapping, as an ``ImportInput``.
+
+    With ``append``, rows without a key are not matched with equal ones in the graph.
+    ``implied_labels`` maps a label to the additional labels that a node gets when a reference
+    creates it. ``added_labels`` are the mapping's labels that come from the graph type, and not
+    from the user. ``undeclared`` are the properties that a closed schema would refuse.
+
+    Raises:
+        FileProblem: the mapping does not fit the table.
+    """
+
+    def __init__(
+        self,
+        table: Table,
+        mapping: TableMapping,
+        *,
+        append: bool = False,
+        implied_labels: Mapping[str, Sequence[str]] | None = None,
+        added_labels: Sequence[str] = (),
+        undeclared: Collection[str] = (),
+    ) -> None:
+        mapping.validate(table.origin, table.header)
+        table.read_as = {name: column.type for name, column in mapping.columns.items()}
+        self.table = table
+        self.mapping = mapping
+        self.added_labels = added_labels
+        self._append = append
+        self._undeclared = undeclared
+        self._implied_labels = implied_labels or {}
+        self._own_columns = mapping.own_columns(table.header)
+        # Rows whose ids are not stored as properties come from an export, and are never matched
+        # with the graph. Their ids mean nothing here, and nodes with equal properties may still be
+        # distinct.
+        self.is_export = (
+            mapping.space is not None and not mapping.key_properties and not mapping.ends
+        )
+        self._retyped = tuple(
+            column.name
+            for name, column in mapping.columns.items()
+            if name in mapping.key and column.declared
+            if column.type != table.column_types.get(name)
+        )
+        self._matching = Matching.UPDATE
+        if (append and not mapping.key) or self.is_export:
+            self._matching = Matching.NEVER
+
+    def with_mapping(
+        self,
+        mapping: TableMapping,
+        implied_labels: Mapping[str, Sequence[str]],
+        undeclared: Collection[str] = (),
+    ) -> MappedTable:
+        return MappedTable(
+            self.table,
+            mapping,
+            append=self._append,
+            implied_labels=implied_labels,
+            added_labels=[label for label in mapping.labels if label not in self.mapping.labels],
+            undeclared=undeclared,
+        )
+
+    def with_table(self, table: Table) -> MappedTable:
+        """Apply the same mapping to other rows, in a table with the same header."""
+        other = copy(self)
+        other.table, table.read_as = table, self.table.read_as
+        return other
+
+    def fallback_properties(self, reference: Reference) -> dict[str, str]:
+        """The {property: column} in which a node keeps a foreign key that finds no node."""
+        mapping = self.mapping
+        taken = {mapping.column(name).name for name in self._own_columns}
+        return {
+            f"{name} of {reference.label}" if name in taken else name: name
+            for name in reference.columns
+            if not (mapping.column(name).name or reference.many)
+        }
+
+    def stored_fallbacks(self, reference: Reference) -> dict[str, str]:
+        """The ``fallback_properties`` that the graph's schema allows."""
+        fallbacks = self.fallback_properties(reference)
+        return {key: name for key, name in fallbacks.items() if key not in self._undeclared}
+
+    def nodes(self) -> Iterator[Batch]:
+        mapping = self.mapping
+        if mapping.ends:
+            return
+        for rows in self._rows():
+            keys = [self._own_keys(rows)] if mapping.key or mapping.references else []
+            names, kinds = rows.names(mapping.label_columns, mapping.labels, are_labels=True)
+            batch = rows.batch(names, kinds, keys, rows.properties(self._own_columns))
+            match_by = mapping.key_properties or None
+            yield replace(batch, matching=self._matching, match_by=match_by, retyped=self._retyped)
+
+    def implied_nodes(
+        self, seen: dict[tuple[str, str], int], with_properties: bool
+    ) -> Iterator[Batch]:
+        """Yield the nodes that references with the option ``create`` add if they are missing.
+
+        ``with_properties`` selects either the references that have properties, or those that have
+        none. ``seen`` holds a hash of each node's properties, so that a conflicting row is
+        reported.
+        """
+        for reference in (*self.mapping.ends, *self.mapping.references):
+            if not reference.create or bool(reference.properties) != with_properties:
+                continue
+            for rows in self._rows(reference.columns, [reference]):
+                values = dict(zip(reference.key, map(rows.vector, reference.columns), strict=True))
+                keys = rows.keys_of(reference, "")
+                values |= rows.properties(reference.properties)
+                labels = [reference.label, *self._implied_labels.get(reference.label, ())]
+                batch = rows.batch(*rows.names((), labels), [keys], values)
+                skipped = rows.misfits(reference, keys, seen) if reference.properties else []
+                yield replace(
+                    batch, skipped=skipped, matching=Matching.FIRST, match_by=reference.key
+                )
+
+    def relationships(self) -> Iterator[Batch]:
+        if self.mapping.ends:
+            ends = [name for end in self.mapping.ends for name in end.columns]
+            nullable = [name for name in ends if name in self.table.nullable_columns]
+            for rows in self._rows(nullable, self.mapping.ends):
+                if rows.others and _NULL_ENDS not in self.table.notes:
+                    self.table.notes.append(_NULL_ENDS)
+                yield self._relationships(rows)
+        for reference in self.mapping.references:
+            for rows in self._rows(reference.columns, [reference]):
+                yield self._foreign_keys(rows, reference)
+                if self.mapping.key and rows.others and not reference.many:
+                    yield self._empty_foreign_keys(rows.others, reference)
+
+    def _relationships(self, rows: _RowConverter) -> Batch:
+        mapping = self.mapping
+        start, end = mapping.ends
+        keys = [
+            rows.keys_of(start, "the relationship has no start"),
+            rows.keys_of(end, "the relationship has no end"),
+        ]
+        columns = [mapping.type_column] if mapping.type_column else []
+        types, kinds = rows.names(columns, [mapping.type] if mapping.type else [])
+        for number, found in enumerate(types):
+            if not found:
+                for row in np.flatnonzero(kinds == number).tolist():
+                    rows.refuse(row, "the relationship has no type")
+        own = [name for name in mapping.key if name not in (*start.columns, *end.columns)]
+        match_by = tuple(mapping.column(name).name for name in own) if mapping.key else None
+        batch = rows.batch(types, kinds, keys, rows.properties(self._own_columns))
+        return replace(batch, matching=self._matching, match_by=match_by, retyped=self._retyped)
+
+    def _foreign_keys(self, rows: _RowConverter, reference: Reference) -> Batch:
+        own = self._own_keys(rows)
+        reported = {row.origin for row in rows.refused()}  # already reported as bad nodes
+        batch = self._with_key_values(rows, reference, [own, rows.keys_of(reference, "")])
+        skipped = [
+            replace(r, is_reference=True) for r in rows.refused() if r.origin not in reported
+        ]
+        return replace(batch, skipped=skipped, matching=Matching.UPDATE)
+
+    def _empty_foreign_keys(self, rows: _RowConverter, reference: Reference) -> Batch:
+        batch = self._with_key_values(rows, reference, [self._own_keys(rows)] * 2)
+        return replace(batch, skipped=(), matching=Matching.REMOVE)
+
+    def _with_key_values(
+        self, rows: _RowConverter, reference: Reference, keys: list[Keys]
+    ) -> Batch:
+        """Build a foreign key's batch. ``keys`` has the rows' own ids, then the referenced ids."""
+        mapping, own_end = self.mapping, int(reference.reverse)
+        fallbacks = self.fallback_properties(reference)
+        values = {key: rows.vector(name) for key, name in self.stored_fallbacks(reference).items()}
+        batch = rows.batch(
+            *rows.names((), [reference.type]), keys[::-1] if own_end else keys, values
+        )
+        single = (own_end, reference.label) if mapping.key and not reference.many else None
+        batch = replace(batch, properties={}, key_values=batch.properties)
+        drops_list = reference.many and not mapping.column(reference.columns[0]).name
+        batch = replace(batch, drops_key_values=drops_list or len(values) < len(fallbacks))
+        return replace(batch, match_by=(), single=single, own_end=own_end)
+
+    def _own_keys(self, rows: _RowConverter) -> Keys:
+        mapping = self.mapping
+        if not mapping.key:  # without a key, a row is identified by its file and line
+            return Keys(f"the rows of {self.table.origin}", rows.places())
+        label, properties = "".join(mapping.labels[:1]), mapping.key_properties
+        space = key_space(mapping.space, label, properties or mapping.key)
+        keys = rows.keys(mapping.key, space, label, properties, "the row has no id")
+        return replace(keys, is_joined=mapping.joined)
+
+    def _rows(
+        self, filled: Sequence[str] = (), references: Sequence[Reference] = ()
+    ) -> Iterator[_RowConverter]:
+        """Yield the table's rows in blocks, skipping rows with a null in a ``filled`` column.
+
+        A row is repeated for each member of its lists in ``references``.
+        """
+        mapping = self.mapping
+        lists = [one.columns[0] for one in references if one.many]
+        members = {name: _member_column(mapping.column(name)) for name in lists}
+        mapping = replace(mapping, columns={**mapping.columns, **members})
+        for block in self._blocks(are_cut=bool(filled and mapping.references)):
+            for name in lists:
+                block = self._with_members(block, name)
+            rows = _RowConverter(self.table, mapping, block)
+            columns = [rows.cells(name) for name in filled]
+            if any(None in cells for cells in columns):
+                empty = np.logical_or.reduce(list(map(null_mask, columns)))
+                rows = _RowConverter(self.table, mapping, take_records(block, ~empty))
+                rows.others = _RowConverter(self.table, mapping, take_records(block, empty))
+            yield rows
+
+    def _with_members(self, block: TableBlock, name: str) -> TableBlock:
+        """Replace each row by one for each distinct member of its list in a column."""
+        column = self.mapping.column(name)
+        place = self.table.header.index(name)
+        # A row of relationships is reported if an empty list would make its properties vanish.
+        empty = [None] if self.mapping.ends and self._own_columns else []
+        lists = [_members(column, cell) or empty for cell in column.cleaned(block.columns[place])]
+        rows = np.repeat(np.arange(len(lists)), list(map(len, lists)))
+        columns = [taken(cells, rows) for cells in block.columns]
+        columns[place] = list(chain.from_iterable(lists))
+        return TableBlock(block.lines[rows], columns, block.broken, block.file)
+
+    def _blocks(self, *, are_cut: bool) -> Iterator[TableBlock]:
+        """Yield the table's blocks. ``are_cut`` splits large ones into ``BLOCK_ROWS`` rows each.
+
+        Within each block, rows with a foreign key value are imported before rows without one. So
+        the block size affects the order of rows, which must stay the same in order to resume an
+        import that an earlier release began.
+        """
+        table = self.table
+        for block in without_footers(table) if self.mapping.skip_footer else table.blocks():
+            if are_cut and not (self.table.is_text or block.broken) and len(block.lines):
+                parts = np.arange(len(block.lines)) // BLOCK_ROWS
+                yield from (take_records(block, parts == n) for n in range(parts[-1] + 1))
+            else:
+                yield block
+
+
+def _member_column(column: ImportColumn) -> ImportColumn:
+    return replace(column, type=column.type.removesuffix("[]"), escaped=False)
+
+
+def _members(column: ImportColumn, cell: Any) -> list[Any]:
+    if isinstance(cell, str) and column.is_list:
+        texts = split_list(cell, column.reading.array_delimiter, column.escaped)
+        cell = list(filter(None, map(str.strip, texts)))
+    members = cell if isinstance(cell, list) else [cell]
+    return list({repr(member): member for member in members if member is not None}.values())
+
+
+class _RowConverter:
+    """Converts a block of a table to a batch, and sets aside rows that cannot be imported."""
+
+    def __init__(self, table: Table, mapping: TableMapping, block: TableBlock) -> None:
+        self._file = table.addresses.get(block.file, block.file) or table.origin
+        self._mapping = mapping
+        # Spaces around an id are padding in text files, and data elsewhere.
+        self._is_text = table.is_text
+        self._allows_nested = table.allows_nested
+        self._block = block
+        self._raw = dict(zip(table.header, block.columns, strict=True))
+        self._cells: dict[str, Sequence[Any]] = {}
+        self._vectors: dict[str, Vector] = {}
+        self._wrong: dict[int, str] = {}
+        # The rows of the same block that were filtered out for an empty reference column.
+        self.others: _RowConverter | None = None
+
+    def refuse(self, row: int, reason: str) -> None:
+        """Leave a row out of the import. Only the first reason given for it is kept."""
+        self._wrong.setdefault(row, reason)
+
+    def refused(self) -> list[Skipped]:
+        lines, wrong = self._block.lines, sorted(self._wrong.items())
+        return [Skipped(Origin(self._file, lines.item(row)), reason) for row, reason in wrong]
+
+    def misfits(
+        self, reference: Reference, keys: Keys, seen: dict[tuple[str, str], int]
+    ) -> list[Skipped]:
+        """Report rows whose properties for a referenced node conflict, or come without an id."""
+        named = ", ".join(reference.properties)
+        for row, cells in enumerate(zip(*map(self.cells, reference.properties), strict=True)):
+            key, hashed = keys.text(row), hash(repr(cells))
+            if row not in self._wrong and seen.setdefault((keys.space, key), hashed) != hashed:
+                self.refuse(row, f"an earlier row has other values of {named} for the id {key!r}")
+        found = self.refused()
+        if others := self.others:
+            for row, cells in enumerate(zip(*map(others.cells, reference.properties), strict=True)):
+                if any(cell is not None for cell in cells):
+                    others.refuse(
+                        row,
+                        f"the values of {named} have no id in this row to identify their node, "
+                        "and are left out",
+                    )
+            found += others.refused()
+        return [replace(row, is_reference=True) for row in found]
+
+    def cells(self, name: str) -> Sequence[Any]:
+        if name not in self._cells:
+            self._cells[name] = self._mapping.column(name).cleaned(self._raw[name])
+        return self._cells[name]
+
+    def vector(self, name: str) -> Vector:
+        if name not in self._vectors:
+            column = self._mapping.column(name)
+            raw = self._raw[name]
+            parsed = raw.parsed if isinstance(raw, TextCells) else {}
+            if column in parsed:  # by the dry run
+                return parsed[column]
+            vector, wrong = column.vector(self.cells(name), self._allows_nested)
+            self._vectors[name] = vector
+            if not wrong and (vector.typed or isinstance(vector, TemporalVector)):
+                parsed[column] = vector
+            for row, reason in wrong.items():
+                short = reason if len(reason) < _SHOWN_CHARS else f"{reason[:_SHOWN_CHARS]}..."
+                self.refuse(row, f"column {column.name or name!r}: {short}")
+        return self._vectors[name]
+
+    def properties(self, columns: Sequence[str]) -> dict[str, Vector]:
+        names = ((self._mapping.column(name).name, name) for name in columns)
+        return {stored: self.vector(name) for stored, name in names if stored}
+
+    def places(self) -> list[str]:
+        return [f"{self._file}:{line}" for line in self._block.lines.tolist()]
+
+    def keys_of(self, reference: Reference, missing: str) -> Keys:
+        space = key_space(reference.space, reference.label, reference.key)
+        keys = self.keys(reference.columns, space, reference.label, reference.key, missing)
+        return replace(keys, is_joined=reference.joined)
+
+    def keys(
+        self, names: Sequence[str], space: str, label: str, key: tuple[str, ...], missing: str
+    ) -> Keys:
+        """Read the rows' ids from columns.
+
+        Rows without one are refused with the reason ``missing``.
+        """
+        types = tuple(self._mapping.column(name).type for name in names)
+        identity = NodeIdentity(label, key, types) if key else None
+        if len(names) == 1 and (integers := self._integers(names[0])) is not None:
+            for row in np.flatnonzero(integers.null_mask()).tolist():
+                self.refuse(row, missing)
+            return Keys(space, integers.data, identity)
+        found = composite_ids([self._id_texts(name) for name in names])
+        for row in np.flatnonzero(found.nulls).tolist():
+            self.refuse(row, missing)
+        return Keys(space, found, identity)
+
+    def _integers(self, name: str) -> Vector | None:
+        """Return a column as an integer vector, or None if it has another type."""
+        if self._mapping.column(name).type == "string":
+            return None
+        vector = self.vector(name)
+        return vector if vector.kind is Kind.INT else None
+
+    def _id_texts(self, name: str) -> TextCells:
+        column = self._mapping.column(name)
+        texts = TextCells.of(self.cells(name)) if column.type in ("string", NATIVE) else None
+        if texts is None:
+            values = self.vector(name).to_list()
+            texts = TextCells.picked([None if one is None else id_text(one) for one in values])
+        # ``cells`` has trimmed other columns already, except within quotes.
+        return texts.stripped() if self._is_text and not column.trimmed else texts
+
+    def names(
+        self, columns: Sequence[str], given: Sequence[str], *, are_labels: bool = False
+    ) -> tuple[list[list[str]], IntArray]:
+        """Return the rows' distinct label sets (or types), and each row's index into that list."""
+        count = len(self._block.lines)
+        if not columns:
+            return [list(given)], np.zeros(count, np.int64)
+        # Of a single column of texts, only the distinct cells are looked at.
+        own = [self.cells(name) for name in columns]
+        places = np.arange(count)
+        if len(own) == 1 and isinstance(own[0], TextCells):
+            own[0], places = own[0].distinct()
+        rows: Iterable[Any] = zip(*(map(_hashable, cells) for cells in own), strict=True)
+        numbers: dict[tuple[Any, ...], int] = {}
+        numbered = (numbers.setdefault(row, len(numbers)) for row in rows)
+        kinds = np.fromiter(numbered, np.int64)[places]
+        found = []
+        for cells in numbers:
+            names = [*given] if are_labels else []
+            for name, cell in zip(columns, cells, strict=True):
+                names += _names(self._mapping.column(name), cell, are_labels)
+            found.append(list(dict.fromkeys(names or given)))
+        return found, kinds
+
+    def batch(
+        self,
+        names: list[list[str]],
+        kinds: IntArray,
+        keys: Sequence[Keys],
+        properties: dict[str, Vector],
+    ) -> Batch:
+        """Build the batch of all rows that were not refused."""
+        lines = self._block.lines
+        skipped = [Skipped(Origin(self._file, line), why) for line, why in self._block.broken]
+        skipped += self.refused()
+        batch = Batch(self._file, lines, names, kinds, properties, keys, skipped=skipped)
+        return batch.without(self._wrong) if self._wrong else batch
+
+
+def _hashable(cell: Any) -> Any:
+    return tuple(cell) if isinstance(cell, list) else cell
+
+
+def _names(column: ImportColumn, cell: Any, several: bool) -> list[str]:
+    if cell is None:
+        return []
+    if not isinstance(cell, tuple):
+        cell = unguarded(str(cell)) if column.escaped else str(cell)
+        delimiter = column.reading.array_delimiter
+        cell = split_list(cell, delimiter, column.escaped) if several else [cell]
+    return [name for name in (cell if column.exact else map(str.strip, cell)) if name]

@@ -1,0 +1,161 @@
+"""The import's flags about tables, and the questions that the user answers with flags."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+from typing import Any, Final
+
+from rayft.transfer.tables.csv_dialects import DIALECTS
+from rayft.transfer.tables.table import Table
+from rayft.transfer.typed_text import TextConventions
+
+NODES: Final = "nodes"
+RELATIONSHIPS: Final = "relationships"
+ID_TYPES: Final = ("string", "integer", "actual")
+
+
+@dataclass(frozen=True, slots=True)
+class NamedTable:
+    """A table, with the kind and names that ``--nodes`` or ``--relationships`` gave it, if any."""
+
+    table: Table
+    kind: str = ""
+    names: tuple[str, ...] = ()  # labels, or a type
+
+
+@dataclass(frozen=True, slots=True)
+class Choice:
+    """A possible answer to a ``Question``: its description, and the flags that select it."""
+
+    meaning: str
+    flags: tuple[tuple[str, str], ...]  # a switch has an empty value
+
+    def __str__(self) -> str:
+        words = ((f"--{flag}", value)[: 1 + bool(value)] for flag, value in self.flags)
+        return " ".join(map(shlex.join, words))
+
+
+@dataclass(frozen=True, slots=True)
+class Question:
+    """A question to the user about an ambiguity in the tables."""
+
+    text: str
+    choices: tuple[Choice, ...]
+
+    def as_note(self, spelling: Callable[[Choice], str] = str) -> str:
+        """Word a question whose last choice was assumed, with the flags of the other ones."""
+        others = (f"To {one.meaning}, add {spelling(one)}" for one in self.choices[:-1])
+        return "\n  ".join([self.text, *others])
+
+
+@dataclass(frozen=True, slots=True)
+class MappingOptions:
+    """The flags that shape a mapping. A ``COLUMN`` may be written ``TABLE.COLUMN``."""
+
+    delimiter: str = ""  # detected from the file if empty
+    encoding: str = ""
+    dialect: str = ""  # a name from ``tables/csv_dialects.py``
+    ignore_extra_columns: bool = False
+    array_delimiter: str = ";"
+    decimal: str = ""
+    dates: str = ""
+    null: tuple[str, ...] = ()  # the markers of missing values; detected if none are given
+    id: tuple[str, ...] = ()  # COLUMN, or several with commas
+    start: tuple[str, ...] = ()  # COLUMN or COLUMN=LABEL[.PROPERTY]
+    end: tuple[str, ...] = ()
+    column: tuple[str, ...] = ()  # COLUMN=HEADER
+    reference: tuple[str, ...] = ()  # COLUMN=LABEL[.PROPERTY] or COLUMN=none
+    kind: tuple[str, ...] = ()  # TABLE=nodes, TABLE=relationships or TABLE=skip
+    table: tuple[str, ...] = ()  # the sheets or tables to take from a file that has several
+    create_nodes: bool = False
+    extract: tuple[str, ...] = ()  # COLUMN or COLUMN=LABEL
+    # For files with the headers of neo4j-admin:
+    id_type: str = ""
+    trim_strings: bool = False
+    keep_column: tuple[str, ...] = ()  # COLUMN, or * for all foreign keys
+    unnest: tuple[str, ...] = ()  # COLUMN with lists of JSON objects, or the path of such a list
+    split: tuple[str, ...] = ()  # COLUMN with the type of each JSON object
+    type_column: tuple[str, ...] = ()  # COLUMN with the type of each relationship
+
+    @property
+    def reading(self) -> TextConventions:
+        return TextConventions(
+            self.array_delimiter, self.dates, self.decimal, nulls=frozenset(self.null)
+        )
+
+    def of_files(self, saved: MappingOptions | None = None) -> MappingOptions:
+        """Keep only the options for parsing files, taking any that are unset from ``saved``."""
+        other = saved or MappingOptions()
+        return MappingOptions(
+            self.delimiter or other.delimiter,
+            self.encoding or other.encoding,
+            self.dialect or other.dialect,
+            self.ignore_extra_columns or other.ignore_extra_columns,
+            unnest=tuple(dict.fromkeys((*other.unnest, *self.unnest))),
+            split=tuple(dict.fromkeys((*other.split, *self.split))),
+        )
+
+    def checked(self) -> MappingOptions:
+        """Validate the options, and resolve delimiters such as TAB. Raises ``ValueError``."""
+        for name, form in (("column", "NAME=HEADER"), ("reference", "COLUMN=LABEL")):
+            for text in getattr(self, name):
+                if "=" not in text:
+                    raise ValueError(f"--{name} takes {form}, not {text!r}")
+        choices = {"dialect": DIALECTS, "decimal": ",.", "dates": ("dmy", "mdy")}
+        for name, allowed in choices.items():
+            if getattr(self, name) not in ("", *allowed):
+                raise ValueError(f"--{name} takes {' or '.join(allowed)}")
+        if self.id_type.lower() not in ("", *ID_TYPES):
+            raise ValueError(f"--id-type takes {' or '.join(ID_TYPES)}")
+        marks: dict[str, Any] = {"id_type": self.id_type.lower()}
+        for name in ("delimiter", "array_delimiter"):
+            marks[name] = "\t" if getattr(self, name) in ("\\t", "TAB") else getattr(self, name)
+            if re.fullmatch(r"U\+[\dA-Fa-f]{4}", marks[name]):
+                marks[name] = chr(int(marks[name][2:], 16))
+            if len(marks[name]) > 1:
+                raise ValueError(f"--{name.replace('_', '-')} takes one character")
+        return replace(self, **marks)
+
+    def kind_of(self, table: Table) -> str:
+        """The kind that ``--kind`` gives a table; empty if the flag does not name it."""
+        pairs = (text.rpartition("=") for text in reversed(self.kind))
+        return next((kind for name, _, kind in pairs if name.lower() == table.name.lower()), "")
+
+    def typed_columns(self, table: Table) -> set[str]:
+        """The columns of a table whose type ``--column`` names."""
+        pairs = (text.partition("=") for text in self.column)
+        return {column_in(table, name) for name, _, header in pairs if ":" in header} - {""}
+
+    def answered(self, choice: Choice) -> MappingOptions:
+        """Return a copy of these options with the flags of a choice added."""
+        options = self
+        for flag, value in choice.flags:
+            name = {"from": "start", "to": "end"}.get(flag, flag.replace("-", "_"))
+            old = getattr(options, name)
+            new: Any = (*old, value) if isinstance(old, tuple) else value or True
+            options = replace(options, **{name: new})
+        return options
+
+
+def column_in(table: Table, text: str) -> str:
+    """Resolve ``COLUMN`` or ``TABLE.COLUMN`` to a column of ``table``, or "" if none matches."""
+    found = column_among(table.name, table.header, text)
+    if found or table.family == table.name:
+        return found
+    return column_among(table.family, table.header, text)
+
+
+def column_among(table: str, columns: Sequence[str], text: str) -> str:
+    """Like ``column_in``, for a table of which only the name and some columns are known."""
+    names: Sequence[str] = [text]
+    if text.lower().startswith(f"{table.lower()}."):
+        names = [text[len(table) + 1 :], text]
+    for name in names:
+        found = [header for header in columns if header.lower() == name.lower()]
+        found = found or [h for h in columns if h.partition(":")[0].lower() == name.lower()]
+        if found and name:
+            return name if name in found else found[0]
+    return ""

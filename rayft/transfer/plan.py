@@ -1,0 +1,349 @@
+"""Plans and runs an import of files, for the command line, the handle and the web page.
+
+``files.find_files`` opens the files, ``propose_for`` proposes their mappings, ``ImportPlan.of``
+builds a plan once the proposal has no open questions, and ``carried_out`` runs the plan. This
+module neither prints nor prompts.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Final
+
+import msgspec
+from neo4j.exceptions import Neo4jError
+
+from rayft.transfer.cluster import ImportStopped, ImportTarget, ScriptDatabase
+from rayft.transfer.declared_schema import fitted_to_graph_type
+from rayft.transfer.entities import FileProblem
+from rayft.transfer.entity_batches import ImportInput
+from rayft.transfer.existing import has_first_nodes
+from rayft.transfer.files import Files, name_of
+from rayft.transfer.importer import Importer, ImportReport, TooManyBadRows, check
+from rayft.transfer.mapping.mapped_table import MappedTable
+from rayft.transfer.mapping.mapping_file import (
+    MappingFile,
+    earlier_mapping,
+    keep_invalid_mapping,
+    save_mapping,
+)
+from rayft.transfer.mapping.options import Choice, MappingOptions, Question
+from rayft.transfer.mapping.proposal import Proposal, propose
+from rayft.transfer.mapping.rounding import refuse_rounding
+from rayft.transfer.mapping.source_graph_type import source_graph_type
+from rayft.transfer.renamed_columns import refuse_renamed
+from rayft.transfer.script_runner import ScriptRunner, check_script
+from rayft.transfer.server_zones import ServerZones
+from rayft.transfer.table_import import constrain_keys, sources_of
+from rayft.transfer.tables.arrow_tables import ParquetTable
+from rayft.transfer.unfinished import unfinished
+
+# The number of a script's statements that are parsed before the first write. Longer scripts are
+# dumps, and parsing them whole would double their time.
+_CHECKED_STATEMENTS: Final = 500
+
+# Takes the total number of rows (0 if unknown), and yields a function that counts finished rows.
+ShowProgress = Callable[[int], AbstractContextManager[Callable[..., None]]]
+
+
+def propose_for(
+    files: Files, options: MappingOptions, database: ImportTarget | None, *, refreshes: bool = False
+) -> Proposal:
+    files.reshape(options)
+    return propose(
+        files.tables, options, database, has_graph_files=bool(files.graphs), refreshes=refreshes
+    )
+
+
+def saved_proposal(files: Files, saved: MappingFile, *, screens_rows: bool = False) -> Proposal:
+    """Build a proposal from a mapping file, with a note for each table that it does not list.
+
+    It refuses to round decimals, unless the caller ``screens_rows`` and sets those aside.
+    """
+    tables = [named.table for named in files.tables]
+    proposal = Proposal(saved.mappings(tables), is_saved=True)
+    for table, mapping in () if screens_rows else proposal.tables:
+        refuse_rounding(table, mapping, saved.rounding[table])
+    used = [table for table, _ in proposal.tables]
+    proposal.notes = [f"{t.origin} is not in the mapping" for t in tables if t not in used]
+    proposal.notes += saved.notes
+    return proposal
+
+
+@dataclass(frozen=True)
+class ImportPlan:
+    """The files of an import, and the mappings of its tables."""
+
+    files: Files
+    tables: list[MappedTable]
+    options: MappingOptions
+    is_guessed: bool
+    append: bool
+    notes: list[str]
+    doubts: list[Question]  # the questions that nobody has answered, and that need no answer
+    offers: list[Choice]  # suggested flags that would extract more nodes from the tables
+    is_saved: bool
+
+    @classmethod
+    def of(
+        cls,
+        files: Files,
+        proposal: Proposal,
+        options: MappingOptions,
+        *,
+        append: bool,
+        spelling: Callable[[Choice], str] = str,
+    ) -> ImportPlan:
+        """Build the plan for a proposal.
+
+        If the proposal has open questions, raises ``FileProblem`` with the flag for each answer.
+        """
+        if proposal.questions:
+            lines = ["nothing was imported, because the files are ambiguous:"]
+            for question in proposal.questions:
+                lines += [
+                    question.text,
+                    *(f"  {c.meaning}: add {spelling(c)}" for c in question.choices),
+                ]
+            lines += [f"note: {doubt.as_note(spelling)}" for doubt in proposal.doubts]
+            raise FileProblem("\n".join(lines))
+        mapped = [MappedTable(table, mapping, append=append) for table, mapping in proposal.tables]
+        notes = [files.shown(note) for note in (*files.notes, *proposal.notes)]
+        doubts = [replace(one, text=files.shown(one.text)) for one in proposal.doubts]
+        return cls(
+            files,
+            mapped,
+            options,
+            proposal.is_guessed,
+            append,
+            notes,
+            doubts,
+            proposal.offers,
+            proposal.is_saved,
+        )
+
+    def use_zones_of(self, database: ImportTarget) -> None:
+        """Make Parquet's date-times in named zones get the offsets that parameters get."""
+        zones = ServerZones(database)
+        for named in self.files.tables:
+            if isinstance(named.table, ParquetTable):
+                named.table.adjust = zones.adjusted
+
+    def fitted_to(self, database: ImportTarget | None) -> ImportPlan:
+        """Adapt the mappings to a database's graph type, or raise ``FileProblem``."""
+        return replace(self, tables=fitted_to_graph_type(database, self.tables))
+
+    @property
+    def sources(self) -> list[ImportInput]:
+        return sources_of(self.tables, self.files.graphs)
+
+    def late_notes(self) -> list[str]:
+        """Return the tables' notes that the plan lacks, because they arose while reading rows.
+
+        With a saved mapping, all of the tables' notes arise that late.
+        """
+        tables = dict.fromkeys(mapped.table for mapped in self.tables if mapped.table.is_declared)
+        notes = (f"{table.origin}: {note}" for table in tables for note in table.notes)
+        return [note for note in notes if note not in self.notes]
+
+    @property
+    def row_count(self) -> int:
+        """An estimate of the number of rows to read, for the progress bar."""
+        rows = sum(t.table.row_count * (1 + len(t.mapping.references)) for t in self.tables)
+        return rows + sum(graph.lines for graph in self.files.graphs)
+
+    @property
+    def meaning(self) -> str:
+        """A canonical text of the mappings and options, which is hashed into the import's name."""
+        mappings = [table.mapping for table in self.tables]
+        options = self.options
+        parts = (mappings, options.delimiter, options.encoding, options.dialect, self.append)
+        text = msgspec.json.encode(parts, order="deterministic").decode()
+        switches = ("trims_members", "keeps_misfits", "many", "joined", "force_null")
+        for unused in (',"properties":[]', *(f',"{name}":false' for name in switches)):
+            # Omit newer fields at their defaults, so that an import begun by an earlier release
+            # keeps its name.
+            text = text.replace(unused, "")
+        text += "".join(f" {flag}" for flag in (*options.unnest, *options.split))
+        return text + " without extra columns" * options.ignore_extra_columns
+
+    def save(self, path: Path, original: MappingFile | None = None) -> ImportPlan:
+        """Write the mappings to a file, and return the plan as it was saved.
+
+        ``original`` is the file that the mappings come from. Without one, a mapping at ``path``
+        keeps its edits. Raises ``FileProblem`` if another kind of file is there.
+        """
+        earlier = None if original else earlier_mapping(path)
+        named = {one.table: one for one in self.files.tables}
+        proposed = [(named[one.table], one.mapping) for one in self.tables]
+        replaced = [] if earlier else keep_invalid_mapping(path)
+        save_mapping(path, proposed, self.options, earlier, original)
+        if earlier is None:
+            return replace(self, notes=[*self.notes, *replaced])
+        pairs = MappingFile(path).mappings([t.table for t in self.tables], allows_missing=True)
+        tables = [MappedTable(table, mapping, append=self.append) for table, mapping in pairs]
+        return replace(
+            self, tables=tables, notes=[*self.notes, *map(self.files.shown, earlier.notes)]
+        )
+
+    def graph_type(self, database: ImportTarget | None, report: ImportReport | None = None) -> str:
+        """The graph type that the catalog of a SQL source gives; empty for other sources."""
+        has_dangling = bool(report and report.skipped_references)
+        return source_graph_type(self.tables, database, has_dangling=has_dangling)
+
+    def refuse_renamed(self, database: ImportTarget, tables: Sequence[MappedTable]) -> None:
+        """Raise ``FileProblem`` if proposed names may take hidden data out of a denial's reach."""
+        if not self.is_saved:
+            refuse_renamed(database, tables, self.options)
+
+    def refuse_doubles(self, database: ImportTarget) -> None:
+        """Raise ``FileProblem`` if files of a whole graph seem to have been imported before."""
+        exports: list[ImportInput] = [*self.files.graphs, *(t for t in self.tables if t.is_export)]
+        if not self.append and any(has_first_nodes(database, source) for source in exports):
+            raise FileProblem(
+                "nothing was imported: these files seem to have been imported before. The graph "
+                "has the first nodes of these files already, and the files have no keys for "
+                "matching existing nodes. --append imports them again, as duplicates"
+            )
+
+    def rehearse(
+        self,
+        database: ImportTarget,
+        show_progress: ShowProgress,
+        skipped_max: int | None,
+        skips_existing: bool,
+    ) -> None:
+        """Read all rows, and raise ``FileProblem`` if some would be left out against the rules."""
+        if not self.sources:
+            return
+        with show_progress(self.row_count) as progress:
+            report = check(self.sources, database, progress)
+        report.refuse_bad_rows(skipped_max)
+        if not skips_existing:
+            report.overlaps.refuse_partial(database)
+
+
+@contextmanager
+def carried_out(
+    cluster: ScriptDatabase,
+    plan: ImportPlan,
+    show_progress: ShowProgress,
+    *,
+    skipped_max: int | None = None,
+    skips_existing: bool = False,
+    confirm: Callable[[ImportPlan], None] = lambda plan: None,
+    is_upload: bool = False,
+) -> Iterator[ImportReport]:
+    """Run or resume the import of a plan, and yield the report.
+
+    The progress records are deleted only when the ``with`` block ends, after the user has seen the
+    report. ``confirm`` is called before the first write, and may raise. ``skipped_max`` is the
+    tolerance for bad rows, if the user has given one. ``skips_existing`` says that each row without
+    a key that equals an entity of the graph was imported before.
+
+    Raises:
+        FileProblem: no rows were imported.
+        ImportStopped: what was imported stays, and the message says how to go on.
+    """
+    if plan.append and skips_existing:
+        raise FileProblem("nothing was imported: choose either --append or --skip-existing")
+    # Computed before the plan is adapted, so that the import can resume after the graph type has
+    # changed.
+    meaning = plan.meaning
+    plan = plan.fitted_to(cluster)
+    plan.use_zones_of(cluster)
+    found, encoding = plan.files, plan.options.encoding
+    # Uploaded and downloaded scripts have a new temporary path in each run, so their progress
+    # records are found by file name.
+    copies = [path for path in found.scripts if is_upload or found.shown(str(path)) != str(path)]
+    scripts = [ScriptRunner(cluster, p, encoding, is_upload=p in copies) for p in found.scripts]
+    for path in found.scripts:
+        check_script(path, encoding, _CHECKED_STATEMENTS)
+    paths = [path for path in found.paths if path not in found.scripts]
+    digest = found.external.digest if found.external else ""
+    cut_off = unfinished(cluster)
+    name = name_of(paths, meaning + digest, cut_off)
+    others = (source for one in plan.tables if not one.table.paths for source in one.table.sources)
+    shown = found.shown(", ".join(map(str, [*paths, *dict.fromkeys(others)])))[:200]
+    if digest and any(key != name and files == shown for key, files in cut_off.items()):
+        raise FileProblem(
+            f"an import of {shown} was interrupted, and its rows or flags have changed since. Add "
+            "--undo to delete what it imported and begin again, or --forget to keep and update "
+            "that data"
+        )
+    if not goes_on(cluster, [name, *(script.name for script in scripts)]):
+        plan.refuse_doubles(cluster)
+        # A file may well add columns to the nodes of another. A SQL table has all of its own.
+        plan.refuse_renamed(cluster, [one for one in plan.tables if one.table.source_table])
+        plan.rehearse(cluster, show_progress, skipped_max, skips_existing)
+    confirm(plan)
+    constrain_keys(cluster, plan.tables)
+    report = ImportReport()
+    runs: list[Importer | ScriptRunner] = [*scripts]
+    if plan.sources:
+        with show_progress(plan.row_count) as progress:
+            importer = Importer(cluster, name, shown, skipped_max=skipped_max, progress=progress)
+            report = import_rows(importer, plan.sources)
+        runs.insert(0, importer)
+    for script in scripts:
+        with show_progress(0) as progress:
+            report.statements[str(script.path)] = _run_script(script, progress)
+    try:
+        yield report
+    finally:
+        for run in runs:
+            run.forget()
+
+
+def goes_on(cluster: ScriptDatabase, names: Sequence[str]) -> bool:
+    """Whether one of the imports ``names`` was interrupted, and so is being resumed.
+
+    Raises ``FileProblem`` if an import with any other name was interrupted.
+    """
+    cut_off = unfinished(cluster)
+    if others := [files for name, files in cut_off.items() if name not in names]:
+        raise FileProblem(
+            f"an import was interrupted: {'; '.join(others)}. Run its command again, or rayft "
+            "import --undo to delete what it imported, or --forget to keep that data. If it is "
+            "still running, wait until it has ended"
+        )
+    return bool(cut_off)
+
+
+def import_rows(importer: Importer, sources: Sequence[ImportInput]) -> ImportReport:
+    try:
+        return importer.run(sources)
+    except Neo4jError:
+        if importer.is_empty:
+            importer.forget()
+        raise
+    except (ImportStopped, FileProblem) as error:
+        if importer.is_empty:
+            importer.forget()
+            raise FileProblem(f"{error}. No rows were imported") from None
+        advice = "Run the same command again to continue"
+        if isinstance(error, TooManyBadRows):
+            advice = (
+                "To continue without such rows, raise --bad-tolerance and run the command again"
+            )
+        elif isinstance(error, FileProblem):
+            advice = (
+                "If the cause is not in the input itself, run the same command again to continue"
+            )
+        raise ImportStopped(
+            f"{error}. The import stopped. {advice}, or rayft import --undo to delete what was "
+            "imported"
+        ) from None
+
+
+def _run_script(script: ScriptRunner, progress: Callable[..., None]) -> int:
+    try:
+        return script.run(progress)
+    except ImportStopped as error:
+        raise ImportStopped(
+            f"{error}\nThe script stopped; what it has committed stays. Correct it and run the "
+            "same command again to continue, or rayft import --forget to abandon it"
+        ) from None

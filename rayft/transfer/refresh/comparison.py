@@ -1,0 +1,343 @@
+"""Compares tables with the graph, and finds their ``Difference``. Nothing here writes.
+
+A node table is compared with all nodes that have its first label. Relationships are compared with
+those of the same type between the same labels, so refreshing the ``HAS_CUSTOMER`` of orders leaves
+that of invoices alone. Nodes that references create are only added or updated: other nodes of their
+label are not removed.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import replace
+from itertools import chain
+from typing import Final
+
+import numpy as np
+
+from rayft.graph.storage.base.distinct import among, common, distinct, without
+from rayft.graph.values.vector import IntArray
+from rayft.transfer.checked_writes import key_rule
+from rayft.transfer.cluster import ImportTarget
+from rayft.transfer.entities import Origin, Skipped
+from rayft.transfer.entity_batches import (
+    KEY_SEPARATOR,
+    Batch,
+    Keys,
+    Matching,
+    NodeIdentity,
+    id_text,
+)
+from rayft.transfer.existing import SEVERAL, Existing
+from rayft.transfer.id_table import NOWHERE, IdTable
+from rayft.transfer.importer import distinct_nodes, not_found, with_ends
+from rayft.transfer.mapping.mapped_table import MappedTable
+from rayft.transfer.refresh.constraint_check import check_constraints
+from rayft.transfer.refresh.difference import NEW, Difference, Following, RefreshRows
+from rayft.transfer.refresh.hashes import cell_hashes
+from rayft.transfer.refresh.matching import Matcher
+from rayft.transfer.refresh.resolved_keys import ResolvedKeys
+from rayft.transfer.refresh.stored import check_readable, joined_ids, read_each
+from rayft.transfer.table_import import sources_of
+
+_ATTACHED: Final = "UNWIND $ids AS i MATCH (n)-[r]-() WHERE id(n) = i RETURN collect(id(r))"
+_NODES_A_QUERY: Final = 5_000
+
+
+class TableComparison:
+    """One comparison of tables with the graph.
+
+    With ``skips_missing``, a relationship whose end node is missing is skipped instead of being an
+    error. With ``keeps_nodes``, a node that is missing from the input only loses its label.
+    """
+
+    def __init__(
+        self,
+        database: ImportTarget,
+        tables: Sequence[MappedTable],
+        progress: Callable[[int], None],
+        *,
+        skips_missing: bool,
+        keeps_nodes: bool,
+        following: Following | None = None,
+    ) -> None:
+        self._database = database
+        self._tables = tables
+        self._progress = progress
+        self._skips_missing = skips_missing
+        self._following = following
+        self._existing = Existing(database)
+        self._implied = {(t.mapping.labels[0], label) for t in tables for label in t.added_labels}
+        self._nodes = Matcher(
+            database,
+            of_nodes=True,
+            adopts_nodes=keeps_nodes,
+            implied=self._implied,
+            keeps_origins=bool(following),
+        )
+        self._relationships = Matcher(database, of_nodes=False, keeps_origins=bool(following))
+        self._difference = Difference(
+            self._nodes.changes, self._relationships.changes, keeps_nodes=keeps_nodes
+        )
+        self._linked: dict[tuple[str, int, str], IntArray] = {}
+        self._new_keys: dict[NodeIdentity, tuple[dict[str, int], IntArray]] = {}
+
+    def run(self, *, tracks_ids: bool) -> Difference:
+        """Compare the tables with the graph in one pass.
+
+        ``Importer.run`` explains ``tracks_ids``.
+        """
+        with IdTable() as table:
+            nodes = chain.from_iterable(source.nodes() for source in sources_of(self._tables))
+            ids = self._compare_nodes(distinct_nodes(nodes, table) if tracks_ids else nodes)
+            if tracks_ids:
+                table.add_graph_ids(ids)
+            self._compare_relationships(table)
+        self._find_detached()
+        if self._following is None:
+            self._difference.seen_nodes = self._nodes.seen()
+            self._difference.seen_relationships = self._relationships.seen()
+        if not self._difference.bad_rows.skipped_count:
+            check_constraints(self._database, self._difference, [t.mapping for t in self._tables])
+        return self._difference
+
+    def origins(self, entities: Sequence[int], *, of_nodes: bool) -> dict[int, Origin]:
+        """For a subscriber, find the rows that stand for some entities of the difference."""
+        return (self._nodes if of_nodes else self._relationships).origins(entities)
+
+    def _match(self, matcher: Matcher, batch: Batch) -> None:
+        if self._following is None:
+            matcher.add(batch)
+            return
+        # A subscriber also converts a stored key to the type that its column has now.
+        former_key = self._following.former_keys.get(batch.file) if batch.own_end is None else None
+        matcher.add(replace(batch, retyped=batch.match_by or ()), former_key)
+
+    def _reported(self, batches: Iterable[Batch]) -> Iterator[Batch]:
+        for batch in batches:
+            self._progress(len(batch) + len(batch.skipped))
+            for row in batch.skipped:
+                if self._following:
+                    self._following.bad_rows.append(row)
+                if not (self._following and row.is_reference):
+                    self._difference.bad_rows.skip(row)
+            if len(batch):
+                self._add_rules(batch)
+                yield batch
+
+    def _add_rules(self, batch: Batch) -> None:
+        """Note what the writes of a batch must check. A subscriber is its tables' only writer."""
+        if self._following is None:
+            difference = self._difference
+            rules = difference.relationship_rules if batch.ends else difference.node_rules
+            rules.update(key_rule(batch, names[0]) for names in batch.names if names)
+
+    def _compare_nodes(self, batches: Iterable[Batch]) -> IntArray:
+        """Compare the node rows with the graph, and return the node id of each row."""
+        nodes = self._nodes
+        numbers: dict[tuple[str, ...], list[IntArray]] = {
+            table.mapping.labels: [] for table in self._tables if table.mapping.labels
+        }
+        for batch in self._reported(batches):
+            # These batches hold the nodes that references create. They come after all node tables.
+            if batch.matching is Matching.FIRST:
+                nodes.settle()
+                found = self._find(batch.keys[0])
+                self._refuse(batch, batch.keys[0], found, np.flatnonzero(found == SEVERAL))
+                nodes.add_found(batch, found)
+                continue
+            for kind, labels in enumerate(batch.names):
+                if len(rows := np.flatnonzero(batch.kinds == kind)):
+                    numbers.setdefault(tuple(labels), []).append(nodes.row_count + rows)
+            self._match(nodes, batch)
+        ids = nodes.settle()
+        self._new_keys.clear()
+        for label in dict.fromkeys(labels[0] for labels in numbers):
+            stored, changes = nodes.stored(label), nodes.changes[label]
+            changes.stored_count = len(stored.ids)
+            changes.removed = without(stored.ids[~stored.claimed], ids)
+            if self._following:
+                changes.removed = without(changes.removed, self._following.kept_nodes)
+        if len(set(chain(*numbers))) > 1:
+            self._compare_labels({key: ids[joined_ids(rows)] for key, rows in numbers.items()})
+        if self._difference.keeps_nodes:
+            lost = self._difference.lost_labels
+            for label, changes in nodes.changes.items():
+                lost[label] = joined_ids([lost.get(label, ids[:0]), changes.removed])
+        return ids
+
+    def _compare_labels(self, nodes: dict[tuple[str, ...], IntArray]) -> None:
+        """Find the labels that each node gains or loses. Labels not in the input are untouched."""
+
+        def having(is_meant: Callable[[tuple[str, ...]], bool]) -> IntArray:
+            ids = joined_ids([ids for labels, ids in nodes.items() if is_meant(labels)])
+            return distinct(ids[ids < NEW])
+
+        gained, lost = self._difference.gained_labels, self._difference.lost_labels
+        kept = having(bool)
+        named = {one for labels in nodes for one in labels if (labels[0], one) not in self._implied}
+        for label in dict.fromkeys(chain(*nodes)):
+            wanted, stored = having({label}.issubset), self._nodes.stored(label).ids
+            gained[label] = without(wanted, stored)
+            if label in named:
+                lost[label] = common(without(stored, wanted), kept)
+        self._count_changed(joined_ids([*gained.values(), *lost.values()]))
+
+    def _compare_relationships(self, table: IdTable) -> None:
+        # For each relationship type, its pairs of (start label, end label). "" means any label.
+        between: dict[str, set[tuple[str, ...]]] = defaultdict(set)
+        for mapped in self._tables:
+            is_followed = bool(self._following and self._following.has_filled)
+            mapping, resolved = mapped.mapping, ResolvedKeys(is_followed=is_followed)
+            types = [mapping.type] if mapping.type else []
+            for batch in self._reported(with_ends(mapped.relationships(), table)):
+                if batch.matching is not Matching.REMOVE:
+                    self._match(self._relationships, self._with_all_ends(batch))
+                if batch.own_end is not None:
+                    self._compare_foreign_keys(batch, batch.ends[batch.own_end], resolved)
+                types += chain(*batch.names) if mapping.type_column else ()
+            self._write_foreign_keys(resolved.removals(self._database))
+            for name in types:
+                between[name].add(tuple(end.label for end in mapping.ends))
+            for one in mapping.references:
+                for own in mapping.labels[:1] or self._nodes.changes:
+                    between[one.type].add((one.label, own) if one.reverse else (own, one.label))
+        self._relationships.settle()
+        for name, pairs in between.items():
+            stored, changes = self._relationships.stored(name), self._relationships.changes[name]
+            is_meant = stored.claimed.copy()
+            others = np.flatnonzero(~is_meant)
+            for labels in pairs:
+                places = others
+                for label, ids in zip(labels, stored.ends, strict=True):
+                    if label and len(places):
+                        places = places[among(ids[places], self._nodes.stored(label).ids)]
+                is_meant[places] = True
+            changes.stored_count = int(np.count_nonzero(is_meant))
+            changes.removed = stored.ids[is_meant & ~stored.claimed]
+            if self._following:
+                changes.removed = without(changes.removed, self._following.kept_relationships)
+
+    def _with_all_ends(self, batch: Batch) -> Batch:
+        """Look up in the graph the end nodes that the input lacks. Drop rows where that fails."""
+        is_kept = np.ones(len(batch), np.bool_)
+        for keys, ids in zip(batch.keys, batch.ends, strict=True):
+            missing = np.flatnonzero(ids == NOWHERE)
+            if len(missing) and keys.identity and keys.identity.label:
+                ids[missing] = self._find(keys.take(missing))
+            is_bad = ids == SEVERAL if self._skips_missing else ids < 0
+            is_bad &= self._following is None
+            self._refuse(batch, keys, ids, np.flatnonzero(is_kept & is_bad))
+            self._difference.skipped += int(np.count_nonzero(is_kept & (ids < 0) & ~is_bad))
+            is_kept &= ids >= 0
+        if self._following and not is_kept.all():
+            self._following.unlinked.append(batch.take(~is_kept))
+        return batch if is_kept.all() else replace(batch, keys=()).take(is_kept)
+
+    def _compare_foreign_keys(self, batch: Batch, nodes: IntArray, resolved: ResolvedKeys) -> None:
+        (writes,) = stored_foreign_keys(self._database, [(batch, nodes)])
+        self._write_foreign_keys(writes)
+        if batch.key_values and batch.single:
+            resolved.add(batch, nodes, self._linked_nodes(batch.names[0][0], *batch.single))
+
+    def _linked_nodes(self, kind: str, own_end: int, label: str) -> IntArray:
+        """The stored nodes at ``own_end`` of a relationship whose other end has ``label``."""
+        if (kind, own_end, label) not in self._linked:
+            ends = self._relationships.stored(kind).ends
+            nodes = ends[own_end]
+            if label and len(nodes):
+                nodes = nodes[among(ends[1 - own_end], self._nodes.stored(label).ids)]
+            self._linked[kind, own_end, label] = distinct(nodes)
+        return self._linked[kind, own_end, label]
+
+    def _write_foreign_keys(self, writes: Iterable[RefreshRows]) -> None:
+        for rows in writes:
+            self._difference.foreign_keys.append(rows)
+            self._count_changed(rows.ids)
+
+    def _count_changed(self, ids: IntArray) -> None:
+        for label, changes in self._nodes.changes.items():
+            stored = self._nodes.stored(label)
+            own = ids[among(ids, stored.ids[stored.claimed])]
+            changes.also_changed = joined_ids([changes.also_changed, own])
+
+    def _refuse(self, batch: Batch, keys: Keys, ids: IntArray, rows: IntArray) -> None:
+        for row in rows.tolist():
+            reason = not_found(keys, row, ids[row] == SEVERAL)
+            self._difference.bad_rows.skip(Skipped(batch.origin(row), reason))
+            self._difference.lacks_nodes |= bool(ids[row] == NOWHERE)
+
+    def _find(self, keys: Keys) -> IntArray:
+        """Look nodes up by their keys, as the graph will be after the refresh."""
+        assert keys.identity is not None
+        if keys.identity not in self._new_keys:
+            label, key = keys.identity.label, keys.identity.properties
+            check_readable(self._database, label, key, of_nodes=True)
+            self._new_keys[keys.identity] = self._keys_to_write(keys.identity)
+        written, outdated = self._new_keys[keys.identity]
+        ids = self._existing.nodes_with(keys)
+        ids[among(ids, outdated)] = NOWHERE
+        if written:
+            new = np.array([written.get(text, NOWHERE) for text in keys.texts()], np.int64)
+            ids = np.where(new == NOWHERE, ids, np.where(ids == NOWHERE, new, SEVERAL))
+        return ids
+
+    def _keys_to_write(self, identity: NodeIdentity) -> tuple[dict[str, int], IntArray]:
+        """Compute how the refresh changes lookups by the key ``identity``.
+
+        Returns {key: id} for the nodes that it adds or changes, and the ids of the nodes that must
+        no longer be found by their stored key.
+        """
+        written: dict[str, int] = {}
+        outdated = [self._difference.deleted(of_nodes=True)]
+        if changes := self._nodes.changes.get(identity.label):
+            outdated.append(changes.removed)
+        for rows in chain.from_iterable(one.rows for one in self._nodes.changes.values()):
+            if identity.label in rows.names and rows.properties.keys() >= {*identity.properties}:
+                outdated.append(rows.ids)
+                columns = (rows.properties[name].to_list() for name in identity.properties)
+                for node, *key in zip(rows.ids.tolist(), *columns, strict=True):
+                    if None not in key:
+                        text = KEY_SEPARATOR.join(map(id_text, key))
+                        written[text] = node if written.get(text, node) == node else SEVERAL
+        return written, distinct(joined_ids(outdated))
+
+    def _find_detached(self) -> None:
+        difference, attached = self._difference, []
+        nodes = difference.deleted(of_nodes=True)
+        for start in range(0, len(nodes), _NODES_A_QUERY):
+            some = nodes[start : start + _NODES_A_QUERY].tolist()
+            attached.append(np.array(self._database.run(_ATTACHED, {"ids": some})[0][0], np.int64))
+        others = without(distinct(joined_ids(attached)), difference.removed_relationships)
+        difference.detached = others
+
+
+def stored_foreign_keys(
+    database: ImportTarget, batches: Sequence[tuple[Batch, IntArray]]
+) -> Iterator[list[RefreshRows]]:
+    """Yield, for each batch, the foreign key values to write as properties of its rows' nodes.
+
+    Each batch comes with the node of each of its rows. As in an import, a value is stored if it
+    matches no node, or if the property exists already.
+    """
+    old_rows = [np.flatnonzero((nodes >= 0) & (nodes < NEW)) for _, nodes in batches]
+    reads = [
+        (nodes[old], [name])
+        for (batch, nodes), old in zip(batches, old_rows, strict=True)
+        for name in batch.key_values
+    ]
+    answers = read_each(database, reads, of_nodes=True)
+    for (batch, nodes), old in zip(batches, old_rows, strict=True):
+        dangles = (np.minimum(*batch.ends) < 0) | (batch.matching is Matching.REMOVE)
+        writes = []
+        for name, values in batch.key_values.items():
+            differs = dangles & (nodes >= 0) & ~values.null_mask()
+            for some, (stored,) in next(answers):
+                is_kept = ~stored.null_mask()
+                rows = old[some][is_kept]
+                differs[rows] = cell_hashes(stored.take(is_kept)) != cell_hashes(values.take(rows))
+            if len(ids := nodes[differs]):
+                cells = {name: values.take(differs)}
+                writes.append(RefreshRows((), ids, (), cells, {name: differs[differs]}))
+        yield writes

@@ -1,0 +1,255 @@
+"""Matches the input rows of a refresh to stored nodes or relationships.
+
+First, each row claims a stored entity that is exactly equal to it, and only the rows without one
+stay in memory. After the last batch, those are paired with the unclaimed entities (``pairing.py``).
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Container, Hashable, Sequence
+from typing import NamedTuple
+
+import numpy as np
+
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.write_set import CreateNodes, WriteSet
+from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
+from rayft.transfer.checked_writes import id_ranges
+from rayft.transfer.cluster import ImportTarget
+from rayft.transfer.entities import FileProblem, Origin
+from rayft.transfer.entity_batches import Batch
+from rayft.transfer.refresh.difference import (
+    NEW,
+    FormerKey,
+    RefreshChanges,
+    RefreshRows,
+)
+from rayft.transfer.refresh.hashes import cell_hashes
+from rayft.transfer.refresh.pairing import identities, paired
+from rayft.transfer.refresh.stored import (
+    StoredEntities,
+    check_readable,
+    joined_ids,
+    read_pages,
+)
+
+
+class _MatchShape(NamedTuple):
+    names: tuple[str, ...]
+    columns: tuple[str, ...]
+    key: tuple[str, ...]
+    retyped: tuple[str, ...]
+    former_key: FormerKey | None
+
+
+class Matcher:
+    """Matches batches to stored entities, and collects new and changed rows in ``changes``.
+
+    With ``adopts_nodes``, a row without a match under its first label may match a node that has the
+    same key and one of the row's other labels. ``implied`` has (first label, other label) pairs in
+    which the graph type added the other label. These are not used for matching, because unrelated
+    labels with their own keys may imply the same label.
+    """
+
+    def __init__(
+        self,
+        database: ImportTarget,
+        *,
+        of_nodes: bool,
+        adopts_nodes: bool = False,
+        implied: Container[tuple[str, str]] = (),
+        keeps_origins: bool = False,
+    ) -> None:
+        self._implied = implied
+        self._adopts_nodes = adopts_nodes
+        self._database = database
+        self._of_nodes = of_nodes
+        self._stored: dict[str, StoredEntities] = {}
+        self._unequal: dict[_MatchShape, list[RefreshRows]] = defaultdict(list)
+        self._ids: list[IntArray] = []
+        self._lines: list[tuple[str, IntArray]] = []  # the file and lines of each batch
+        self._keeps_origins = keeps_origins
+        self.row_count = 0
+        self.changes: dict[str, RefreshChanges] = defaultdict(RefreshChanges)
+
+    def stored(self, name: str) -> StoredEntities:
+        if name not in self._stored:
+            self._stored[name] = StoredEntities(self._database, name, of_nodes=self._of_nodes)
+        return self._stored[name]
+
+    def seen(self) -> IntArray:
+        """The ranges of ids of the stored entities that may have the identity of a new row."""
+        parts = []
+        for name, stored in self._stored.items():
+            groups = self.changes[name].rows if name in self.changes else []
+            is_near = np.full(len(stored.ids), self._of_nodes and any(len(g.added) for g in groups))
+            for end, nodes in enumerate(stored.ends):
+                is_near |= np.isin(nodes, joined_ids([g.ends[end][g.added] for g in groups]))
+            parts.append(stored.ids[is_near])
+        return id_ranges(joined_ids(parts))
+
+    def add(self, batch: Batch, former_key: FormerKey | None = None) -> None:
+        """Match a batch. Raises ``FileProblem`` for values that no property can hold.
+
+        A row whose key finds no entity takes one with the same values of ``former_key``.
+        """
+        ids, properties = NEW + self.row_count + np.arange(len(batch)), as_stored(batch)
+        for kind, names in enumerate(batch.names):
+            if not len(numbers := np.flatnonzero(batch.kinds == kind)):
+                continue
+            if not names:
+                raise FileProblem(f"{batch.origin(numbers.item(0))}: the node has no label")
+            rows = RefreshRows(tuple(names), ids.copy(), batch.ends, properties).take(numbers)
+            equal = self.stored(names[0]).claim_equal(rows.ends, rows.properties, len(numbers))
+            ids[numbers] = np.where(equal < 0, rows.ids, equal)
+            self.changes[names[0]].row_count += len(numbers)
+            if len(others := np.flatnonzero(equal < 0)):
+                key = batch.match_by or ()
+                shape = _MatchShape(rows.names, tuple(properties), key, batch.retyped, former_key)
+                self._unequal[shape].append(rows.take(others))
+        self._count(batch, ids)
+
+    def _count(self, batch: Batch, ids: IntArray) -> None:
+        self._ids.append(ids)
+        self.row_count += len(batch)
+        if self._keeps_origins:
+            self._lines.append((batch.file, batch.lines))
+
+    def origins(self, entities: Sequence[int]) -> dict[int, Origin]:
+        """Find the rows that stand for some entities. This needs ``keeps_origins``."""
+        ids, found, start = joined_ids(self._ids), {}, 0
+        is_meant = np.isin(ids, entities)
+        for file, lines in self._lines:
+            for row in np.flatnonzero(is_meant[start : start + len(lines)]).tolist():
+                found[ids.item(start + row)] = Origin(file, lines.item(row))
+            start += len(lines)
+        return found
+
+    def add_found(self, batch: Batch, found: IntArray) -> None:
+        """Add a single-label batch whose node ids were already looked up (``found``; -1 if new)."""
+        ids = np.where(found < 0, NEW + self.row_count + np.arange(len(batch)), found)
+        rows = RefreshRows(tuple(batch.names[0]), ids, (), as_stored(batch))
+        columns = [name for name in rows.properties if name not in (batch.match_by or ())]
+        old = np.flatnonzero((found >= 0) & (found < NEW))
+        cells, _ = self._read(ids[old], (), columns, ())
+        _mark(rows, old, columns, _cells(rows, columns)[old] != cells)
+        changes = self.changes[rows.names[0]]
+        changes.rows.append(rows.take(distinct(np.append(np.flatnonzero(found < 0), rows.changed))))
+        changes.row_count += len(batch)
+        self._count(batch, ids)
+
+    def settle(self) -> IntArray:
+        """Pair the rows that had no exact match, and return the id of every row so far."""
+        ids, settled = joined_ids(self._ids), []
+        for shape in list(self._unequal):
+            rows = _joined(self._unequal.pop(shape))
+            numbers = rows.ids - NEW
+            stored = self.stored(shape.names[0])
+            if shape.key or rows.ends:
+                stored.claimed[self._pair(rows, shape, stored, stored.claimed)] = True
+            if shape.former_key and len(rows.added):
+                key, is_exact = shape.former_key.properties, not shape.former_key.may_repeat
+                former = shape._replace(key=key, retyped=key)
+                stored.claimed[self._pair(rows, former, stored, stored.claimed, is_exact)] = True
+            ids[numbers] = rows.ids
+            self.changes[shape.names[0]].rows.append(rows)
+            settled.append((shape, rows, numbers))
+        # If a row's first label has changed, find its node under the row's other labels. Otherwise
+        # the node would be deleted and created again.
+        for shape, rows, numbers in settled:
+            changes = self.changes[shape.names[0]]
+            for label in shape.names[1:]:
+                adopts = self._adopts_nodes and (shape.names[0], label) not in self._implied
+                if shape.key and (label in self.changes or adopts) and len(rows.added):
+                    check_readable(self._database, label, shape.key, of_nodes=True)
+                    stored = self.stored(label)
+                    places = self._pair(rows, shape, stored, np.isin(stored.ids, ids))
+                    changes.also_changed = joined_ids([changes.also_changed, stored.ids[places]])
+                    ids[numbers] = rows.ids
+        self._ids = [ids]
+        return ids
+
+    def _pair(
+        self,
+        rows: RefreshRows,
+        shape: _MatchShape,
+        stored: StoredEntities,
+        is_taken: BoolArray,
+        is_exact: bool = False,
+    ) -> IntArray:
+        """Match unpaired rows to entities in ``stored``. Returns the indexes of those entities.
+
+        With ``is_exact``, an identity counts only if one row and one entity have it.
+        """
+        free = np.flatnonzero(~is_taken)
+        for theirs, ours in zip(stored.ends, rows.ends, strict=True):
+            free = free[np.isin(theirs[free], ours)]
+        if not len(free):
+            return free
+        key = [name for name in shape.key if name in rows.properties]
+        ends = [ids[free] for ids in stored.ends]
+        old_cells, old = self._read(stored.ids[free], ends, shape.columns, key)
+        new = identities(rows.ends, [rows.properties[name] for name in key])
+        for number in np.flatnonzero(rows.ids < NEW).tolist():
+            new[number] = None  # the row is paired already
+        if is_exact:
+            uses = Counter([*new, *old])
+            new = [identity if uses[identity] == 2 else None for identity in new]
+        new_cells = _cells(rows, shape.columns)
+        found = paired(new, new_cells, old, old_cells)
+        numbers = np.flatnonzero(found >= 0)
+        places = free[found[numbers]]
+        rows.ids[numbers] = stored.ids[places]
+        differs = new_cells[numbers] != old_cells[found[numbers]]
+        # Keys are compared as text, so a stored key may have another type than the row's. It stays.
+        differs[:, [shape.columns.index(name) for name in key if name not in shape.retyped]] = False
+        _mark(rows, numbers, shape.columns, differs)
+        return places
+
+    def _read(
+        self, ids: IntArray, ends: Sequence[IntArray], columns: Sequence[str], key: Sequence[str]
+    ) -> tuple[IntArray, list[Hashable]]:
+        """Read stored entities. Returns a matrix of their values' hashes, and their identities.
+
+        An identity consists of the ids of the end nodes, if any, and the key.
+        """
+        cells, found = np.empty((len(ids), len(columns)), np.int64), []
+        for rows, page in read_pages(self._database, ids, columns, of_nodes=self._of_nodes):
+            for number, vector in enumerate(page):
+                cells[rows, number] = cell_hashes(vector)
+            values = [page[columns.index(name)] for name in key]
+            found += identities([nodes[rows] for nodes in ends], values)
+        return cells, found
+
+
+def as_stored(batch: Batch) -> dict[str, Vector]:
+    """Return a batch's property columns, converted to the values that the graph would store."""
+    objects = {name: v for name, v in batch.properties.items() if v.kind is Kind.OBJECT}
+    checked = WriteSet(allows_nested=True)
+    try:
+        checked.create_nodes(np.arange(len(batch)), (), objects)
+    except GraphError as error:
+        raise FileProblem(f"{batch.file}: {error}") from None
+    stored = next((op.properties for op in checked if isinstance(op, CreateNodes)), {})
+    return batch.properties | stored
+
+
+def _cells(rows: RefreshRows, columns: Sequence[str]) -> IntArray:
+    hashes = [cell_hashes(rows.properties[name]) for name in columns]
+    return np.array(hashes, np.int64).reshape(len(columns), len(rows.ids)).T
+
+
+def _mark(rows: RefreshRows, numbers: IntArray, columns: Sequence[str], differs: BoolArray) -> None:
+    for name, column in zip(columns, differs.T, strict=True):
+        rows.differs.setdefault(name, np.zeros(len(rows.ids), np.bool_))[numbers] = column
+
+
+def _joined(parts: Sequence[RefreshRows]) -> RefreshRows:
+    first = parts[0]
+    ends = [joined_ids(ids) for ids in zip(*(part.ends for part in parts), strict=True)]
+    properties = {
+        n: Vector.concat([part.properties[n] for part in parts]) for n in first.properties
+    }
+    return RefreshRows(first.names, joined_ids([part.ids for part in parts]), ends, properties)

@@ -1,0 +1,217 @@
+"""Runs a refresh: compares tables with the graph, applies the safety checks, and writes."""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from itertools import islice
+from typing import Final
+
+from neo4j.exceptions import Neo4jError
+
+from rayft.graph.errors import ErrorText, GraphError
+from rayft.graph.library.procedures.key_checks import OUTDATED
+from rayft.transfer.checked_writes import ATTEMPTS_MAX
+from rayft.transfer.cluster import ImportStopped, ImportTarget, ScriptDatabase
+from rayft.transfer.declared_schema import fitted_to_graph_type, without_undeclared
+from rayft.transfer.entities import FileProblem
+from rayft.transfer.importer import OF_ROWS, SHOWN_MAX
+from rayft.transfer.mapping.mapped_table import MappedTable
+from rayft.transfer.mapping.model import Reference
+from rayft.transfer.plan import ImportPlan, goes_on
+from rayft.transfer.refresh.comparison import TableComparison
+from rayft.transfer.refresh.difference import Difference
+from rayft.transfer.refresh.stored import check_readable
+from rayft.transfer.refresh.summary import REMOVED_FRACTION_MAX, RefreshSummary
+from rayft.transfer.refresh.writer import DifferenceWriter
+from rayft.transfer.table_import import constrain_keys, repeated_keys
+
+_NOT_DONE: Final = "Nothing was written."
+_REFUSALS: Final = (*OF_ROWS, "Neo.ClientError.Security.Forbidden")
+
+
+@dataclass(frozen=True, slots=True)
+class RefreshOptions:
+    """The user's options for a refresh."""
+
+    dry_run: bool = False  # compare and report, but do not write
+    # The largest fraction of a label or type that may be removed.
+    max_removed: float = REMOVED_FRACTION_MAX
+    skip_missing_nodes: bool = False  # skip a relationship with a missing node instead of failing
+    keep_nodes: bool = False  # a node missing from the input only loses its label
+    has_flags: bool = False  # whether messages name the command's flags, or Python's arguments
+
+    def validate(self) -> None:
+        """Raise ``FileProblem`` for a value that is out of range."""
+        if not (isinstance(self.max_removed, int | float) and 0 <= self.max_removed <= 1):
+            given = self.max_removed
+            raise FileProblem(
+                f"max_removed must be a fraction from 0 to 1, not {given!r}. {_NOT_DONE}"
+            )
+
+
+def refresh_plan(
+    database: ScriptDatabase,
+    plan: ImportPlan,
+    options: RefreshOptions,
+    progress: Callable[[int], None],
+) -> RefreshSummary:
+    """Refresh from the files of a plan, as ``refresh_tables`` does."""
+    if plan.files.scripts or plan.files.graphs or any(table.is_export for table in plan.tables):
+        raise FileProblem(
+            "a refresh needs tables with keys that are stored in the graph. Scripts, files of a "
+            f"whole graph, and :ID columns without a name have no stored keys. {_NOT_DONE}"
+        )
+    for mapped in plan.tables:
+        if mapped.table.truncated and not mapped.mapping.skip_footer:
+            raise FileProblem(
+                f"{mapped.table.truncated[0]} seems to be cut off: its last row lacks cells and a "
+                f"line break. If the file is complete, end it with a line break. {_NOT_DONE}"
+            )
+    goes_on(database, [])
+    plan.use_zones_of(database)
+    plan.refuse_renamed(database, plan.tables)
+    return refresh_tables(database, tables_to_refresh(database, plan), options, progress)
+
+
+def tables_to_refresh(database: ImportTarget, plan: ImportPlan) -> list[MappedTable]:
+    """A plan's tables. A proposed mapping leaves out what a closed schema does not declare."""
+    if plan.is_guessed:
+        return without_undeclared(database, plan.tables, plan.options.table)
+    return plan.tables
+
+
+def refresh_tables(
+    database: ImportTarget,
+    tables: Sequence[MappedTable],
+    options: RefreshOptions,
+    progress: Callable[[int], None],
+    *,
+    tracks_ids: bool = True,
+) -> RefreshSummary:
+    """Synchronize the graph with the tables. ``Importer.run`` explains ``tracks_ids``.
+
+    Raises:
+        FileProblem: a row is bad or breaks a constraint, or too much would be removed. Nothing was
+            written.
+        ImportStopped, Neo4jError: a write has failed, and those before it stay.
+    """
+
+    def compare() -> Difference:
+        comparison = TableComparison(
+            database,
+            tables,
+            progress,
+            skips_missing=options.skip_missing_nodes,
+            keeps_nodes=options.keep_nodes,
+        )
+        return comparison.run(tracks_ids=tracks_ids)
+
+    options.validate()
+    tables = fitted_to_graph_type(database, tables)
+    with before_writing():
+        difference = compare()
+    summary, problems = difference.summary(), tuple(_problems(difference, options))
+    if options.dry_run:
+        problems += tuple(repeated_keys(database, tables))
+        return replace(summary, problems=problems, dry_run=True)
+    if problems:
+        raise FileProblem("\n".join([*problems, _NOT_DONE]))
+    constrain_keys(database, tables)
+    state = "no node or relationship was deleted"
+    if difference.node_handovers.deleted or difference.relationship_handovers.deleted:
+        state += ", except for removed ones whose unique values other rows take over"
+    with _writing(state):
+        attempts = 1
+        while (writer := _add_and_update(database, difference)) is None:
+            difference = compare()
+            attempts += 1
+            if any(_problems(difference, options)) or attempts > ATTEMPTS_MAX:
+                raise ImportStopped("the graph or the input has changed during the refresh")
+    with _writing("only deletions are left"):
+        writer.remove()
+    return summary
+
+
+def _add_and_update(database: ImportTarget, difference: Difference) -> DifferenceWriter | None:
+    """Write all but the deletions. Returns None if the tables must be compared again.
+
+    That is so if the ids of new nodes were lost, or another client has created the same entities.
+    """
+    writer = DifferenceWriter(database, difference)
+    try:
+        if not writer.write_nodes() and difference.types:
+            return None
+        writer.write_relationships()
+    except Neo4jError as error:
+        if error.code != OUTDATED:
+            raise
+        return None
+    return writer
+
+
+def check_ends(database: ImportTarget, ends: Sequence[Reference]) -> None:
+    """Raise ``FileProblem`` if the user may not read the key properties of the end nodes.
+
+    This is for callers that look up the end nodes themselves.
+    """
+    with before_writing():
+        for end in ends:
+            check_readable(database, end.label, end.key, of_nodes=True)
+
+
+def _problems(difference: Difference, options: RefreshOptions) -> Iterator[str]:
+    """Yield the lines that say why a difference must not be written."""
+    if count := difference.bad_rows.skipped_count:
+        yield f"The input has {count:,} bad row{'s' * (count > 1)}:"
+        yield from (f"  {row}" for row in difference.bad_rows.skipped[:SHOWN_MAX])
+        yield from ["  ..."] * (count > SHOWN_MAX)
+        if difference.lacks_nodes:
+            flag = "--skip-missing-nodes" if options.has_flags else "skip_missing_nodes=True"
+            yield f"{flag} leaves out the relationships that lack a node."
+        return
+    if violations := Counter(map(str, difference.violations)):
+        yield "The input breaks constraints:"
+        for text, count in islice(violations.items(), SHOWN_MAX):
+            yield f"  {text}" + (f", in {count:,} rows" if count > 1 else "")
+        yield from ["  ..."] * (len(violations) > SHOWN_MAX)
+    yield from too_many_removed(difference, options)
+
+
+def too_many_removed(difference: Difference, options: RefreshOptions) -> Iterator[str]:
+    flag = "--max-removed " if options.has_flags else "max_removed="
+    for what, named in (("nodes", difference.labels), ("relationships", difference.types)):
+        for name, changes in named.items():
+            removed, stored = len(changes.removed), changes.stored_count
+            if removed and removed / stored > options.max_removed:
+                yield (
+                    f"{removed:,} of the {stored:,} {what} :{name} would be removed. If the input "
+                    f"is complete, allow that with {flag}{math.ceil(10 * removed / stored) / 10}"
+                )
+
+
+@contextmanager
+def before_writing() -> Iterator[None]:
+    try:
+        yield
+    except (FileProblem, ImportStopped) as error:
+        raise FileProblem(f"{str(error).rstrip('.')}. {_NOT_DONE}") from None
+
+
+@contextmanager
+def _writing(state: str) -> Iterator[None]:
+    try:
+        yield
+    except (FileProblem, GraphError, ImportStopped, Neo4jError) as error:
+        if isinstance(error, Neo4jError) and not (error.code or "").startswith(_REFUSALS):
+            raise
+        # Use only the error's reason. Its outcome, such as "Nothing was done", holds for only one
+        # batch.
+        reason = ErrorText.from_error(error).reason.partition("\n")[0].rstrip(".")
+        raise ImportStopped(
+            f"{reason}. The refresh stopped: its earlier writes stay, and {state}. Remove the "
+            "cause and refresh again."
+        ) from None

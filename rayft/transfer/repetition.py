@@ -1,0 +1,94 @@
+"""Decides what becomes of rows without a key that equal entities of the graph.
+
+Such a row may be one that an earlier import has written, or another event with the same values,
+such as a second payment of 10. An input counts as a repetition only if it equals all that its label
+has, or its type between the labels of its ends, and those nodes have its further labels. Any other
+overlap is for the user to decide, before the first write.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import Final
+
+import numpy as np
+
+from rayft.graph.cypher.syntax.literals import quoted_name
+from rayft.graph.values.vector import BoolArray
+from rayft.transfer.cluster import ImportTarget
+from rayft.transfer.entities import FileProblem
+from rayft.transfer.entity_batches import Batch, Matching
+
+FLAGS: Final = ("--append", "--skip-existing", "--id")
+
+
+def pattern_of(name: str, end_labels: Sequence[str]) -> str:
+    """A pattern in which ``x`` is each node of a label or, with ends, relationship of a type."""
+    if not end_labels:
+        return f"(x:{quoted_name(name)})"
+    start, end = (f":{quoted_name(label)}" if label else "" for label in end_labels)
+    return f"({start})-[x:{quoted_name(name)}]->({end})"
+
+
+@dataclass(slots=True)
+class _Overlap:
+    rows: int = 0
+    matched: int = 0
+    example: str = ""  # where the first matched row is
+    further_labels: Counter[str] = field(default_factory=Counter)  # the rows that have each
+
+    def has_further_labels(self, database: ImportTarget, pattern: str) -> bool:
+        """Whether each further label has as many nodes as rows. A match ignores those labels."""
+        for label, rows in self.further_labels.items():
+            query = f"MATCH {pattern} WHERE x:{quoted_name(label)} RETURN count(x)"
+            ((stored,),) = database.run(query, {})
+            if stored < rows:
+                return False
+        return True
+
+
+class Overlaps:
+    """Counts an import's rows without a key, and their matches, for each label and type."""
+
+    def __init__(self) -> None:
+        self._counts: dict[tuple[str, tuple[str, ...]], _Overlap] = {}
+
+    def __bool__(self) -> bool:
+        return any(overlap.matched for overlap in self._counts.values())
+
+    def count(self, batch: Batch, is_good: BoolArray, is_matched: BoolArray) -> None:
+        if batch.is_keyed or batch.matching is not Matching.UPDATE:
+            return
+        end_keys = batch.keys if batch.ends else ()
+        ends = tuple(keys.identity.label if keys.identity else "" for keys in end_keys)
+        for kind, names in enumerate(batch.names):
+            if names:
+                overlap = self._counts.setdefault((names[0], ends), _Overlap())
+                matched = np.flatnonzero(is_matched & (batch.kinds == kind))
+                rows = int(np.count_nonzero(is_good & (batch.kinds == kind)))
+                overlap.rows += rows
+                overlap.further_labels.update(dict.fromkeys(names[1:], rows))
+                overlap.matched += len(matched)
+                if len(matched) and not overlap.example:
+                    overlap.example = str(batch.origin(matched.item(0)))
+
+    def refuse_partial(self, database: ImportTarget, flags: tuple[str, str, str] = FLAGS) -> None:
+        """Raise ``FileProblem``, which names ``flags``, for an overlap that is no repetition."""
+        append, skip, key = flags
+        for (name, ends), overlap in self._counts.items():
+            if not overlap.matched:
+                continue
+            pattern = pattern_of(name, ends)
+            ((stored,),) = database.run(f"MATCH {pattern} RETURN count(x)", {})
+            is_complete = overlap.rows == overlap.matched == stored
+            if not (is_complete and overlap.has_further_labels(database, pattern)):
+                entities = "relationships" if ends else "nodes"
+                raise FileProblem(
+                    f"nothing was imported: the rows for :{name} have no key, and "
+                    f"{overlap.matched:,} of {overlap.rows:,} equal one of the {stored:,} such "
+                    f"{entities} in the graph, first at {overlap.example}. If they are new events "
+                    f"with the same values, add {append} to import all rows. If they were imported "
+                    f"before, add {skip} to import only the others. Or name a key with {key}"
+                )

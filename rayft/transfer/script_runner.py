@@ -1,0 +1,205 @@
+"""Runs Cypher scripts on a cluster, each statement once, even if the run is interrupted.
+
+Several statements share one transaction. That transaction also updates a ``:RayftImport`` node with
+the number of completed statements and a digest of their text. So the user can correct a script at
+the failed statement, and resume from there.
+
+A statement that cannot share a transaction, such as a schema change, runs alone with an idempotency
+key. A statement that commits in batches cannot have such a key, so it is never retried
+automatically.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+from itertools import islice
+from pathlib import Path
+from typing import Any, Final
+from uuid import uuid4
+
+from neo4j.exceptions import Neo4jError
+
+from rayft.actors.database.databases.directory import FIRST
+from rayft.actors.database.statements.classification import TransactionUse, transaction_use
+from rayft.graph.cypher.parser.parser import parse
+from rayft.graph.cypher.parser.scripts import ScriptStatement, split_script
+from rayft.graph.cypher.parser.use_clauses import without_use
+from rayft.graph.cypher.syntax.commands import Command, UseDatabase
+from rayft.graph.errors import GraphError
+from rayft.transfer.cluster import ImportStopped, ScriptDatabase
+from rayft.transfer.entities import FileProblem
+from rayft.transfer.older_scripts import modernized
+from rayft.transfer.text_files import TextFile
+from rayft.transfer.unfinished import forget
+
+STATEMENTS_MAX: Final = 500  # the most statements in one transaction
+CHARS_MAX: Final = 1 << 20
+_PIECE_CHARS: Final = 1 << 16
+
+_BEGIN: Final = """
+MERGE (p:RayftImport {import: $import, phase: 3})
+ON CREATE SET p.done = 0, p.token = $token, p.files = $files
+RETURN p.done, p.digest, p.token
+"""
+_NOTE: Final = """
+MATCH (p:RayftImport {import: $import, phase: 3}) SET p.done = $done, p.digest = $digest
+"""
+# Transaction markers of cypher-shell scripts. The import chooses its own transactions.
+_IGNORED: Final = (":begin", ":commit")
+_DONE_BEFORE: Final = re.compile("AlreadyExists|DropFailed|NotFound")
+
+
+def check_script(path: Path, encoding: str, statements_max: int | None = None) -> None:
+    """Parse a script, or its first ``statements_max`` statements.
+
+    Raises ``FileProblem`` on errors.
+    """
+    for statement in islice(_statements(TextFile(path, encoding)), statements_max):
+        if statement.is_command:
+            _check_command(path, statement)
+            continue
+        try:
+            parsed = parse(without_use(statement.text))
+        except GraphError as error:
+            raise FileProblem(f"{path}:{statement.line}: {error}\nNothing was done") from None
+        if _leaves_database(parsed):
+            raise FileProblem(
+                f"{path}:{statement.line}: an import writes to a single database. Remove USE "
+                "DATABASE, and name the database with --database. Nothing was done"
+            )
+
+
+def _leaves_database(parsed: object) -> bool:
+    """Whether a statement is USE DATABASE with another name than the default database's."""
+    action = parsed.action if isinstance(parsed, Command) else None
+    return isinstance(action, UseDatabase) and str(action.name).lower() not in FIRST.names
+
+
+def _statements(file: TextFile) -> Iterator[ScriptStatement]:
+    with file.open() as text:
+        pieces = iter(lambda: "".join(text.readlines(_PIECE_CHARS)), "")
+        yield from modernized(split_script(pieces))
+
+
+def _check_command(path: Path, statement: ScriptStatement) -> None:
+    if statement.text.lower().split()[0] not in _IGNORED:
+        raise FileProblem(
+            f"{path}:{statement.line}: {statement.text.split()[0]} is a command of the shell. Run "
+            "this script with rayft shell -f"
+        )
+
+
+class ScriptRunner:
+    """Runs one Cypher script, and records its progress in the graph.
+
+    The record is found by the script's absolute path. An upload is in a new folder each time, so
+    its record is found by the file's name.
+    """
+
+    def __init__(
+        self, cluster: ScriptDatabase, path: Path, encoding: str = "", *, is_upload: bool = False
+    ) -> None:
+        self._cluster = cluster
+        self._file = TextFile(path, encoding)
+        self.path = path
+        place = path.name if is_upload else str(path.resolve())
+        self.name = hashlib.sha256(place.encode()).hexdigest()[:24]
+        self._digest = hashlib.sha256()
+        self._done = 0
+        self._token = ""
+        self.resumed = 0
+
+    def run(self, progress: Callable[[], None]) -> int:
+        """Run the statements that no earlier run has done. Returns the script's statement count.
+
+        Raises:
+            ImportStopped: a statement failed; the message has its line.
+            FileProblem: the part that an earlier run has executed has changed since.
+        """
+        start = {"import": self.name, "token": uuid4().hex, "files": str(self.path)}
+        ((done, digest, self._token),) = self._cluster.run(_BEGIN, start)
+        waiting: list[ScriptStatement] = []
+        chars = 0
+        for statement in _statements(self._file):
+            progress()
+            if statement.is_command:
+                _check_command(self.path, statement)
+                continue
+            if self._done < done:
+                self._count(statement)
+                if self._done == done and self._digest.hexdigest() != digest:
+                    raise self._changed()
+                continue
+            if (use := transaction_use(statement.text)) is not TransactionUse.SHARED:
+                self._run_in_transaction(waiting)
+                self._alone(statement, use, again=self._done == done > 0)
+                waiting, chars = [], 0
+                continue
+            waiting.append(statement)
+            chars += len(statement.text)
+            if len(waiting) >= STATEMENTS_MAX or chars > CHARS_MAX:
+                self._run_in_transaction(waiting)
+                waiting, chars = [], 0
+        if self._done < done:
+            raise self._changed()
+        self._run_in_transaction(waiting)
+        self.resumed = done
+        return self._done
+
+    def forget(self) -> None:
+        """Delete the progress record, so that the script would run from its beginning."""
+        forget(self._cluster, self.name)
+
+    def _changed(self) -> FileProblem:
+        return FileProblem(
+            f"{self.path}: an earlier run has executed {self._done} statements that are not at "
+            "the start of the script any more. rayft import --forget lets it start over"
+        )
+
+    def _count(self, statement: ScriptStatement) -> None:
+        self._digest.update(f"{statement.text};".encode())
+        self._done += 1
+
+    def _note(self) -> dict[str, Any]:
+        return {"import": self.name, "done": self._done, "digest": self._digest.hexdigest()}
+
+    def _alone(self, statement: ScriptStatement, use: TransactionUse, again: bool) -> None:
+        try:
+            if use is TransactionUse.SEVERAL:
+                self._cluster.run_once(statement.text)
+            else:
+                self._cluster.run(statement.text, {}, f"{self._token}/{self._done}")
+        except ImportStopped as error:
+            partly = "; some of its batches may be committed" * (use is TransactionUse.SEVERAL)
+            raise ImportStopped(f"{self.path}:{statement.line}: {error}{partly}") from None
+        except Neo4jError as error:
+            # An interrupted run may have executed the statement without recording it.
+            if not (again and use is TransactionUse.OWN and _DONE_BEFORE.search(error.code or "")):
+                raise self._failure(statement, error) from None
+        self._count(statement)
+        self._cluster.run(_NOTE, self._note())
+
+    def _run_in_transaction(self, statements: Sequence[ScriptStatement]) -> None:
+        """Run statements in one transaction, which is retried until its outcome is known."""
+        if not statements:
+            return
+        name = f"{self._token}/{self._done}+{len(statements)}"
+        for statement in statements:
+            self._count(statement)
+        self._cluster.transact(name, partial(self._work, statements))
+
+    def _work(self, statements: Sequence[ScriptStatement], transaction: Any) -> None:
+        for statement in statements:
+            try:
+                transaction.run(statement.text).consume()
+            except Neo4jError as error:
+                if error.is_retryable():
+                    raise
+                raise self._failure(statement, error) from None
+        transaction.run(_NOTE, self._note()).consume()
+
+    def _failure(self, statement: ScriptStatement, error: Neo4jError) -> ImportStopped:
+        return ImportStopped(f"{self.path}:{statement.line}: {error.message}")

@@ -1,0 +1,168 @@
+"""The sources of one import other than plain local files, and their temporary copies."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import Final, Self
+
+from rayft.transfer.cluster import ImportStopped, ImportTarget
+from rayft.transfer.entities import FileProblem
+from rayft.transfer.mapping.earlier_imports import recognize_tables
+from rayft.transfer.sources.address import SourceAddress, SourceLogin, reading
+from rayft.transfer.sources.catalog import Relation
+from rayft.transfer.sources.downloads import Downloads
+from rayft.transfer.sources.lakes import LakeReader, current_metadata
+from rayft.transfer.sources.mysql import MysqlConnection
+from rayft.transfer.sources.postgresql import PostgresConnection
+from rayft.transfer.sources.spool import Spool
+from rayft.transfer.sources.sql_tables import (
+    SourceChanged,
+    SqlConnection,
+    TableRequest,
+    sql_tables,
+)
+from rayft.transfer.tables.lake_folders import (
+    DELTA,
+    ICEBERG,
+    ICEBERG_METADATA,
+    lake_format,
+)
+from rayft.transfer.tables.table import Table
+
+# How long a copy begins again while migrations get in its way, and its pause before each attempt.
+_CHANGING_SECONDS_MAX: Final = 60.0
+_RETRY_SECONDS: Final = 0.5
+
+
+class ExternalSources:
+    """Opens databases, lake tables and remote files. Leaving its ``with`` block deletes the copies.
+
+    This class is used only on clients. It is not available for uploads to a server, because the
+    metadata of a lake table can name any file or URL. Methods raise ``FileProblem``.
+    """
+
+    def __init__(
+        self, login: SourceLogin, database: ImportTarget | None = None, *, shows_values: bool = True
+    ) -> None:
+        """``database`` is only read, for the names under which it has the source's tables.
+
+        ``shows_values`` says whether the tables' notes may quote a value as an example.
+        """
+        self._shows_values = shows_values
+        self._login = login
+        self._database = database
+        self._downloads: Downloads | None = None
+        self._spool: Spool | None = None
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        if isinstance(error, FileProblem | ImportStopped):
+            error.args = (self.shown(str(error)),)
+        for copies in (self._downloads, self._spool):
+            if copies:
+                copies.close()
+
+    @property
+    def digest(self) -> str:
+        """A digest of the rows of all databases and lake tables; empty if there are none."""
+        return self._spool.digest.hexdigest() if self._spool else ""
+
+    def shown(self, text: str) -> str:
+        """Replace the temporary paths of downloaded files in a message with their URLs."""
+        return self._downloads.shown(text) if self._downloads else text
+
+    def local_path(self, address: SourceAddress) -> Path:
+        """Return the local path for a remote file or folder.
+
+        Call ``fetch`` before reading a file.
+        """
+        self._downloads = self._downloads or Downloads()
+        return self._downloads.local_path(address)
+
+    def fetch(self, paths: list[Path]) -> None:
+        if self._downloads:
+            self._downloads.fetch(paths)
+
+    def show_addresses(self, table: Table) -> None:
+        """Let messages and mappings name a downloaded table by its address."""
+        shown = self.shown
+        table.origin = shown(table.origin)
+        table.ends = tuple(replace(end, table=shown(end.table)) for end in table.ends)
+        table.addresses = {str(path): shown(str(path)) for path in table.paths}
+        table.sources = [s if shown(str(s)) == str(s) else shown(str(s)) for s in table.sources]
+
+    def _opened_spool(self) -> Spool:
+        self._spool = self._spool or Spool(shows_values=self._shows_values)
+        return self._spool
+
+    def tables_at(
+        self, address: SourceAddress, request: TableRequest, nested: bool
+    ) -> tuple[list[Table], list[str]]:
+        """Read tables from a SQL database, or one table from an Iceberg catalog.
+
+        Returns the tables, and notes about those that were skipped.
+        """
+        if not address.is_database:
+            table = LakeReader(self._opened_spool(), nested).iceberg_in_catalog(address)
+            table.sources = [str(address)]
+            return [table], []
+        address, spool = address.with_login(self._login), self._opened_spool()
+        deadline, digest = time.monotonic() + _CHANGING_SECONDS_MAX, spool.digest.copy()
+        while True:
+            try:
+                return self.copy_tables(address, request, nested)
+            except SourceChanged as change:
+                if time.monotonic() > deadline:
+                    raise FileProblem(
+                        f"{address} cannot be read: {change}, and that has gone on for "
+                        f"{_CHANGING_SECONDS_MAX:.0f} s. Try again after the migration. Nothing "
+                        "was written"
+                    ) from None
+            spool.digest = digest.copy()
+            time.sleep(_RETRY_SECONDS)
+
+    def copy_tables(
+        self, address: SourceAddress, request: TableRequest, nested: bool
+    ) -> tuple[list[Table], list[str]]:
+        """Make one attempt to copy tables of a SQL database. Raises ``SourceChanged``."""
+        with reading(str(address), address):
+            connection, spool = self.connect(address), self._opened_spool()
+        try:
+            return sql_tables(connection, address, request, spool, nested, self.recognize)
+        finally:
+            with reading(str(address), address):
+                connection.close()
+
+    def recognize(self, catalog: Sequence[Relation], chosen: Sequence[Relation]) -> None:
+        recognize_tables(self._database, catalog, chosen)
+
+    def connect(self, address: SourceAddress) -> SqlConnection:
+        return (
+            MysqlConnection(address) if address.scheme == "mysql" else PostgresConnection(address)
+        )
+
+    def lake_table(self, path: Path, nested: bool) -> Table | None:
+        """Read a Delta Lake or Iceberg table from its folder, or from an Iceberg metadata file.
+
+        Returns None for any other path.
+        """
+        is_metadata = (
+            ICEBERG_METADATA.fullmatch(path.name) and path.resolve().parent.name == "metadata"
+        )
+        if not is_metadata and lake_format(path) not in (DELTA, ICEBERG):
+            return None
+        folder = path.resolve().parents[1] if is_metadata else path.resolve()
+        reader, location = LakeReader(self._opened_spool(), nested), self.shown(str(folder))
+        if lake_format(path) == DELTA:
+            table = reader.delta(folder.name, location)
+        else:
+            file, notes = (path.resolve(), []) if is_metadata else current_metadata(folder)
+            table = reader.iceberg(folder.name, location, self.shown(str(file)))
+            table.notes += notes
+        table.origin, table.sources = str(path), [path]
+        return table

@@ -1,0 +1,216 @@
+"""Tables that are streamed from their source once, into a compressed temporary file.
+
+An import reads each table several times, and needs the same rows in the same order. The copy also
+keeps the transaction on the source short, and a source that fails does so before the first write.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import tempfile
+from collections import deque
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from copy import copy
+from functools import partial
+from typing import Any, Final, Self
+
+import numpy as np
+
+from rayft.frames.extras import arrow, compute
+from rayft.graph.errors import GraphError
+from rayft.graph.values.vector import IntArray
+from rayft.transfer.entities import FileProblem
+from rayft.transfer.sources.cells import DECIMAL, FLAG, CellReader, SourceType
+from rayft.transfer.tables.csv_blocks import TableBlock, take_records
+from rayft.transfer.tables.csv_columns import NATIVE
+from rayft.transfer.tables.table import Table, block_rows
+from rayft.transfer.typed_text import JSON
+
+_BLOCK_BYTES: Final = 16 * 2**20  # a block is cut at this size, even with fewer rows than usual
+_EXAMPLE_CHARS: Final = 40
+_LARGE_CELL_BYTES: Final = 2**20
+# Maps source types to the column types of a mapping. Other types are inferred from the converted
+# cells.
+_COLUMN_TYPES: Final = {
+    **{name: name for name in ("boolean", "double", "long", "string")},
+    **dict.fromkeys((DECIMAL, FLAG, JSON), NATIVE),
+}
+
+
+class Spool:
+    """An unlinked temporary file of Arrow tables, which disappears even after a kill."""
+
+    def __init__(self, *, shows_values: bool = True) -> None:
+        self.shows_values = shows_values  # whether the notes of its tables may quote a value
+        self._file = tempfile.TemporaryFile(prefix="rayft-import-")  # noqa: SIM115
+        self.digest = hashlib.sha256()  # a hash of all rows, which identifies an interrupted import
+
+    def close(self) -> None:
+        self._file.close()
+
+    def append(self, table: Any) -> range:
+        """Append an Arrow table, and return its byte range in the file."""
+        options = arrow.ipc.IpcWriteOptions(compression="lz4", use_threads=False)
+        sink, start = arrow.BufferOutputStream(), self._file.tell()
+        with arrow.ipc.new_stream(sink, table.schema, options=options) as stream:
+            stream.write_table(table)
+        data = sink.getvalue()
+        self.digest.update(data)
+        self._file.write(data)
+        self._file.flush()
+        return range(start, start + len(data))
+
+    def read(self, place: range) -> Any:
+        ipc = arrow.ipc
+        data = os.pread(self._file.fileno(), len(place), place.start)
+        return ipc.open_stream(data, options=ipc.IpcReadOptions(use_threads=False)).read_all()
+
+
+class SpooledTable(Table):
+    """A table with declared types, whose rows are stored in a ``Spool``.
+
+    The constructor copies all ``pieces``, which are Arrow tables, into the spool.
+    """
+
+    is_declared = True
+
+    def __init__(
+        self,
+        name: str,
+        origin: str,
+        types: Mapping[str, SourceType],
+        pieces: Iterable[Any],
+        spool: Spool,
+        nested: bool,
+    ) -> None:
+        super().__init__(name, origin, (), 0)
+        self.header, self.raw_header = list(types), list(types)
+        self.allows_nested = nested
+        self.column_types = {
+            column: NATIVE if kind.is_array else _COLUMN_TYPES[kind.name]
+            for column, kind in types.items()
+            if kind.is_array or kind.name in _COLUMN_TYPES
+        }
+        self._readers = [
+            CellReader(kind, nested, partial(_add_note, self.notes, spool, set(), column))
+            for column, kind in types.items()
+        ]
+        self._spool = spool
+        self._places: list[range] = []
+        self._is_converted = False
+        self._held: list[TableBlock] = []  # the rows of ``with_rows``, in place of the spool's
+        self._left_out = np.arange(0)
+        self._kept: IntArray | None = None
+        # For each line with large cells, the bytes of those cells by column.
+        self.large_cells: dict[int, dict[str, int]] = {}
+        for block in self._in_blocks(pieces):
+            self._note_large_cells(block, self.row_count)
+            self._places.append(spool.append(self._packed(block)))
+            self.row_count += len(block)
+
+    def with_rows(self, rows: Any) -> Self:
+        """Return a table with the same columns and notes, and the rows of a small Arrow table.
+
+        They are converted at once, as ``read_as`` says, and stay in memory.
+        """
+        table = copy(self)
+        table._places, table.row_count, table.large_cells = [], len(rows), {}
+        table._note_large_cells(rows, 0)
+        table._held = [self._converted(self._packed(rows), 0)] if len(rows) else []
+        return table
+
+    def without_lines(self, lines: Collection[int]) -> Self:
+        """Return this table without some rows. The others keep their line numbers."""
+        table = copy(self)
+        table._left_out = np.fromiter(lines, np.int64)
+        return table
+
+    def with_lines(self, lines: Collection[int]) -> Self:
+        table = copy(self)
+        table._kept = np.fromiter(lines, np.int64)
+        return table
+
+    def _note_large_cells(self, rows: Any, rows_before: int) -> None:
+        for name, column in zip(self.header, rows.columns, strict=True):
+            has_length = arrow.types.is_string(column.type) or arrow.types.is_binary(column.type)
+            if has_length and column.nbytes >= _LARGE_CELL_BYTES:
+                sizes = compute.binary_length(column).fill_null(0).to_numpy()
+                for row in np.flatnonzero(sizes >= _LARGE_CELL_BYTES).tolist():
+                    self.large_cells.setdefault(rows_before + row + 1, {})[name] = sizes.item(row)
+
+    def value_types(self, column: str) -> set[type]:
+        """The types of the values that the column's text has been converted to, in all rows."""
+        if not self._is_converted:
+            deque(self.blocks(), maxlen=0)
+        return self._readers[self.header.index(column)].value_types
+
+    def rounded_decimal(self, column: str) -> str:
+        """Describe a decimal of the column that a float would round; empty if it has none."""
+        self.value_types(column)
+        example = self._readers[self.header.index(column)].rounded
+        return example if self._spool.shows_values or not example else "a decimal"
+
+    def _packed(self, table: Any) -> Any:
+        pairs = zip(self._readers, table.columns, strict=True)
+        arrays = [reader.packed(column.combine_chunks()) for reader, column in pairs]
+        return arrow.Table.from_arrays(arrays, self.header)
+
+    def _in_blocks(self, pieces: Iterable[Any]) -> Iterator[Any]:
+        """Regroup Arrow tables of any size into blocks, each of which becomes one write."""
+        joined = partial(arrow.concat_tables, promote_options="permissive")
+        waiting: list[Any] = []
+        size = rows = size_bytes = 0
+        for piece in filter(len, pieces):
+            size = size or block_rows(self._first_numbers(piece))
+            waiting.append(piece)
+            rows, size_bytes = rows + len(piece), size_bytes + piece.nbytes
+            while rows >= size or (rows and size_bytes >= _BLOCK_BYTES):
+                table = joined(waiting)
+                yield table.slice(0, size)
+                rest = table.slice(min(size, rows))
+                waiting, rows, size_bytes = [rest], len(rest), rest.nbytes
+        if rows:
+            yield joined(waiting)
+
+    def _first_numbers(self, piece: Any) -> list[Any]:
+        """Return the first row's cells, skipping conversions that could add a note for users."""
+        pairs = zip(self._readers, self._packed(piece.slice(0, 1)).columns, strict=True)
+        return [reader.cells(column, "string") for reader, column in pairs]
+
+    def blocks(self) -> Iterator[TableBlock]:
+        for block in self._all_blocks():
+            if len(self._left_out):
+                block = take_records(block, ~np.isin(block.lines, self._left_out))
+            if self._kept is not None:
+                block = take_records(block, np.isin(block.lines, self._kept))
+            if len(block.lines):
+                yield block
+
+    def _all_blocks(self) -> Iterator[TableBlock]:
+        yield from self._held
+        done = 0
+        for table in map(self._spool.read, self._places):
+            kept = self._kept
+            if kept is None or ((kept > done) & (kept <= done + len(table))).any():
+                yield self._converted(table, done)
+            done += len(table)
+        self._is_converted = True
+
+    def _converted(self, table: Any, rows_before: int) -> TableBlock:
+        columns = []
+        for name, reader in zip(self.header, self._readers, strict=True):
+            try:
+                columns.append(reader.cells(table[name], self.read_as.get(name, "")))
+            except (GraphError, ValueError, OverflowError) as error:
+                raise FileProblem(f"{self.origin}: column {name!r}: {error}") from None
+        return TableBlock(rows_before + np.arange(1, len(table) + 1), columns)
+
+
+def _add_note(
+    notes: list[str], spool: Spool, known: set[str], column: str, change: str, example: str
+) -> None:
+    if change not in known:
+        known.add(change)
+        shown = f" (such as {example[:_EXAMPLE_CHARS]!r})" if example and spool.shows_values else ""
+        notes.append(f"{column!r} {change}{shown}")

@@ -1,0 +1,266 @@
+"""Parquet files as tables: one file, or the parts of a data set as Spark and Arrow write them.
+
+A struct becomes a map, or is flattened into columns such as ``address.city``, like a JSON object.
+Partition folders such as ``year=2024`` add a column. pandas' metadata is used to restore index and
+period columns.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from decimal import Decimal
+from functools import partial
+from pathlib import Path
+from typing import Any, Final
+from urllib.parse import unquote
+
+import numpy as np
+
+from rayft.actors.base.stray_files import own_paths
+from rayft.frames.extras import (
+    MissingPackageError,
+    arrow,
+    needed,
+    parquet,
+)
+from rayft.frames.typed_cells import TypedCells, arrow_vector
+from rayft.graph.errors import GraphError
+from rayft.transfer.entities import FileProblem
+from rayft.transfer.tables.csv_blocks import TableBlock
+from rayft.transfer.tables.parquet_values import (
+    INT96,
+    column_cells,
+    is_of_ray,
+    leaf_types,
+)
+from rayft.transfer.tables.parquet_variants import Variants
+from rayft.transfer.tables.part_names import is_part, table_name
+from rayft.transfer.tables.table import Table, block_rows
+
+# Matches the column in which pandas stores an unnamed index, which usually holds only row numbers.
+_PANDAS_INDEX: Final = re.compile(r"__index_level_\d+__")
+_PANDAS_PERIOD: Final = re.compile(r"period\[(.+)\]")
+_UNREADABLE: Final = (GraphError, MissingPackageError, ValueError, OverflowError)
+# Matches an INT64 schema element in a Parquet footer (Thrift compact protocol), and captures the
+# length of its name. ``_SERIAL`` and ``_INT_64`` encode the converted type after the name.
+_INTEGER_COLUMN: Final = re.compile(rb"\x15\x04\x25[\x00\x02]\x18([\x01-\x7f])")
+_SERIAL, _INT_64 = b"\x25\x2c", b"\x25\x24"
+_FOOTER_BYTES_MAX: Final = 2**28
+_READ_BYTES: Final = 2**16  # at a time, for each column
+_NO_PARTITION: Final = ("__HIVE_DEFAULT_PARTITION__", "NULL")
+
+
+class ParquetTable(Table):
+    """A Parquet file, or the parts of a data set. Raises ``FileProblem`` if one cannot be read."""
+
+    def __init__(self, paths: Sequence[Path], nested: bool = False) -> None:
+        self.allows_nested = nested
+        # Gives date-times in named zones the offsets of the server, once that is known.
+        self.adjust: Callable[[list[Any]], list[Any]] = list
+        names: dict[str, None] = {}
+        count, numbers, schemas = 0, [], set()
+        has_variants = False
+        self._partitions = _partitions(paths)
+        for path in paths:
+            with self._opened(path) as file:
+                fields = self._columns([], Variants(file), file.schema_arrow).schema
+                count += file.metadata.num_rows
+                numbers += [
+                    one.name
+                    for one in fields
+                    if _PANDAS_INDEX.fullmatch(one.name) and arrow.types.is_integer(one.type)
+                ]
+                if len(set(fields.names)) < len(fields):
+                    raise FileProblem(
+                        f"{path}: several columns have the same name; rename all but one"
+                    )
+                names |= dict.fromkeys((*_range_index(file), *fields.names))
+                schemas.add(frozenset(fields.names))
+                has_variants |= any(map(Variants(file).are_in, fields.types))
+            names |= dict.fromkeys(self._partitions[path])
+        self._names = [name for name in names if name not in numbers]
+        whole = _data_set(paths[0]) if is_part(paths[0]) else paths[0]
+        super().__init__(table_name(paths[0]), str(whole), self._names, count, paths)
+        if whole.is_dir() and parts_in(whole) == self.paths:
+            self.sources = [whole]  # save the folder: a later export has other part files
+        if len(schemas) > 1:
+            self.notes.append("its parts have different columns, and are read as one table")
+        if has_variants and not nested:
+            self.notes.append(
+                "the objects and the nested or mixed lists of a VARIANT are JSON text without the "
+                "option nestedProperties"
+            )
+        if numbers:
+            self.notes.append("the row numbers of pandas were left out; name the index to keep it")
+
+    @contextmanager
+    def _opened(self, path: Path, int96_unit: str = "us") -> Iterator[Any]:
+        try:
+            with self._file(path, int96_unit) as file:
+                yield file
+        except (OSError, arrow.ArrowException) as error:
+            raise FileProblem(f"{path} cannot be read: {error}") from None
+
+    def _file(self, path: Path, int96_unit: str) -> Any:
+        opened = partial(
+            parquet.ParquetFile,
+            path,
+            coerce_int96_timestamp_unit=int96_unit,
+            pre_buffer=False,  # Arrow would keep all bytes that it has read
+            buffer_size=_READ_BYTES,  # and it would read whole row groups
+        )
+        try:
+            return opened()
+        except OSError, arrow.ArrowException:
+            if (footer := _with_serials_as_integers(path)) is None:
+                raise
+        return opened(metadata=parquet.read_metadata(arrow.BufferReader(footer)))
+
+    def _columns(self, batches: list[Any], variants: Variants, schema: Any = None) -> Any:
+        """Build an Arrow table from batches, flattening structs unless they are stored as maps."""
+        table = arrow.Table.from_batches(batches, schema)
+        for number, one in enumerate(table.schema):
+            if is_of_ray(one.type):
+                chunks = [chunk.storage for chunk in table[number].chunks]
+                stored = arrow.chunked_array(chunks, one.type.storage_type)
+                table = table.set_column(number, one.name, stored)
+        return table if self.allows_nested else variants.flattened(table)
+
+    def blocks(self) -> Iterator[TableBlock]:
+        """Yield all rows in blocks, with their numbers in each file in place of line numbers."""
+        for path in self.paths:
+            with self._opened(path) as file:
+                done, ranges = 0, _range_index(file)
+                types = leaf_types(file)
+                variants = Variants(file)
+                for table, in_nanos in self._tables(path, file, variants):
+                    stop = done + table.num_rows
+                    columns: dict[str, Sequence[Any]] = {
+                        n: [one] * len(table) for n, one in self._partitions[path].items()
+                    }
+                    columns |= {name: list(index[done:stop]) for name, index in ranges.items()}
+                    leaves = iter(types)
+                    for name in table.column_names:
+                        (array,), (finer,) = table[name].chunks, in_nanos[name].chunks
+                        is_decimal = arrow.types.is_decimal(array.type)
+                        if is_decimal and self.read_as.get(name) == "string":
+                            array = arrow.array(list(map(_digits, array.to_pylist())), "string")
+                        try:
+                            found = column_cells(array, finer, leaves)
+                            if variants.are_in(array.type):
+                                found = variants.cells(found, array.type, nested=self.allows_nested)
+                            if isinstance(found, list) and _has_zones(array.type):
+                                found = self.adjust(found)
+                            columns[name] = _with_periods(file, name, array, found)
+                        except _UNREADABLE as error:
+                            raise FileProblem(f"{path}: column {name!r}: {error}") from None
+                    cells = [columns.get(name) or [None] * len(table) for name in self._names]
+                    yield TableBlock(np.arange(done + 1, stop + 1), cells, file=str(path))
+                    done = stop
+
+    def _tables(self, path: Path, file: Any, variants: Variants) -> Iterator[tuple[Any, Any]]:
+        """Yield each block twice, as a pair: with INT96 read as microseconds and as nanoseconds."""
+        first = next(file.iter_batches(batch_size=1), None)
+        size = block_rows([] if first is None else [*map(_typed_cells, first.columns)])
+        tables = (self._columns([one], variants) for one in file.iter_batches(batch_size=size))
+        if INT96 not in leaf_types(file):
+            yield from ((table, table) for table in tables)
+            return
+        with self._opened(path, "ns") as again:
+            finer = (self._columns([one], variants) for one in again.iter_batches(batch_size=size))
+            yield from zip(tables, finer, strict=True)
+
+
+def _with_serials_as_integers(path: Path) -> bytes | None:
+    """Return the file's footer with Kuzu's nonstandard type SERIAL patched to INT_64.
+
+    Returns None if no column has that type.
+    """
+    with path.open("rb") as file:
+        size = file.seek(0, 2)
+        file.seek(max(size - 8, 0))
+        file.seek(max(size - 8 - int.from_bytes(file.read(4), "little"), 0))
+        footer = file.read(_FOOTER_BYTES_MAX)
+    changed = bytearray(footer)
+    for column in _INTEGER_COLUMN.finditer(footer):
+        end = column.end() + column[1][0]
+        if footer.startswith(_SERIAL, end):
+            changed[end : end + len(_SERIAL)] = _INT_64
+    return None if changed == footer else b"PAR1" + bytes(changed)
+
+
+def parts_in(folder: Path) -> list[Path]:
+    """List the part files of a Parquet data set.
+
+    Returns [] if ``folder`` is not such a data set.
+    """
+    found = []
+    for path in own_paths(folder):
+        if path.name.startswith((".", "_")):  # checksums, and _SUCCESS
+            continue
+        some = [path] if is_part(path) else []
+        if path.is_dir():
+            some = parts_in(path) if "=" in path.name else []
+        if not some:
+            return []
+        found += some
+    return found
+
+
+def _data_set(part: Path) -> Path:
+    return next(folder for folder in part.parents if "=" not in folder.name)
+
+
+def _partitions(paths: Sequence[Path]) -> dict[Path, dict[str, Any]]:
+    """Each file's partition values, from folder names such as ``year=2024``.
+
+    A column becomes integers if all of its values are integers.
+    """
+    found: dict[Path, dict[str, Any]] = {}
+    for path in paths:
+        folders = path.relative_to(_data_set(path)).parts[:-1] if is_part(path) else ()
+        pairs = (folder.partition("=") for folder in folders)
+        found[path] = {
+            n: unquote(text) if text not in _NO_PARTITION else None for n, _, text in pairs
+        }
+    for name in {name for values in found.values() for name in values}:
+        filled = [values for values in found.values() if values.get(name) is not None]
+        if all(re.fullmatch(r"0|-?[1-9]\d{0,17}", values[name]) for values in filled):
+            for values in filled:
+                values[name] = int(values[name])
+    return found
+
+
+def _range_index(file: Any) -> dict[str, range]:
+    """The named range indexes, which pandas stores only in a Parquet file's metadata."""
+    indexes = (file.schema_arrow.pandas_metadata or {}).get("index_columns", ())
+    named = [one for one in indexes if isinstance(one, dict) and one.get("name") is not None]
+    ranges = {str(one["name"]): range(one["start"], one["stop"], one["step"]) for one in named}
+    # A program that has filtered the rows may have kept the metadata.
+    return {name: index for name, index in ranges.items() if len(index) == file.metadata.num_rows}
+
+
+def _typed_cells(column: Any) -> Sequence[Any]:
+    vector = arrow_vector(column)
+    return () if vector is None else TypedCells(vector)
+
+
+def _digits(number: Decimal | None) -> str | None:
+    return None if number is None else format(number, "f")
+
+
+def _has_zones(kind: Any) -> bool:
+    members = (kind.field(number).type for number in range(kind.num_fields))
+    return getattr(kind, "tz", None) not in (None, "UTC") or any(map(_has_zones, members))
+
+
+def _with_periods(file: Any, name: str, column: Any, cells: Sequence[Any]) -> Sequence[Any]:
+    """Convert pandas periods, which are stored as ordinals, to text. Other cells are unchanged."""
+    if "period" in str(column.type) or str(column.type) == "int64":
+        for one in (file.schema_arrow.pandas_metadata or {}).get("columns", ()):
+            if one["name"] == name and (found := _PANDAS_PERIOD.fullmatch(one["numpy_type"])):
+                period = needed("pandas").Period
+                return [c if c is None else str(period(ordinal=c, freq=found[1])) for c in cells]
+    return cells

@@ -1,0 +1,414 @@
+"""Parses column headers in the ``name:type`` syntax of ``neo4j-admin``, and converts cells.
+
+``:ID(Person)``, ``:LABEL``, ``:START_ID``, ``:END_ID``, ``:TYPE`` and ``:IGNORE`` give a column's
+role. Any other suffix is a property type. For columns without a declared type, ``type_guess.py``
+infers one.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from datetime import date, datetime
+from decimal import Decimal
+from functools import lru_cache
+from types import NoneType
+from typing import Any, Final
+
+import numpy as np
+from neo4j.time import Date, DateTime, Time
+
+from rayft.frames.extras import arrow
+from rayft.frames.text_cells import Quoted, TextCells
+from rayft.frames.typed_cells import (
+    TypedCells,
+    arrow_vector,
+    plain_lists,
+    python_moments,
+)
+from rayft.graph.values.arrow_texts import text_buffers
+from rayft.graph.values.driver_types import WideDate
+from rayft.graph.values.nested.lists import ListVector
+from rayft.graph.values.temporal.vector import TemporalType, TemporalVector
+from rayft.graph.values.temporal.vector_parse import parsed_bytes
+from rayft.graph.values.vector import Kind, Vector
+from rayft.transfer.entities import FileProblem
+from rayft.transfer.tables.cell_forms import PATTERNS, TEXT_NAMES, types_of_text
+from rayft.transfer.tables.native_values import native_value
+from rayft.transfer.tables.spreadsheets import unguarded
+from rayft.transfer.typed_text import (
+    DEFAULT_READING,
+    JSON,
+    TYPES,
+    TextConventions,
+    parse_list,
+    parse_scalar,
+    split_list,
+    text_of,
+    type_of,
+)
+
+NATIVE: Final = "native"  # a pseudo-type: each cell keeps the type that it has in its file
+GEOMETRY: Final = "geometry"  # a pseudo-type: a point, or the well-known text of another shape
+ROLES: Final = frozenset({"ID", "LABEL", "START_ID", "END_ID", "TYPE", "IGNORE"})
+# An empty marker column. It says that the file's text may be escaped with an apostrophe or
+# backslashes.
+ESCAPED: Final = "rayft_escaped:IGNORE"
+
+_HEADER: Final = re.compile(
+    r"(?P<name>.*?)(?::(?P<type>[A-Za-z_]\w*(?:\[\])*)(?:\((?P<space>[^()]*)\))?(?P<options>\{.*\})?)?",
+    re.DOTALL,
+)
+
+
+@dataclass(frozen=True, slots=True)
+class ImportColumn:
+    """A column of an imported file: its property, its role and its type."""
+
+    name: str  # the property's name; empty if the column is not stored
+    role: str = ""  # one of ROLES, or empty for a property
+    type: str = "string"
+    space: str = ""  # the id space
+    reading: TextConventions = DEFAULT_READING
+    escaped: bool = False
+    exact: bool = False  # spaces around the labels or the relationship type in a cell are kept
+    trimmed: bool = False  # blanks around a cell are dropped, and an empty cell is a missing value
+    declared: bool = False  # whether the header has named the type
+    trims_members: bool = False  # blanks are dropped within quotes and around a list's members, too
+    keeps_misfits: bool = False  # a cell of another type is kept as it is, instead of failing
+    force_null: bool = False  # the marks of missing values count within quotes, too
+
+    @property
+    def is_list(self) -> bool:
+        """Whether each cell of the column holds a list or a vector."""
+        return self.type.endswith("[]") or self.type.startswith("vector")
+
+    def cleaned(self, cells: Sequence[Any]) -> Sequence[Any]:
+        """Trim the cells if ``trimmed`` is set, and replace null markers with ``None``.
+
+        In a column of text, quotes protect a cell from both.
+        """
+        if isinstance(cells, TextCells):
+            return self._cleaned_texts(cells)
+        if isinstance(cells, TypedCells) and cells.vector.kind is not Kind.STRING:
+            return cells
+        if not (self.trimmed or self.reading.nulls):
+            has_quoted = not isinstance(cells, TypedCells) and Quoted in map(type, cells)
+            return [str(c) if type(c) is Quoted else c for c in cells] if has_quoted else cells
+        texts = self._cleaned_texts(TextCells.picked(cells))
+        return [new if isinstance(old, str) else old for old, new in zip(cells, texts, strict=True)]
+
+    def _cleaned_texts(self, cells: TextCells) -> TextCells:
+        quoted = cells.quoted
+        cells = cells if quoted is None else TextCells(cells.array)
+        stripped = cells.stripped() if self.trimmed else cells
+        is_blank = (stripped.lengths == 0) & self.trimmed
+        nulls = self.reading.nulls
+        plain = stripped.with_nulls(is_blank | stripped.among(nulls) if nulls else is_blank)
+        if quoted is None or self.type not in ("string", NATIVE) or not self.trimmed:
+            return TextCells(plain.array)  # a kept block must not keep the objects of its vector
+        if self.type == NATIVE:  # blanks alone are missing, as among the dates of a workbook
+            quoted = quoted & ~(is_blank & (cells.lengths > 0))
+        kept = stripped if self.trims_members else cells
+        return plain.replaced(quoted, kept.with_nulls(kept.among(nulls) & self.force_null))
+
+    def vector(self, cells: Sequence[Any], nested: bool = False) -> tuple[Vector, dict[int, str]]:
+        """Parse cells into a vector, and return it with an error message for each bad row.
+
+        With ``nested``, cells may be maps and nested lists.
+        """
+        if isinstance(cells, TypedCells):
+            if self.is_type_of(cells):
+                return cells.vector, {}
+            cells = cells if isinstance(cells, TextCells) else list(cells)
+        kinds = {str} if isinstance(cells, TextCells) else set(map(type, cells)) - {NoneType}
+        values: Sequence[Any]
+        is_typed = len(kinds) == 1 and self.type in _AS_THEY_ARE.get(next(iter(kinds)), ())
+        if is_typed and not (DateTime in kinds and any(map(_has_wide_year, cells))):
+            values = cells
+        elif (unit := _UNITS.get((self.type, frozenset(kinds)))) and (
+            moments := python_moments(cells, unit)
+        ):
+            return moments, {}
+        elif kinds <= {str}:
+            if self.type in ("string", NATIVE) and not self.escaped:
+                return Vector.objects(list(cells), Kind.STRING), {}
+            return self._parsed(TextCells.of(cells) or TextCells.picked(cells), nested)
+        else:
+            values = [self._attempt(cell, nested) for cell in cells]
+        return _vector_of(values)
+
+    def _parsed(self, cells: TextCells, nested: bool) -> tuple[Vector, dict[int, str]]:
+        at_once = self._split_at_once if self.is_list else self._parsed_at_once
+        if cells and (found := at_once(cells)) is not None:
+            return found, {}
+        # Parse each distinct value once, because values repeat and most types are slow to parse.
+        texts, places = cells.distinct()
+        vector, wrong = _vector_of([self._attempt(text, nested) for text in texts])
+        rows = np.flatnonzero(np.isin(places, list(wrong))).tolist()
+        return vector.take(places), {row: wrong[places.item(row)] for row in rows}
+
+    def _split_at_once(self, cells: TextCells) -> Vector | None:
+        """Parse a column of lists of plain members; None if each cell needs the full parser."""
+        delimiter = self.reading.array_delimiter
+        if self.escaped or self.keeps_misfits or len(delimiter) != 1 or self.type == "byte[]":
+            return None
+        sizes, members = cells.split(delimiter)
+        members = members.stripped() if self.trims_members else members
+        if self.type == "string[]":
+            return plain_lists(sizes, members.vector, ~cells.nulls)
+        if not (members and members.lengths.all()):
+            return None
+        member = replace(self, type=self.type.removesuffix("[]"))
+        return plain_lists(sizes, member._parsed_at_once(members), ~cells.nulls)
+
+    def is_type_of(self, cells: TypedCells) -> bool:
+        """Whether the vector of the cells has the column's values already."""
+        if isinstance(cells, TextCells):
+            return self.type in (NATIVE, "string") and not self.escaped
+        vector = cells.vector
+        if isinstance(vector, TemporalVector) and vector.type is _DATED.get(self.type):
+            return True
+        own = _TYPE_OF_KIND.get(vector.kind, NATIVE)
+        if isinstance(vector, ListVector):
+            own = f"{_TYPE_OF_KIND.get(vector.elements().kind)}[]"
+        return self.type in (NATIVE, own) and not self.escaped
+
+    def _parsed_at_once(self, cells: TextCells) -> Vector | None:
+        """Parse a column of plain numbers or dates; None if each cell needs the full parser."""
+        cells = cells.with_nulls(cells.lengths == 0)
+        if self.keeps_misfits:
+            form = PATTERNS.get((self.type, ""))
+            if form is None or not (cells.matching(form) | cells.nulls).all():
+                return None
+        data = text_buffers(cells.array.drop_null())[1]
+        if self.type == "date":
+            return _cast(cells, "date32")
+        if self.type in _DATED:
+            in_utc = self.reading.timezone == "Z"
+            return parsed_bytes(data, cells.lengths - cells.nulls, _DATED[self.type], "T ", in_utc)
+        kind = _NUMBERS.get(self.type)
+        if kind is None or (self.reading.decimal == "," and kind == "double"):
+            return None
+        # Arrow would also read 0x1F and nan(1).
+        if any(map(data.tobytes().__contains__, b"xX(")):
+            return None
+        return _cast(cells, kind)
+
+    def _attempt(self, cell: Any, nested: bool) -> Any:
+        """Parse a cell, and return the error instead of raising it."""
+        try:
+            return None if cell is None else self.value(cell, nested)
+        except ValueError as error:
+            return ValueError(str(error))
+
+    def value(self, cell: Any, nested: bool = False) -> Any:
+        """Parse a cell. Raises ``ValueError`` if it is not of the column's type."""
+        if self.type == GEOMETRY:  # the source's reader has converted the cell
+            return cell
+        if self.keeps_misfits:
+            return self._value_or_misfit(cell, nested)
+        if not isinstance(cell, str):
+            return self._native(cell, nested)
+        if self.is_list:
+            if self.escaped:
+                cell = unguarded(cell)
+            texts = split_list(cell, self.reading.array_delimiter, self.escaped)
+            texts = list(map(str.strip, texts)) if self.trims_members else texts
+            return parse_list(texts, self.type, self.reading)
+        if self.type in ("string", NATIVE):
+            return unguarded(cell) if self.escaped else cell
+        if cell == "":
+            return None
+        is_day = self.type == "date" and len(cell) < 30
+        return (_parse_recurring if is_day else parse_scalar)(cell, self.type, self.reading)
+
+    def _value_or_misfit(self, cell: Any, nested: bool) -> Any:
+        """Give a cell the column's type if that loses nothing, and else the cell's own type."""
+        if self.is_list:
+            return native_value(cell, nested)
+        value = self._text_value(cell) if isinstance(cell, str) else native_value(cell, nested)
+        is_exact = type(value) in (int, float) and abs(value) <= _EXACT_FLOAT_MAX
+        if is_exact and self.type == "double":
+            return float(value)
+        if is_exact and self.type == "long" and value == int(value):
+            return int(value)
+        # A workbook returns a date-time at midnight as a plain date.
+        if type(value) is Date and self.type == "localdatetime":
+            return DateTime(value.year, value.month, value.day)
+        return value
+
+    def _text_value(self, cell: str) -> Any:
+        kinds = types_of_text(cell, self.reading)
+        if kinds == ["double"] and self.type != "double" and self._is_code(cell):
+            return cell
+        # Try the column's own type first only where that is safe. The parsers are lenient: they
+        # would read 007 as a number, and 2024 as a date.
+        is_date = self.type in kinds or (not kinds and _ISO_DAY.match(cell))
+        if self.type not in _NUMBERS and (is_date or self.type not in _DATED):
+            kinds.insert(0, self.type)
+        for kind in kinds:
+            with suppress(ValueError):
+                return parse_scalar(cell, kind, self.reading)
+        return cell
+
+    def _is_code(self, cell: str) -> bool:
+        """Whether a cell only looks like a float, as the id 12E3 and the version 1.10 do."""
+        if TEXT_NAMES["double"].search(self.name):
+            return not cell.removesuffix(".0").isdigit()  # pandas writes 12.0 in columns with nulls
+        return _HEXADECIMAL.fullmatch(cell) is not None
+
+    def _native(self, cell: Any, nested: bool) -> Any:
+        """Convert a cell that has a type already, as those of Parquet files do."""
+        if isinstance(cell, list) and self.is_list:
+            if Decimal in map(type, cell):
+                cell = [float(one) if self.type == "double[]" else str(one) for one in cell]
+            texts = [member if isinstance(member, str) else str(member) for member in cell]
+            native = self.type in ("string[]", "long[]", "double[]", "boolean[]")
+            return cell if native else parse_list(texts, self.type, self.reading)
+        if isinstance(cell, Decimal) and self.type in ("string", "double", "float"):
+            return format(cell, "f") if self.type == "string" else float(cell)
+        value = native_value(cell, nested)
+        if self.type in (NATIVE, JSON) or self.is_list or type_of(value) == self.type:
+            return value
+        if isinstance(value, (list, dict, bytes)):
+            raise ValueError(f"a list, map or byte array cannot be converted to {self.type}")
+        return parse_scalar(text_of(value), self.type, replace(self.reading, decimal="."))
+
+
+_AS_THEY_ARE: Final[dict[type, tuple[str, ...]]] = {
+    int: (NATIVE, "long"),
+    float: (NATIVE, "double"),
+    bool: (NATIVE, "boolean"),
+    **dict.fromkeys((Date, DateTime, Time), (NATIVE,)),
+}
+# NumPy's unit for a column's type and the classes of its cells.
+_UNITS: Final[dict[tuple[str, frozenset[type]], str]] = {
+    (NATIVE, frozenset({date})): "D",
+    ("date", frozenset({date})): "D",
+    (NATIVE, frozenset({datetime})): "us",
+    ("localdatetime", frozenset({datetime})): "us",
+    ("localdatetime", frozenset({date, datetime})): "us",  # a workbook gives midnight as a date
+}
+_TYPE_OF_KIND: Final = {
+    Kind.BOOL: "boolean",
+    Kind.INT: "long",
+    Kind.FLOAT: "double",
+    Kind.STRING: "string",
+}
+_DATED: Final = {
+    "date": TemporalType.DATE,
+    "localdatetime": TemporalType.LOCAL_DATETIME,
+    "datetime": TemporalType.ZONED_DATETIME,
+}
+_ISO_DAY: Final = re.compile(r"\d{4}-\d\d-\d\d")
+_HEXADECIMAL: Final = re.compile(r"\d+[eE]\d+")
+_EXACT_FLOAT_MAX: Final = 2**53
+# A cached parser for dates, because the same dates recur throughout a table.
+_parse_recurring: Final = lru_cache(maxsize=50_000)(parse_scalar)
+_NUMBERS: Final = {
+    **dict.fromkeys(("int", "long", "short", "byte", "integer"), "int64"),
+    **dict.fromkeys(("float", "double"), "double"),
+}
+
+
+def _vector_of(values: Sequence[Any]) -> tuple[Vector, dict[int, str]]:
+    """Build a vector with null for each ``ValueError``, and return it with the messages."""
+    wrong = {row: str(v) for row, v in enumerate(values) if type(v) is ValueError}
+    if wrong:
+        values = [None if type(value) is ValueError else value for value in values]
+    try:
+        return Vector.from_values(values), wrong
+    except OverflowError:  # some integers do not fit into 64 bits
+        large = [n for n, v in enumerate(values) if type(v) is int and not -(2**63) <= v < 2**63]
+        wrong |= {row: f"{values[row]} does not fit into 64 bits" for row in large}
+        return Vector.from_values([None if n in wrong else v for n, v in enumerate(values)]), wrong
+
+
+def _cast(cells: TextCells, kind: str) -> Vector | None:
+    try:
+        return arrow_vector(cells.array.cast(kind))
+    except arrow.ArrowInvalid:
+        return None
+
+
+def _has_wide_year(moment: DateTime | None) -> bool:
+    return moment is not None and type(moment.date()) is WideDate
+
+
+def parse_header(
+    cells: Sequence[str | None],
+    file: str,
+    reading: TextConventions,
+    *,
+    exact: bool = False,
+) -> list[ImportColumn]:
+    """Parse a header in the style of ``neo4j-admin`` into its columns.
+
+    Args:
+        exact: keep blanks around names, instead of stripping them as padding. This is implied if
+            the header has the marker column ``ESCAPED``.
+
+    Raises:
+        FileProblem: a type is unknown, or two columns have one name.
+    """
+    columns, escaped = [], ESCAPED in cells
+    exact = exact or escaped
+    for cell in cells:
+        text = (cell or "") if exact else (cell or "").strip()
+        text = unguarded(text) if escaped else text
+        column = _column(text, file, reading)
+        columns.append(replace(column, escaped=escaped, exact=exact))
+    names = [column.name for column in columns if column.name and column.role != "IGNORE"]
+    twice = sorted({name for name in names if names.count(name) > 1})
+    if twice:
+        raise FileProblem(f"{file}: several columns are called {twice[0]!r}; rename all but one")
+    return columns
+
+
+def seems_typed(name: str) -> bool:
+    """Whether a name, such as ``a:b`` or ``n:Date``, only seems to end in a type or a role."""
+    match = _HEADER.fullmatch(name)
+    kind = match["type"] if match else None
+    return kind is not None and kind not in ROLES and kind.rstrip("[]") not in TYPES
+
+
+def _column(text: str, file: str, reading: TextConventions) -> ImportColumn:
+    match = _HEADER.fullmatch(text)
+    assert match is not None, "it matches everything"
+    name, kind, space, options = match["name"], match["type"], match["space"], match["options"]
+    if kind is None:
+        return ImportColumn(text, "" if text else "IGNORE", "string", reading=reading)
+    if kind.upper() in ROLES:
+        role = kind.upper()
+        id_type = _option(options, "id-type").lower()
+        return ImportColumn(
+            name, role, id_type or "string", space or "", reading, declared=bool(id_type)
+        )
+    base = kind.removesuffix("[]")
+    known = "boolean" if base.lower() == "bool" else base.lower()  # Neptune writes Bool
+    if known not in TYPES:
+        if " " in text or not name:  # in "Time: start", the colon is part of the name
+            return ImportColumn(text, "", "string", reading=reading)
+        raise FileProblem(
+            f"{file}: the type {kind!r} of column {text!r} is unknown; the valid ones are "
+            f"{', '.join(sorted(TYPES))}, and these with [] for lists"
+        )
+    zone = _option(options, "timezone")
+    if zone:
+        reading = replace(reading, timezone=zone)
+    suffix = kind[len(base) :]
+    kind = known + suffix + (options or "" if known == "vector" else "")
+    return ImportColumn(name, "", kind, reading=reading, declared=True)
+
+
+def is_type(text: str) -> bool:
+    """Whether ``text`` names a type that a column of a header can have."""
+    return text in (NATIVE, GEOMETRY) or text.partition("{")[0].removesuffix("[]") in TYPES
+
+
+def _option(options: str | None, name: str) -> str:
+    match = re.search(rf"{name}\s*:\s*([^,}}]+)", options or "")
+    return match[1].strip() if match else ""

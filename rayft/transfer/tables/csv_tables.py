@@ -1,0 +1,206 @@
+"""CSV files as a table.
+
+A group of files has one header: the first line of its first file, or a file of its own.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from itertools import islice
+from pathlib import Path
+from typing import Any, Final
+
+from rayft.actors.base.csv_reader import BadRecord
+from rayft.frames.text_cells import Quoted, TextCells, in_utf8
+from rayft.transfer.entities import FileProblem
+from rayft.transfer.tables.csv_blocks import (
+    NULL_WORDS,
+    TableBlock,
+    take_records,
+)
+from rayft.transfer.tables.csv_dialects import (
+    DIALECTS,
+    NULL_CELL,
+    CsvDialect,
+    find_dialect,
+)
+from rayft.transfer.tables.csv_layouts import find_layout
+from rayft.transfer.tables.csv_types import is_types_header, parse_types_header
+from rayft.transfer.tables.gremlin_headers import is_gremlin_header
+from rayft.transfer.tables.part_names import table_name
+from rayft.transfer.tables.spreadsheets import unguarded
+from rayft.transfer.tables.table import ParsedFiles, Table
+from rayft.transfer.tables.type_guess import ZERO_DATES
+from rayft.transfer.text_files import TextFile
+
+_SAMPLE_LINES: Final = 200
+# The footers of psql, sqlcmd and Markdown.
+_LAST_LINE: Final = re.compile(r"\(\d+ rows?( affected)?\)|```")
+
+
+class CsvTable(Table):
+    """One CSV file or a group of them as a table. Settings that are left empty are guessed.
+
+    Raises:
+        FileProblem: a file cannot be read.
+    """
+
+    is_text = is_typed_in = True
+    is_counted = False
+
+    def __init__(
+        self,
+        paths: Sequence[Path],
+        delimiter: str = "",
+        encoding: str = "",
+        dialect: str = "",
+        ignore_extra_columns: bool = False,
+        parsed: ParsedFiles | None = None,
+    ) -> None:
+        self._parsed = parsed or ParsedFiles()
+        self._cuts = ignore_extra_columns
+        self.files = [TextFile(path, encoding) for path in paths]
+        with self.files[0].open() as text:
+            sample = list(islice(text, _SAMPLE_LINES))
+        swapped = DIALECTS[dialect or "csv"].swapped
+        layout = find_layout(map(swapped, sample), delimiter)
+        self._layout = layout = replace(layout, header=[c and swapped(c) for c in layout.header])
+        if not layout.header:
+            raise FileProblem(f"{paths[0]} is empty: it has no header")
+        if not delimiter and len(layout.header) == 1 and _has_blank_delimiter(sample):
+            raise FileProblem(
+                f"{paths[0]} seems to have blanks between its cells: add --delimiter ' ', or "
+                "--delimiter , if it has one column"
+            )
+        types = next(filter(is_types_header, layout.header), None)
+        self._types_place = None if types is None else layout.header.index(types)
+        dialect = dialect or ("csv" if layout.has_graph_header or types else "")
+        is_quoted = sample[layout.header_line - 1].lstrip().startswith('"')
+        # A program that quotes all text, even the header, writes a missing value as "", too. So
+        # does one that writes a single column.
+        has_empty_text = types or not (is_quoted or len(layout.header) == 1)
+        self._protected = NULL_WORDS | {""} if has_empty_text else NULL_WORDS
+        self._dialects = [
+            DIALECTS.get(dialect)
+            or find_dialect(file, layout.delimiter, len(layout.header), is_quoted)
+            for file in self.files
+        ]
+        for file, found in zip(self.files, self._dialects, strict=True):
+            if (file.quotes % 2 or found.swaps_quotes) and found.has_quotes:
+                _find_open_quote(file, found, layout.delimiter, len(layout.header))
+        lines = max(sum(file.lines - 1 for file in self.files) - self._layout.header_line, 0)
+        header = [cell for cell in layout.header if not is_types_header(cell)]
+        header = [cell and unguarded(cell) for cell in header] if types else header
+        super().__init__(table_name(paths[0]), str(paths[0]), header, lines, paths)
+        if types:
+            self._declare(parse_types_header(types, self.origin))
+        self.notes += layout.notes
+        self.truncated = [file.path for file in self.files if self._is_short(file.unended_line)]
+        if not dialect:
+            self.notes += filter(None, dict.fromkeys(found.note for found in self._dialects))
+        if all(found.name == "text" for found in self._dialects):
+            self.null_marks = frozenset() if dialect else ZERO_DATES | {NULL_CELL}
+        # Spreadsheets write semicolons where the comma is the decimal separator.
+        self.decimal_is_unknown = self._layout.delimiter == ";"
+        self.delimiter = layout.delimiter
+        # Leave the dialect undecided if it is "csv" only for lack of backslashes. A later file that
+        # uses the saved mapping may reveal another dialect.
+        names = {found.name for found in self._dialects}
+        is_decided = names != {"csv"} or any(file.has_backslashes for file in self.files)
+        self.dialect = names.pop() if is_decided and len(names) == 1 else ""
+
+    def _declare(self, types: dict[str, str]) -> None:
+        """Read the file as a query's export, in which nothing was typed by hand."""
+        self.is_typed_in = False
+        # Blanks belong to a name only if the export has written them.
+        self.raw_header = [
+            cell if cell in types else cell and cell.strip() for cell in self.raw_header
+        ]
+        names = zip(self.header, self.raw_header, strict=True)
+        self.exported_types = {name: types[raw] for name, raw in names if raw in types}
+        self.notes += [
+            f"rayft_types does not list {name!r}, so it is text; --column gives it another type"
+            for name in self.header
+            if name not in self.exported_types
+        ]
+
+    def _is_short(self, line: str) -> bool:
+        """Whether a line is a record with fewer cells than the header."""
+        parts = line.split('"')
+        if not line.strip() or _LAST_LINE.fullmatch(line) or len(parts) % 2 == 0:
+            return False  # with an odd quote, the record has begun on an earlier line
+        return "".join(parts[::2]).count(self._layout.delimiter) + 1 < len(self._layout.header)
+
+    def blocks(self) -> Iterator[TableBlock]:
+        for file, dialect in zip(self.files, self._dialects, strict=True):
+            try:
+                yield from self._parsed.blocks(file, self._blocks(file, dialect))
+            except BadRecord as error:
+                raise FileProblem(f"{file.path}:{error.line}: {error}") from None
+
+    def _blocks(self, file: TextFile, dialect: CsvDialect) -> Iterator[tuple[TableBlock, int]]:
+        """Yield the records of one file below its header, in blocks with their sizes."""
+        header_line = self._layout.header_line if file is self.files[0] else 0
+        header = list(self._layout.header)
+        if trims := is_gremlin_header(header):  # Neptune's format ignores spaces outside quotes
+            header = [cell and cell.strip() for cell in header]
+        delimiter = self._layout.delimiter
+        for block in dialect.blocks(
+            file, delimiter, len(header), self._cuts, trims, self._protected
+        ):
+            # Drop the header row, which each file of a group may repeat.
+            if header[0] in block.columns[0] or (block.lines[:1] <= header_line).any():
+                kept = block.lines > header_line
+                for row in (n for n, cell in enumerate(block.columns[0]) if cell == header[0]):
+                    kept[row] &= [cells[row] for cells in block.columns] != header
+                block = take_records(block, kept)
+            if self._types_place is not None:
+                others = (c for n, c in enumerate(block.columns) if n != self._types_place)
+                block.columns = list(map(_unguarded_cells, others))
+            elif not self._layout.has_graph_header:
+                block = _without_frame(block, header_line, file.lines)
+            block.broken = [(line, why) for line, why in block.broken if line > header_line]
+            block.file = str(file.path)
+            if len(block.lines) or block.broken:
+                texts = map(in_utf8, block.columns)  # their parsed values take as much again
+                yield block, sum(2 * (bounds.nbytes + len(data)) for bounds, data in texts)
+
+
+def _unguarded_cells(cells: Sequence[Any]) -> Sequence[Any]:
+    if ord("'") not in in_utf8(cells)[1]:
+        return cells
+    # The guard may hide a blank at the start of the text.
+    return TextCells.picked([Quoted(unguarded(c)) if c and c[0] == "'" else c for c in cells])
+
+
+def _without_frame(block: TableBlock, header_line: int, line_count: int) -> TableBlock:
+    """Drop the line of dashes below the header, and the row count, that SQL shells print."""
+    count = len(block.lines)
+    kept = [True] * count
+    for row in {0, count - 1} if count else ():
+        if header_line + 1 < block.lines[row] < line_count - 3:
+            continue
+        line, text = block.lines[row], "".join(cells[row] or "" for cells in block.columns).strip()
+        is_rule = line == header_line + 1 and not text.strip("-+ ")
+        is_rule = is_rule and any("--" in (cells[row] or "") for cells in block.columns)
+        kept[row] = not (is_rule or (line >= line_count - 3 and _LAST_LINE.fullmatch(text)))
+    return block if all(kept) else take_records(block, kept)
+
+
+def _has_blank_delimiter(sample: Sequence[str]) -> bool:
+    """Whether lines look space-delimited: they have equally many words, and end in a number."""
+    rows = [line.split() for line in sample if line.strip() and not line.startswith("#")]
+    widths = set(map(len, rows))
+    are_numbers = all(re.fullmatch(r"-?[\d.]+", row[-1]) for row in rows[1:])
+    return len(rows) > 1 and len(widths) == 1 and min(widths) > 1 and are_numbers
+
+
+def _find_open_quote(file: TextFile, dialect: CsvDialect, delimiter: str, width: int) -> None:
+    """Refuse a file with an unclosed quote, which would make all the rest one cell."""
+    try:
+        for _ in dialect.blocks(file, delimiter, width):
+            pass
+    except BadRecord as error:
+        raise FileProblem(f"{file.path}:{error.line}: {error}") from None

@@ -1,0 +1,56 @@
+"""Frames of pandas, polars and Arrow as tables. Their rows are numbered from 0."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any
+
+import numpy as np
+
+from rayft.frames.frame import Frame
+from rayft.frames.python_values import plain
+from rayft.frames.typed_cells import TypedCells
+from rayft.graph.values.vector import BoolArray
+from rayft.transfer.entities import FileProblem
+from rayft.transfer.tables.csv_blocks import TableBlock, take_records
+from rayft.transfer.tables.table import Table, block_rows
+
+Adjust = Callable[[list[Any]], list[Any]]
+
+
+class FrameTable(Table):
+    """A data frame as a table: all its rows, or those that ``kept`` marks.
+
+    ``adjust`` gets the cells of each column that is not typed, and returns those to import.
+    """
+
+    def __init__(
+        self, name: str, frame: Frame, nested: bool, adjust: Adjust, kept: BoolArray | None = None
+    ) -> None:
+        super().__init__(name, name, (), frame.row_count)
+        self.allows_nested = nested
+        self.header = list(frame.readers)  # spaces in these names are significant
+        self._frame = frame
+        self._adjust = adjust
+        self._kept = kept
+
+    def blocks(self) -> Iterator[TableBlock]:
+        size = block_rows(self._columns(0, min(1, self.row_count)))
+        for start in range(0, self.row_count, size):
+            stop = min(start + size, self.row_count)
+            block = TableBlock(np.arange(start, stop), self._columns(start, stop))
+            yield block if self._kept is None else take_records(block, self._kept[start:stop])
+
+    def _columns(self, start: int, stop: int) -> list[Sequence[Any]]:
+        try:
+            return [
+                plain_cells(self._frame, name, start, stop, self._adjust) for name in self.header
+            ]
+        except ValueError as error:
+            raise FileProblem(f"{self.origin}: {error}") from None
+
+
+def plain_cells(frame: Frame, name: str, start: int, stop: int, adjust: Adjust) -> Sequence[Any]:
+    """Read a slice of a frame's column, converted to graph values. Raises ``ValueError``."""
+    cells = frame.cells(name, start, stop)
+    return cells if isinstance(cells, TypedCells) else adjust(list(plain(cells)))

@@ -1,0 +1,157 @@
+"""Reads JSON Lines in batches, as columns where Arrow's reader gives the same values as Python's.
+
+Arrow guesses no type here. It gets those that Python's decoder has found in earlier lines, and only
+while each key has had plain values of one type, or lists of such values.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain, filterfalse, islice
+from types import NoneType
+from typing import Any, Final
+
+import msgspec
+import numpy as np
+
+from rayft._lazy_modules import LazyModule
+from rayft.frames.arrow_values import array_cells
+from rayft.frames.extras import arrow
+from rayft.frames.typed_cells import arrow_vector
+from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.values.vector import IntArray
+from rayft.transfer.tables.table import BLOCK_ROWS
+from rayft.transfer.text_files import TextFile
+
+arrow_json: Any = LazyModule("pyarrow.json")
+
+NumberedRows = list[tuple[int, Any]]
+Columns = dict[str, Sequence[Any]]
+# For each key, the depth of its lists (0 or 1) and the type of its values or their members.
+Types = dict[str, tuple[int, type]]
+
+_TYPES: Final = {
+    str: "large_string",
+    int: "int64",
+    float: "double",
+    bool: "bool",
+    NoneType: "string",
+}
+_PROBED_ROWS: Final = 100  # the first types come from so many lines
+_decode: Final = msgspec.json.Decoder().decode
+
+
+def decoded_line(line: str) -> Any:
+    """Decode a line. An error is returned as a ``ValueError``, and not raised."""
+    try:
+        return _decode(line)
+    except msgspec.DecodeError, ValueError, RecursionError:
+        try:  # Python writes NaN and lone surrogates, which only its own decoder takes
+            return json.loads(line)
+        except (ValueError, RecursionError) as error:
+            return ValueError(str(error))
+
+
+class JsonLines:
+    """The lines of a file that are not blank. A call yields their numbers and values."""
+
+    def __init__(self, file: TextFile) -> None:
+        self._file = file
+
+    def __call__(self) -> Iterator[tuple[int, Any]]:
+        with self._file.open() as text:
+            lines = enumerate(text, 1)
+            yield from ((number, decoded_line(one)) for number, one in lines if not one.isspace())
+
+    def batches(self) -> Iterator[tuple[tuple[IntArray, Columns] | NumberedRows, int]]:
+        """Yield the rows or their line numbers and columns, with the length of their text."""
+        types: Types | None = {}  # None: Arrow cannot read this file
+        for numbers, lines in self._pieces():
+            length = sum(map(len, lines))
+            if types == {}:
+                types = _with_types_of(map(decoded_line, lines[:_PROBED_ROWS]), {})
+            if types and (columns := _columns(lines, types)):
+                yield (numbers, columns), length
+            else:
+                rows = list(map(decoded_line, lines))
+                types = None if types is None else _with_types_of(rows, types)
+                yield list(zip(numbers.tolist(), rows, strict=True)), length
+
+    def _pieces(self) -> Iterator[tuple[IntArray, list[str]]]:
+        """Yield up to ``BLOCK_ROWS`` lines at a time, with their numbers."""
+        first = 1
+        with self._file.open() as text:
+            while lines := list(islice(text, BLOCK_ROWS)):
+                if filled := list(filterfalse(str.isspace, lines)):
+                    is_blank = np.fromiter(map(str.isspace, lines), np.bool_, len(lines))
+                    yield first + np.flatnonzero(~is_blank), filled
+                first += len(lines)
+
+
+def _with_types_of(rows: Iterable[Any], known: Types) -> Types | None:
+    objects = [row for row in rows if type(row) is dict]
+    kinds = map(type, chain.from_iterable(map(dict.values, objects)))
+    types = dict(known)
+    for key, kind in dict.fromkeys(zip(chain.from_iterable(objects), kinds, strict=True)):
+        depth, old = types.setdefault(key, (0, NoneType))
+        found = {kind}
+        if kind is list:
+            lists = (row[key] for row in objects if type(row.get(key)) is list)
+            found = set(map(type, chain.from_iterable(lists)))
+        if kind is not NoneType and depth != (kind is list) and types[key] != (0, NoneType):
+            return None
+        found = (found | {old}) - {NoneType}
+        found = {float} if found == {int, float} else found or {NoneType}
+        if len(found) > 1 or not found <= _TYPES.keys():
+            return None
+        types[key] = (depth or kind is list, found.pop())
+    return types
+
+
+def _columns(lines: list[str], types: Types) -> Columns | None:
+    """Read lines with Arrow; None unless each is one object with values of these types."""
+    if not min(lines)[0] == max(lines)[0] == "{":
+        return None
+    try:
+        data = "".join(lines).encode()
+        table = arrow_json.read_json(
+            arrow.py_buffer(data),
+            arrow_json.ReadOptions(use_threads=False, block_size=len(data) + 1),
+            arrow_json.ParseOptions(_schema(types), unexpected_field_behavior="error"),
+        )
+        if len(table) != len(lines):
+            return None
+        arrays = zip(types, (column.combine_chunks() for column in table.columns), strict=True)
+        return {key: _cells(array, key, lines) for key, array in arrays}
+    except ValueError, OverflowError:
+        return None
+
+
+def _schema(types: Types) -> Any:
+    members = {key: arrow.type_for_alias(_TYPES[kind]) for key, (_, kind) in types.items()}
+    return arrow.schema(
+        {key: arrow.list_(one) if types[key][0] else one for key, one in members.items()}
+    )
+
+
+def _cells(array: Any, key: str, lines: list[str]) -> Sequence[Any]:
+    """Convert a column. Arrow also takes 5 and Inf for floats, so Python reads such lines again."""
+    array.validate(full=True)
+    cells = array_cells(array)
+    is_list = arrow.types.is_list(array.type)
+    members = array.flatten() if is_list else array
+    if members.type != arrow.float64() or (floats := arrow_vector(members)) is None:
+        return cells
+    is_doubtful = (np.trunc(floats.data) == floats.data) | np.isnan(floats.data)
+    rows = np.flatnonzero(is_doubtful & ~floats.null_mask())
+    if is_list:
+        offsets = np.frombuffer(array.buffers()[1], np.int32, len(array) + 1)
+        rows = distinct(offsets.searchsorted(rows, "right") - 1)
+    exact = {}
+    for row in rows.tolist():
+        if isinstance(found := decoded_line(lines[row]), ValueError):
+            raise found
+        if int in map(type, found[key] if is_list else [found[key]]):
+            exact[row] = found[key]
+    return list(map(exact.get, range(len(array)), cells)) if exact else cells

@@ -1,0 +1,318 @@
+"""JSON and JSON Lines as tables: each object is a row.
+
+A nested object becomes a map if the database can store maps. Otherwise it is flattened into columns
+such as ``address.city``. A document is a list of rows, or an object whose members are such lists,
+one for each table. A document is read whole, JSON Lines line by line.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta
+from decimal import Decimal
+from functools import partial
+from itertools import chain, islice, repeat
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+
+import numpy as np
+
+from rayft.frames.text_cells import TextCells
+from rayft.frames.typed_cells import TypedCells
+from rayft.transfer.entities import FileProblem
+from rayft.transfer.entity_batches import id_text
+from rayft.transfer.tables.cell_forms import is_rounded
+from rayft.transfer.tables.csv_blocks import TableBlock
+from rayft.transfer.tables.json_blocks import Columns, JsonLines, NumberedRows
+from rayft.transfer.tables.native_values import PLAIN_TYPES
+from rayft.transfer.tables.part_names import table_name
+from rayft.transfer.tables.table import BLOCK_ROWS, ForeignKey, ParsedFiles, Table
+from rayft.transfer.text_files import TextFile
+
+# The limit on distinct keys. With more, the keys are probably data, such as ids, and not column
+# names.
+COLUMNS_MAX: Final = 2_000
+
+_WRAPPED_LISTS_MAX: Final = 20
+_OBJECTS_FACTOR: Final = 5  # Python's objects take about so many times the memory of columns
+
+_LINKS: Final = ("links", "edges")
+_ENDS: Final = ("source", "target")
+_POSITION: Final = "(position)"
+_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+_WRAPPERS: Final[dict[str, Callable[[str], Any]]] = {
+    **dict.fromkeys(("$oid", "$date"), str),
+    **dict.fromkeys(("$numberInt", "$numberLong"), int),
+    "$numberDouble": float,
+    "$numberDecimal": lambda text: Decimal(text) if is_rounded(text) else float(text),
+}
+
+Rows = Callable[[], Iterable[tuple[int, Any]]]
+_Part = tuple[TableBlock, Columns]  # a block without columns, and the columns that its rows have
+
+
+class Nesting(NamedTuple):
+    """How the rows that ``--unnest`` has made name the row that they were in."""
+
+    column: str
+    table: str
+    key: str
+
+
+class JsonTable(Table):
+    """A table of JSON objects, each numbered by its line or its place in a list."""
+
+    is_derived = False  # whether ``--unnest`` or ``--split`` has made it
+    nesting: Nesting | None = None
+    split_by = ""  # the column by whose value ``--split`` has chosen its rows
+
+    def __init__(
+        self,
+        name: str,
+        origin: str,
+        path: Path,
+        rows: Rows,
+        nested: bool,
+        parsed: ParsedFiles | None = None,
+    ) -> None:
+        self.allows_nested = nested
+        self.origin = origin
+        self._parsed = parsed
+        self.rows = rows
+        # The lists of objects elsewhere in the document that are no tables, by their paths.
+        self.beside: dict[str, list[Any]] = {}
+        self._names: dict[str, None] = {}
+        self._lists: dict[str, None] = {}
+        count = sum(len(block.lines) + len(block.broken) for block, _ in self._parts())
+        if not self._names:
+            raise FileProblem(f"{origin} is not a table: it needs an object for each row")
+        # The paths within the rows, such as ``data.items``, that lead to lists of objects.
+        self.object_lists = list(self._lists)
+        super().__init__(name, origin, list(self._names), count, [path])
+
+    def derived(self, name: str, path: str, rows: Rows) -> JsonTable:
+        """Make a table of the file's rows at ``path``, or without one, in this table's place."""
+        origin = f"{self.paths[0]}[{path}]" if path else self.origin
+        table = JsonTable(name, origin, self.paths[0], rows, self.allows_nested)
+        table.sources = self.sources
+        table.addresses = self.addresses
+        if shown := self.addresses.get(str(self.paths[0])) if path else "":
+            table.origin = f"{shown}[{path}]"
+        table.is_derived = bool(path) or self.is_derived
+        table.part = name if path else self.part
+        if not path:
+            table.notes = [*self.notes]
+            table.beside = self.beside
+            table.primary_key = self.primary_key
+            table.is_numbered = self.is_numbered
+            table.ends = self.ends
+            table.nesting = self.nesting
+        return table
+
+    def blocks(self) -> Iterator[TableBlock]:
+        for block, found in self._parts():
+            columns = [found.get(name) or [None] * len(block.lines) for name in self._names]
+            yield TableBlock(block.lines, columns, block.broken)
+
+    def _parts(self) -> Iterator[_Part]:
+        parts = self._read()
+        return self._parsed.blocks(self.rows, parts) if self._parsed else (one for one, _ in parts)
+
+    def _read(self) -> Iterator[tuple[_Part, int]]:
+        """Yield the parts with their estimated sizes, and note the names that they have."""
+        if isinstance(self.rows, JsonLines):
+            batches = self.rows.batches()
+        else:
+            remaining = iter(self.rows())
+            batches = zip(iter(lambda: list(islice(remaining, BLOCK_ROWS)), []), repeat(0))
+        for some, text_bytes in batches:
+            if isinstance(some, list):
+                block, columns = self._part(some)
+                text_bytes *= _OBJECTS_FACTOR
+            else:
+                block = TableBlock(some[0], ())
+                columns = some[1]
+                self._add_names(columns)
+                if not all(map(_is_flat, columns.values())):
+                    text_bytes *= _OBJECTS_FACTOR
+            yield (block, columns), 2 * text_bytes + 8 * len(block.lines) * len(columns)
+
+    def _add_names(self, names: Iterable[str]) -> None:
+        self._names.update(dict.fromkeys(names))
+        if len(self._names) > COLUMNS_MAX:
+            raise FileProblem(f"{self.origin} is not a table: it has over {COLUMNS_MAX:,} columns")
+
+    def _part(self, some: NumberedRows) -> _Part:
+        found = [(line, self._cells(row)) for line, row in some]
+        broken = [(line, row) for line, row in found if isinstance(row, str)]
+        lines = np.array([line for line, row in found if not isinstance(row, str)], np.int64)
+        rows = [row for _, row in found if not isinstance(row, str)]
+        self._add_names(names := dict.fromkeys(chain.from_iterable(rows)))
+        columns: Columns = {name: list(map(dict.get, rows, repeat(name))) for name in names}
+        return TableBlock(lines, (), broken), columns
+
+    def _cells(self, row: Any) -> dict[str, Any] | str:
+        if isinstance(row, ValueError):
+            return f"this line is not JSON: {row}"
+        if not isinstance(row, dict):
+            return "this row is not a JSON object"
+        if PLAIN_TYPES.issuperset(map(type, row.values())):
+            return row
+        try:
+            cells = flat(row)
+            if len(self._lists) < COLUMNS_MAX:
+                self._lists.update((name, None) for name, cell in cells.items() if is_rows(cell))
+            return _whole(row) if self.allows_nested else cells
+        except RecursionError:
+            return "this row is nested too deeply"
+
+
+def _is_flat(cells: Sequence[Any]) -> bool:
+    """Whether a column stays in its buffers. Lists keep the objects that a refresh makes."""
+    return isinstance(cells, TextCells) or (isinstance(cells, TypedCells) and cells.vector.typed)
+
+
+def json_tables(
+    file: TextFile, nested: bool = False, parsed: ParsedFiles | None = None
+) -> list[Table]:
+    """Read the tables of a JSON or JSON Lines file. Raises ``FileProblem`` if it has none."""
+    path, name = file.path, table_name(file.path)
+    filled = (row for _, row in JsonLines(file)())
+    if isinstance(next(filled, None), dict) and next(filled, None) is not None:
+        return [JsonTable(name, str(path), path, JsonLines(file), nested, parsed)]
+    with file.open() as text:
+        try:
+            document = json.load(text)
+        except (ValueError, RecursionError) as error:
+            raise FileProblem(f"{path} is neither JSON nor JSON Lines: {error}") from None
+    document = _from_split(document)
+    members = document.items() if isinstance(document, dict) else ()
+    lists = {key: rows for key, rows in members if is_rows(rows)}
+    if not lists or path.name.lower().removesuffix(".gz").endswith(("jsonl", "ndjson")):
+        is_keyed = isinstance(document, dict) and all(type(v) is dict for v in document.values())
+        if is_keyed and not _is_wrapper(document):
+            raise FileProblem(f"{path} is not a table: write its rows as a list of objects")
+        rows = document if isinstance(document, list) else [document]
+        return [JsonTable(name, str(path), path, partial(enumerate, rows, 1), nested)]
+    tables: list[JsonTable] = []
+    by_position = [key for key in _LINKS if _names_by_position(lists.get(key), lists.get("nodes"))]
+    if by_position:
+        nodes = enumerate(lists["nodes"])
+        lists["nodes"] = [{**node, _POSITION: position} for position, node in nodes]
+    for key, rows in lists.items():
+        is_wrapper = len(lists) == 1 and key in ("data", "rows", "records", "results", "items")
+        numbered = partial(enumerate, rows, 1)
+        tables.append(
+            JsonTable(name if is_wrapper else key, f"{path}[{key}]", path, numbered, nested)
+        )
+        tables[-1].part = key
+        if key in by_position:
+            tables[-1].ends = tuple(ForeignKey((end,), f"{path}[nodes]", ()) for end in _ENDS)
+            tables[-1].notes.append(
+                "the values of source and target are positions in the list of nodes"
+            )
+        elif by_position and key == "nodes":
+            tables[-1].primary_key, tables[-1].is_numbered = (_POSITION,), True
+    if others := [key for key in document if key not in lists]:
+        tables[0].notes.append(f"{', '.join(others)} beside it are not tables, and were left out")
+        tables[0].beside = _lists_in({key: document[key] for key in others})
+    return [*tables]
+
+
+def _lists_in(members: dict[str, Any]) -> dict[str, list[Any]]:
+    return {path: rows for path, rows in flat(members).items() if is_rows(rows)}
+
+
+def _is_wrapper(document: dict[str, Any]) -> bool:
+    """Whether a document holds a few lists of objects, rather than a row under each of its keys."""
+    return 0 < len(_lists_in(document)) <= _WRAPPED_LISTS_MAX
+
+
+def first_object(file: TextFile) -> dict[str, Any]:
+    """The JSON object on a file's first line, or an empty one if there is none."""
+    row = next((row for _, row in JsonLines(file)()), None)
+    return row if isinstance(row, dict) else {}
+
+
+def _from_split(document: Any) -> Any:
+    """Convert pandas' split format, ``{"columns": [...], "data": [[...]]}``, to a list of objects.
+
+    Any other document is returned unchanged.
+    """
+    if not isinstance(document, dict) or not {"columns", "data"} <= document.keys():
+        return document
+    names, rows, index = document["columns"], document["data"], document.get("index")
+    if not (isinstance(names, list) and isinstance(rows, list)) or not all(
+        isinstance(row, list) and len(row) == len(names) for row in rows
+    ):
+        return document
+    found = [dict(zip(map(str, names), row, strict=True)) for row in rows]
+    if isinstance(index, list) and index != list(range(len(rows))):
+        found = [{"index": name, **row} for name, row in zip(index, found, strict=False)]
+    return found
+
+
+def _names_by_position(links: Any, nodes: Any) -> bool:
+    """Whether the links refer to nodes by list position, as in D3's format, instead of by id."""
+    if not (links and nodes and all(isinstance(row, dict) for row in (*links, *nodes))):
+        return False
+    cells = [link.get(end) for link in links for end in _ENDS]
+    texts = [id_text(cell) for cell in cells if isinstance(cell, int | float | str)]
+    # Ends that are not numbers are ignored here. The import reports them later.
+    ends = [text for text in texts if text.isdecimal()]
+    if 2 * len(ends) <= len(cells) or not set(map(str, range(len(nodes)))).issuperset(ends):
+        return False
+    for name in nodes[0]:
+        texts = [str(node.get(name)) for node in nodes]
+        is_id = name.lower() == "id" and any(map(str.isdigit, texts))
+        if is_id or (len(set(texts)) == len(texts) and set(ends) <= set(texts)):
+            return False
+    return True
+
+
+def is_rows(value: Any) -> bool:
+    """Whether a value is a list of objects."""
+    return isinstance(value, list) and bool(value) and isinstance(value[0], dict)
+
+
+def flat(row: dict[str, Any], prefix: str = "") -> dict[str, Any]:
+    """Replace the objects within a row by their members, with names such as ``address.city``."""
+    found: dict[str, Any] = {}
+    for name, value in row.items():
+        if isinstance(value, dict) and isinstance(value := _unwrapped(value), dict):
+            found.update(flat(value, f"{prefix}{name}."))
+        else:
+            found[prefix + name] = value
+    return found
+
+
+def _whole(row: dict[str, Any]) -> dict[str, Any]:
+    if PLAIN_TYPES.issuperset(map(type, row.values())):
+        return row
+    return {name: _unwrapped_within(value) for name, value in row.items()}
+
+
+def _unwrapped_within(value: Any) -> Any:
+    if type(value) is list:
+        is_plain = PLAIN_TYPES.issuperset(map(type, value))
+        return value if is_plain else list(map(_unwrapped_within, value))
+    if type(value) is dict and type(value := _unwrapped(value)) is dict:
+        return _whole(value)
+    return value
+
+
+def _unwrapped(value: dict[str, Any]) -> Any:
+    """Unwrap a value of MongoDB's Extended JSON, such as ``{"$oid": "65a1"}``."""
+    if len(value) != 1:
+        return value
+    ((name, inner),) = value.items()
+    with suppress(ValueError, TypeError, OverflowError):
+        # MongoDB writes a date before 1970 as a number of milliseconds.
+        if name == "$date" and not isinstance(inner, str):
+            count = _unwrapped(inner) if isinstance(inner, dict) else inner
+            return (_EPOCH + timedelta(milliseconds=count)).isoformat()
+        if name in _WRAPPERS and isinstance(inner, str):
+            return _WRAPPERS[name](inner)
+    return value

@@ -1,0 +1,197 @@
+"""Exports a graph as Parquet files. ``arrow_tables.py`` reads them back.
+
+Columns are named as in the CSV files of ``neo4j-admin``, such as ``born:date``. Strings, numbers,
+Booleans and lists of them use Parquet's native types. Values such as dates and points are written
+as text, so that they round-trip exactly.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from io import BytesIO
+from pathlib import Path
+from typing import Any, Final
+
+import numpy as np
+
+from rayft.frames.extras import arrow, parquet
+from rayft.transfer.entities import EntityBlock
+from rayft.transfer.tables.csv_writer import ID_COLUMNS, new_path
+from rayft.transfer.typed_lists import json_notes, list_text, member_texts
+from rayft.transfer.typed_text import JSON, text_of, type_of
+
+ROWS: Final = 10_000  # the rows that are written in one batch
+WAITING_MAX: Final = 100_000  # the most rows that are buffered across all files
+_NATIVE: Final = ("string", "long", "double", "boolean", "")
+# The only vector type that is stored as int64. Doubles hold the coordinates of all others.
+_LONG_VECTOR: Final = "vector{type:INTEGER}"
+
+
+class _ExportedParquetFile:
+    """One Parquet file of an export. Its columns are fixed when its first rows are written."""
+
+    def __init__(self, path: Path, ids: Sequence[str]) -> None:
+        self.path = path
+        self.ids = ids  # the names of the columns before the properties
+        self.types: dict[str, str] = {}
+        self.rows: list[dict[str, Any]] = []
+        # Rows that came as arrays: how many of ``rows`` precede them, and the arrays by column.
+        self.blocks: list[tuple[int, dict[str, Any]]] = []
+        self.waiting = 0  # the number of rows of both kinds
+        self.writer: Any = None
+        self.schema: Any = None
+        # Buffers the writer's output, since a process cannot keep thousands of files open.
+        self.buffer = BytesIO()
+
+    def flush(self) -> None:
+        with self.path.open("ab") as file:
+            file.write(self.buffer.getvalue())
+        self.buffer.seek(0)
+        self.buffer.truncate()
+
+    def takes(self, types: Mapping[str, str]) -> bool:
+        if self.writer is not None and not types.keys() <= self.types.keys():
+            return False
+        return all(self.types.get(name, kind) == kind for name, kind in types.items())
+
+
+class ParquetWriter:
+    """Writes a graph as Parquet files: one for each set of labels, and one for each type."""
+
+    def __init__(self, folder: Path) -> None:
+        self._folder = folder
+        self._files: dict[tuple[str, ...], list[_ExportedParquetFile]] = {}
+        self._all: list[_ExportedParquetFile] = []
+        self._waiting = 0
+        folder.mkdir(parents=True, exist_ok=True)
+
+    def node(self, key: int, labels: Sequence[str], properties: Mapping[str, Any]) -> None:
+        self._add(("nodes", *labels), (key, list(labels)), properties)
+
+    def relationship(self, start: int, end: int, kind: str, properties: Mapping[str, Any]) -> None:
+        self._add(("relationships", kind), (start, end, kind), properties)
+
+    def blocks(self, blocks: Sequence[EntityBlock]) -> None:
+        for block in blocks:
+            self._add_block(block)
+
+    def _add_block(self, block: EntityBlock) -> None:
+        file = self._file(block.key, block.types)
+        names = list(block.key[1:]) if block.is_of_nodes else block.key[1]
+        kind = arrow.list_(arrow.string()) if block.is_of_nodes else arrow.string()
+        ids = [*block.ids, arrow.repeat(arrow.scalar(names, kind), len(block))]
+        arrays = {_column(n, block.types[n]): array for n, array in block.properties.items()}
+        file.blocks.append((len(file.rows), dict(zip(file.ids, ids, strict=True)) | arrays))
+        self._added(file, len(block))
+
+    def finish(self) -> Sequence[str]:
+        for file in self._all:
+            self._write(file)
+            file.writer.close()
+            file.flush()
+        return json_notes(kind for file in self._all for kind in file.types.values())
+
+    def _add(self, key: tuple[str, ...], ids: Sequence[Any], properties: Mapping[str, Any]) -> None:
+        types = {name: type_of(value) for name, value in properties.items()}
+        file = self._file(key, types)
+        cells = {_column(n, types[n]): _cell(v, types[n]) for n, v in properties.items()}
+        file.rows.append(dict(zip(file.ids, ids, strict=True)) | cells)
+        self._added(file, 1)
+
+    def _file(self, key: tuple[str, ...], types: Mapping[str, str]) -> _ExportedParquetFile:
+        """Find or begin a file for properties of these types, and add their columns."""
+        files = self._files.setdefault(key, [])
+        file = next((one for one in files if one.takes(types)), None)
+        if file is None:
+            path = new_path(self._folder, key, len(self._all) + 1, "parquet")
+            file = _ExportedParquetFile(path, ID_COLUMNS[key[0]])
+            files.append(file)
+            self._all.append(file)
+        file.types.update(types)
+        return file
+
+    def _added(self, file: _ExportedParquetFile, count: int) -> None:
+        file.waiting += count
+        self._waiting += count
+        if file.waiting >= ROWS:
+            self._write(file)
+        elif self._waiting >= WAITING_MAX:
+            for one in self._all:
+                self._write(one)
+
+    def _write(self, file: _ExportedParquetFile) -> None:
+        if file.writer is None:
+            file.schema = self._schema(file)
+            file.path.write_bytes(b"")
+            file.writer = parquet.ParquetWriter(file.buffer, file.schema)
+        if file.waiting:
+            file.writer.write_table(self._with_blocks(file, self._table(file)))
+            file.flush()
+        self._waiting -= file.waiting
+        file.waiting = 0
+        file.rows = []
+        file.blocks = []
+
+    def _with_blocks(self, file: _ExportedParquetFile, rows: Any) -> Any:
+        """Insert a file's buffered blocks into the table of its buffered rows."""
+        tables: list[Any] = []
+        start = 0
+        for stop, arrays in file.blocks:
+            count = len(arrays[file.ids[0]])
+            columns = [arrays.get(f.name, arrow.nulls(count, f.type)) for f in file.schema]
+            tables += rows[start:stop], arrow.Table.from_arrays(columns, schema=file.schema)
+            start = stop
+        return arrow.concat_tables([*tables, rows[start:]])
+
+    def _table(self, file: _ExportedParquetFile) -> Any:
+        """Convert the buffered rows to an Arrow table, visiting only the cells that rows have."""
+        cells: dict[str, tuple[list[int], list[Any]]] = {n: ([], []) for n in file.schema.names}
+        for number, row in enumerate(file.rows):
+            for name, value in row.items():
+                numbers, values = cells[name]
+                numbers.append(number)
+                values.append(value)
+        columns = []
+        for field in file.schema:
+            numbers, values = cells[field.name]
+            places = np.full(len(file.rows), len(values))
+            places[numbers] = np.arange(len(values))
+            columns.append(arrow.array([*values, None], field.type).take(places))
+        return arrow.Table.from_arrays(columns, schema=file.schema)
+
+    def _schema(self, file: _ExportedParquetFile) -> Any:
+        text, whole = arrow.string(), arrow.int64()
+        ids = {":ID": whole, ":LABEL": arrow.list_(text), ":START_ID": whole, ":END_ID": whole}
+        fields: list[tuple[str, Any]] = [(name, ids.get(name, text)) for name in file.ids]
+        natives = {"string": text, "long": whole, "double": arrow.float64()}
+        natives["boolean"] = arrow.bool_()
+        for name, kind in file.types.items():
+            if kind == "byte[]":
+                found = arrow.binary()
+            elif kind.startswith("vector"):
+                found = arrow.list_(whole if kind == _LONG_VECTOR else arrow.float64())
+            elif kind.endswith("[]"):
+                found = arrow.list_(natives.get(kind.removesuffix("[]"), text))
+            else:
+                found = natives.get(kind, text)
+            fields.append((_column(name, kind), found))
+        return arrow.schema(fields)
+
+
+def _column(name: str, kind: str) -> str:
+    return f"{name}:{'string[]' if kind == '[]' else kind}"
+
+
+def _cell(value: Any, kind: str) -> Any:
+    """Convert a property value to the form in which its Parquet column stores it."""
+    if kind.removesuffix("[]") in _NATIVE or isinstance(value, bytes):
+        return value
+    if kind == JSON:
+        return list_text(value, raw=True)[0]
+    if kind.startswith("vector"):
+        return list(map(int if kind == _LONG_VECTOR else float, value.to_native()))
+    texts = member_texts(value)
+    if texts is None:
+        return text_of(value)
+    return [text if isinstance(text, str) else json.dumps(text) for text in texts]

@@ -1,0 +1,108 @@
+"""Converts the Parquet types that Arrow does not fully decode, including nested occurrences.
+
+A Parquet schema has one entry per *leaf*: a primitive field, which may be inside lists, maps and
+structs. Arrow returns intervals as raw bytes, and older versions do the same for UUIDs.
+
+An INT96 timestamp, as Spark and Hive write it, has a day and nanoseconds. Arrow's 64-bit timestamps
+have either the full range of years or nanosecond precision, so such a file is read twice: in
+microseconds and in nanoseconds.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Iterator, Sequence
+from typing import Any, Final
+from uuid import UUID
+
+from neo4j.time import Duration
+
+from rayft.frames.arrow_values import array_cells, array_values, moments
+
+INT96: Final = "INT96"
+
+
+def _interval(cell: bytes) -> Duration:
+    months, days, milliseconds = struct.unpack("<3I", cell)
+    return Duration(months=months, days=days, milliseconds=milliseconds)
+
+
+_FROM_BYTES: Final = {"UUID": lambda cell: UUID(bytes=cell), "Interval": _interval}
+
+
+def leaf_types(file: Any) -> list[str]:
+    """The type of each leaf of a Parquet file, in the order of its columns and their fields."""
+    return [INT96 if one.physical_type == INT96 else str(one.logical_type) for one in file.schema]
+
+
+def is_of_ray(kind: Any) -> bool:
+    """Whether a type is an extension of Ray Data, such as a tensor.
+
+    Arrow knows these only after ``import ray.data``. A file must give the same values before and
+    after that, so they are read as they are stored.
+    """
+    return str(getattr(kind, "extension_name", "")).startswith("ray.data.")
+
+
+def column_cells(array: Any, in_nanos: Any, types: Iterator[str]) -> Sequence[Any]:
+    """Convert a Parquet column to cells, consuming one item of ``types`` for each of its leaves.
+
+    INT96 was read as microseconds for ``array``, and as nanoseconds for ``in_nanos``.
+    """
+    own = [next(types) for _ in range(_leaf_count(array.type))]
+    if INT96 not in own and _FROM_BYTES.keys().isdisjoint(own) and not _holds_ray_type(array.type):
+        return array_cells(array)
+    if own == [INT96] and _is_timestamp(array) and not _further_nanos(array, in_nanos).any():
+        return array_cells(array)
+    kinds, finer = iter(own), iter(_leaves(in_nanos))
+
+    def values(leaf: Any) -> list[Any]:
+        kind, *_ = [next(kinds) for _ in range(_leaf_count(leaf.type))]
+        return _leaf_values(leaf, next(finer), kind)
+
+    return array_values(array, values)
+
+
+def _holds_ray_type(kind: Any) -> bool:
+    members = (kind.field(number).type for number in range(kind.num_fields))
+    return is_of_ray(kind) or any(map(_holds_ray_type, members))
+
+
+def _leaf_count(kind: Any) -> int:
+    kind = getattr(kind, "storage_type", kind)
+    return sum(_leaf_count(kind.field(n).type) for n in range(kind.num_fields)) or 1
+
+
+def _leaves(array: Any) -> list[Any]:
+    found = []
+
+    def collect(leaf: Any) -> list[None]:
+        found.append(leaf)
+        return [None] * len(leaf)
+
+    array_values(array, collect)
+    return found
+
+
+def _leaf_values(leaf: Any, in_nanos: Any, kind: str) -> list[Any]:
+    if kind == INT96 and _is_timestamp(leaf):
+        micros, nanos = leaf.view("int64").to_pylist(), _further_nanos(leaf, in_nanos).tolist()
+        counts = [m if m is None else 1000 * m + n for m, n in zip(micros, nanos, strict=True)]
+        return moments(counts, "ns", leaf.type.tz or "")
+    values = array_values(leaf.storage if is_of_ray(leaf.type) else leaf)
+    if convert := _FROM_BYTES.get(kind):
+        return [convert(one) if type(one) is bytes else one for one in values]
+    return values
+
+
+def _is_timestamp(array: Any) -> bool:
+    return str(array.type).startswith("timestamp")
+
+
+def _further_nanos(in_micros: Any, in_nanos: Any) -> Any:
+    """The sub-microsecond part of each timestamp, in nanoseconds.
+
+    Both terms of the subtraction wrap around alike on overflow, so the result is exact.
+    """
+    micros, nanos = (one.view("int64").fill_null(0).to_numpy() for one in (in_micros, in_nanos))
+    return nanos - 1000 * micros

@@ -1,0 +1,151 @@
+"""``Table``: the common interface of all readers of rows, whatever the file format."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from itertools import islice
+from pathlib import Path
+from typing import Any, Final
+
+import numpy as np
+
+from rayft.frames.typed_cells import TypedCells
+from rayft.transfer.tables.csv_blocks import TableBlock
+
+BLOCK_ROWS: Final = 10_000
+# A batch of relationships has a fixed cost for each part of the graph that it touches. So a table
+# with only a few numeric columns, such as an edge list, is read in blocks of
+# ``_NARROW_BLOCKS * BLOCK_ROWS`` rows.
+_NARROW_BLOCKS = 10
+_NARROW_COLUMNS_MAX: Final = 4
+# An import goes through its rows at least three times. It keeps this much of its parsed text files.
+KEPT_BYTES_MAX: Final = 256 * 2**20
+
+
+@dataclass(frozen=True, slots=True)
+class ForeignKey:
+    """A foreign key that a database has declared."""
+
+    columns: tuple[str, ...]
+    table: str
+    key: tuple[str, ...]  # empty: the primary key of that table
+    is_enforced: bool = True  # whether the database guarantees that each value has its row there
+
+
+class Table:
+    """A table of a file: named columns, whose rows are the same each time they are read."""
+
+    is_text = False  # whether all cells are text, so that their types have to be found out
+    # Whether cells may be typed by hand (CSV, spreadsheets), so that a text cell may hold a number.
+    is_typed_in = False
+    decimal_is_unknown = False  # whether 1.234 might mean 1234
+    is_declared = False  # whether a schema says what each column is, so that nothing is guessed
+    is_counted = True
+    delimiter = dialect = ""  # for CSV files, as a mapping file saves them
+    allows_nested = False  # whether the target database stores maps and nested lists
+    # The format's own null markers, which replace the detected ones.
+    null_marks: frozenset[str] = frozenset()
+    part = ""  # the name of the sheet or table, in a file that can have several
+    source_table = ""  # for a table of a SQL server, its name with the schema
+    unread: Sequence[str] = ()  # the columns that were not read, and so are not in the header
+    nullable_columns: frozenset[str] = frozenset()  # the columns that a schema allows to be null
+    query = ""  # the SQL that gives the rows, if they are not those of a table
+    primary_key: tuple[str, ...] = ()
+    is_numbered = False  # whether ``primary_key`` is only the row number, and is not stored
+    ends: tuple[ForeignKey, ...] = ()  # a relationship's ends; each names a table by its ``origin``
+    foreign_keys: tuple[ForeignKey, ...] | None = None  # None: the format declares none
+
+    def __init__(
+        self,
+        name: str,
+        origin: str,
+        header: Sequence[str | None],
+        row_count: int,
+        paths: Sequence[Path] = (),
+    ) -> None:
+        """Flags and mappings refer to the table by ``name``. Messages show ``origin``."""
+        self.name = name
+        # The table that this one was split from, by whose name flags know it too.
+        self.family = name
+        self.origin = origin
+        self.raw_header = list(header)
+        self.header = _distinct(header)
+        self.row_count = row_count  # an estimate, unless ``is_counted``
+        self.paths = list(paths)
+        # The files, folder or address that a mapping file names in order to open the table again.
+        self.sources: Sequence[Path | str] = self.paths
+        # The URLs of those ``paths`` that are downloaded copies.
+        self.addresses: dict[str, str] = {}
+        self.column_types: dict[str, str] = {}  # the types that a database has declared
+        self.exported_types: dict[str, str] = {}  # the types that a query's CSV names
+        self.read_as: dict[str, str] = {}  # the type that the mapping gives each column
+        self.notes: list[str] = []
+        self.truncated: list[Path] = []  # the files that seem to end in the middle of a row
+
+    def trims(self, *, keeps_blanks: bool) -> bool:
+        """Whether blanks around a cell are dropped, unless a column of text protects them."""
+        return not keeps_blanks if self.is_text else self.is_typed_in
+
+    def blocks(self) -> Iterator[TableBlock]:
+        """Yield all rows in blocks. Raises ``FileProblem`` if the rest cannot be read."""
+        raise NotImplementedError
+
+
+class ParsedFiles:
+    """Keeps the blocks of an import's files while they fit, so that those are parsed once."""
+
+    def __init__(self) -> None:
+        self._free_bytes = KEPT_BYTES_MAX
+        self._kept: dict[object, list[Any] | None] = {}  # None: the file is too large
+
+    def blocks[T](self, file: object, parsed: Iterator[tuple[T, int]]) -> Iterator[T]:
+        """Yield a file's blocks, which nobody may change. ``parsed`` gives them with sizes."""
+        if (kept := self._kept.get(file)) is not None:
+            yield from kept
+            return
+        found: list[T] = []
+        total_bytes = 0
+        for block, size_bytes in parsed:
+            found.append(block)
+            total_bytes += size_bytes
+            if total_bytes > self._free_bytes or file in self._kept:
+                self._kept.setdefault(file, None)
+                found.clear()
+            yield block
+        if file not in self._kept:
+            self._kept[file] = found
+            self._free_bytes -= total_bytes
+
+
+def block_rows(columns: Sequence[Sequence[Any]]) -> int:
+    """Choose a table's block size, in rows, from the cells of its first row."""
+    are_numbers = all(isinstance(cells, TypedCells) and cells.vector.typed for cells in columns)
+    is_narrow = are_numbers and len(columns) <= _NARROW_COLUMNS_MAX
+    return BLOCK_ROWS * (_NARROW_BLOCKS if is_narrow else 1)
+
+
+def blocks_of(rows: Iterable[tuple[int, Sequence[Any] | str]], width: int) -> Iterator[TableBlock]:
+    """Batch (line number, row) pairs into blocks.
+
+    A string in place of a row is an error message.
+    """
+    remaining = iter(rows)
+    while some := list(islice(remaining, BLOCK_ROWS)):
+        broken = [(line, row) for line, row in some if isinstance(row, str)]
+        whole = [(line, row) for line, row in some if not isinstance(row, str)]
+        columns = [[row[number] for _, row in whole] for number in range(width)]
+        yield TableBlock(np.array([line for line, _ in whole], np.int64), columns, broken)
+
+
+def _distinct(header: Sequence[str | None]) -> list[str]:
+    """Make a header's names unique, by numbering those that repeat, such as ``:IGNORE``."""
+    seen: Counter[str] = Counter()
+    names = []
+    for number, cell in enumerate(header, 1):
+        text = cell or ""
+        name = text.strip() or f"column {number}"
+        seen[name] += 1
+        names.append(name if seen[name] == 1 else f"{name} #{seen[name]}")
+    return names

@@ -1,0 +1,357 @@
+"""Infers the types of a table's columns from all of their cells.
+
+A column gets a type if all its cells, apart from null markers, match that type's pattern. An
+ambiguous value, such as 01/02/2024 or 52.000, follows the convention of the table's other columns.
+If they give no hint, the guess is *open*: the user must decide.
+
+If the graph has the column's property already, its type there takes precedence (``result_as``).
+"""
+
+from __future__ import annotations
+
+import datetime
+import re
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from decimal import Decimal
+from functools import cached_property
+from typing import Any, Final
+
+import numpy as np
+from neo4j.time import Date, DateTime
+
+from rayft.frames.extras import arrow, compute
+from rayft.frames.text_cells import TextCells, null_mask
+from rayft.frames.typed_cells import TypedCells, arrow_bits
+from rayft.graph.values.vector import IntArray, Kind
+from rayft.transfer.tables.cell_forms import PATTERNS, TEXT_NAMES, Form, is_rounded
+from rayft.transfer.tables.csv_blocks import NULL_WORDS
+from rayft.transfer.tables.csv_columns import NATIVE, ImportColumn
+from rayft.transfer.tables.native_values import PLAIN_TYPES, native_value
+from rayft.transfer.tables.table import Table
+
+ZERO_DATES: Final = frozenset({"0000-00-00", "0000-00-00 00:00:00"})  # MySQL's zero dates
+# The marks that databases write for a missing value. They are null in a text column, too.
+DATABASE_NULLS: Final = ZERO_DATES | NULL_WORDS
+NULL_MARKS: Final = DATABASE_NULLS | {
+    "",
+    "null",
+    "Null",
+    "(null)",
+    "None",
+    "NA",
+    "<NA>",
+    "N/A",
+    "n/a",
+    "NaN",
+    "nan",
+    "NaT",
+    "-",
+    "#DIV/0!",
+    "#VALUE!",
+    "#REF!",
+    "#NUM!",
+    "#NAME?",
+    "#NULL!",
+}
+
+_AMOUNT: Final = re.compile(r"[$€£¥] ?-?[\d.,]+|-?[\d.,]+ ?(?:[$€£¥%]|[A-Z]{3}|[kcm]?[gml])")
+_DATE_NAME: Final = re.compile(r"date|born|birth|datum", re.IGNORECASE)
+_NUMBERS: Final = frozenset({int, float, Decimal})
+_SEPARATED: Final = re.compile(r"(?s:.*\d[.,/-]\d.*)", re.ASCII)
+_FLOAT_DIGITS: Final = 15  # a float keeps every number with so many digits
+_GROUPING: Final = re.compile(r"[^\w.+-]")
+_ANY_FORM: Final = re.compile("|".join(one.pattern for one in PATTERNS.values()), re.ASCII)
+_SAMPLE: Final = 1_000
+_SAMPLE_CHARS: Final = 100
+_DECIMALS: Final = frozenset(".,")
+_FAMILIES: Final = (
+    ("long", "double"),
+    ("date", "localdatetime"),
+)  # the types in each family share a decimal separator or a date order
+
+
+@dataclass(frozen=True, slots=True)
+class Guessed:
+    """A column with its guessed type, and what the user should know or decide about it."""
+
+    column: ImportColumn
+    note: str = ""
+    open_flag: str = ""  # the flag that the user must set: "decimal" or "dates"
+    example: str = ""  # a cell that can be read in two ways
+    rounded: str = ""  # a number in the column that a float would round
+
+
+def nulls_among_text(table: Table) -> frozenset[str]:
+    """The marks of missing values that count in a column of text, too."""
+    if not table.is_typed_in:
+        return frozenset()
+    return DATABASE_NULLS if table.is_text else ZERO_DATES
+
+
+class TypeGuess:
+    """Guesses the type of one column: call ``see`` with all its cells, then ``result``.
+
+    ``nulls`` are the marks of missing values that the user has named, if any.
+    """
+
+    def __init__(self, table: Table, nulls: frozenset[str] | None) -> None:
+        self._table = table
+        self._given_nulls = nulls
+        # In JSON and databases, numbers are already typed, so text is only tested for dates.
+        self._tested = [form for form in PATTERNS if table.is_typed_in or "date" in form[0]]
+        self._forms = list(self._tested)  # those that all cells so far have
+        self._marks: set[str] = set()
+        self._natives: set[type] = set()
+        self._seen = 0  # the text cells, counting repeats once per block; it stops past _SAMPLE
+        self._sample: list[str] = []  # the first text cells, truncated
+        self._separated = ""  # the first cell with a separator between digits
+        self._first: Any = None  # the first cell that has a value
+        self._misfits: dict[Form, tuple[int, str]] = {}  # the first line and cell without a form
+        # For each decimal separator, a number that a float would round; for "", a typed one.
+        self._rounded: dict[str, str] = {}
+        self.unstorable = ""  # the error if a cell cannot be stored as a property
+
+    def see(self, lines: IntArray, cells: Sequence[Any]) -> None:
+        """Update the guess with the next block of the column's cells."""
+        filled = np.flatnonzero(~null_mask(cells))
+        if not len(filled):
+            return
+        if self._first is None:
+            self._first = cells[filled.item(0)]
+        if type(cells) is TypedCells and cells.vector.kind is not Kind.STRING:
+            self._natives.add(type(cells[filled.item(0)]))
+            if cells.vector.kind is Kind.INT:
+                large = filled[np.abs(cells.vector.data[filled]) > 2**53][:_SAMPLE]
+                self._see_natives(lines[large], list(cells.take(large)))
+            return
+        if (texts := TextCells.of(cells)) is None:
+            self._see_natives(lines, cells)
+            texts = TextCells.picked(cells)
+        if not self._table.is_declared:  # declared text columns stay text
+            self._see_texts(lines, texts)
+
+    def _see_texts(self, lines: IntArray, cells: TextCells) -> None:
+        is_mark = cells.among(NULL_MARKS if self._given_nulls is None else self._given_nulls)
+        self._marks.update(map(str, cells.take(is_mark).distinct()[0]) if is_mark.any() else ())
+        has_value = ~(is_mark | cells.nulls)
+        if not has_value.any() or (not self._forms and self._seen > _SAMPLE):
+            return
+        texts = cells.take(has_value)
+        sample = texts[:0]
+        if self._seen <= _SAMPLE:
+            distinct, _ = texts.distinct()
+            sample = distinct[: _SAMPLE - self._seen]
+            self._sample += [cell[:_SAMPLE_CHARS] for cell in sample]
+            self._seen += len(distinct)
+        first = texts[0]
+        are_digits = False  # whether all are plain integers, which have no separator
+        for form in list(self._forms):
+            if are_digits and form[0] in ("long", "double"):
+                continue
+            row = 0
+            if PATTERNS[form].fullmatch(first):
+                if (fits := texts.matching(PATTERNS[form])).all():
+                    are_digits = form == ("long", "") and int(texts.lengths.max()) <= 18
+                    continue
+                row = int(fits.argmin())
+            self._forms.remove(form)
+            self._misfits[form] = (lines[has_value].item(row), texts[row] if row else first)
+        if not (self._separated or are_digits):
+            searched = texts if self._forms else sample
+            self._separated = next(iter(searched.take(searched.matching(_SEPARATED))[:1]), "")
+        for way in (way for kind, way in self._forms if kind == "double"):
+            if way not in self._rounded and (found := _first_rounded(texts, way)):
+                self._rounded[way] = found
+
+    def _see_natives(self, lines: IntArray, cells: Sequence[Any]) -> None:
+        kinds = set(map(type, cells))
+        self._natives |= kinds - {str, type(None)}
+        if kinds & {int, Decimal} and "" not in self._rounded:
+            numbers = (cell for cell in cells if type(cell) in (int, Decimal))
+            if found := next((str(one) for one in numbers if _is_rounded_number(one)), ""):
+                self._rounded[""] = found
+        if self.unstorable or not kinds - PLAIN_TYPES & {list, dict, tuple}:
+            return
+        for line, cell in zip(lines.tolist(), cells, strict=True):
+            try:
+                native_value(cell, self._table.allows_nested)
+            except ValueError as error:
+                self.unstorable = f"in row {line}: {error}"
+                return
+
+    @cached_property
+    def _fitting(self) -> dict[Form, int]:
+        """How many of the first cells have each form."""
+        texts = list(filter(_ANY_FORM.fullmatch, self._sample))
+        return {form: sum(map(bool, map(PATTERNS[form].fullmatch, texts))) for form in self._tested}
+
+    @property
+    def has_dates(self) -> bool:
+        """Whether the file format has supplied typed dates or date-times for this column."""
+        return any(issubclass(kind, (datetime.date, Date, DateTime)) for kind in self._natives)
+
+    @property
+    def conventions(self) -> set[str]:
+        """The decimal separators or date orders that fit all cells; empty if none is needed."""
+        ways = {how for _, how in self._forms}
+        return set() if "" in ways or not self._seen else ways
+
+    def result(self, column: ImportColumn, settled: set[str]) -> Guessed:
+        """Decide the column's type.
+
+        ``settled`` has the decimal separators and date orders that other columns show
+        unambiguously.
+        """
+        way = self._way(self.conventions, column, settled)
+        if way is None:
+            return self._open(column, self.conventions)
+        kind = self._type(next((kind for kind, how in self._forms if how == way), ""))
+        if not self._natives and kind in TEXT_NAMES and TEXT_NAMES[kind].search(column.name):
+            # pandas writes integers as 12.0 in columns with nulls.
+            kind = kind if all(cell.removesuffix(".0").isdigit() for cell in self._sample) else ""
+        found = self._typed(column, kind, way)
+        rounded = self._rounded.get(way) or self._rounded.get("", "")
+        if kind != "double" and Decimal not in self._natives:
+            rounded = ""
+        return Guessed(found, self._note(found, bool(kind)), rounded=rounded)
+
+    def result_as(self, kind: str, column: ImportColumn, settled: set[str]) -> Guessed:
+        """Give the column the type ``kind``, which its property has in the graph."""
+        guessed = self.result(column, settled)
+        if guessed.column.type == kind and not guessed.open_flag:
+            return guessed
+        is_declared = self._natives and not self._seen and guessed.column.type == NATIVE
+        if is_declared and (kind, self._natives) != ("localdatetime", {datetime.date}):
+            return guessed
+        if kind == "string":
+            if self._natives and self._seen:
+                return guessed  # the file format already distinguishes text from other types
+            return Guessed(replace(self._typed(column, "", ""), type=kind))
+        ways = self._likely_ways(kind)
+        way = self._way(ways, column, settled)
+        if way is None:
+            return self._open(column, ways)
+        adopted = replace(self._typed(column, kind, way), keeps_misfits=True)
+        is_mixed = self._natives and self._seen and guessed.column.type == NATIVE
+        # If a typed file mixes "7" and 7, the first import kept both types. Do the same now.
+        return guessed if is_mixed and self._may_change_text(adopted) else Guessed(adopted)
+
+    def _may_change_text(self, column: ImportColumn) -> bool:
+        """Whether reading the cells as ``column`` may turn a text into another value or null."""
+        if self._seen > _SAMPLE or (self._marks and self._given_nulls is None):
+            return True
+        return any(type(column.value(text)) is not str for text in self._sample)
+
+    def _likely_ways(self, kind: str) -> set[str]:
+        """The decimal separators or date orders that fit most cells; empty if none is needed."""
+        family = next((one for one in _FAMILIES if kind in one), ())
+        counts = {form: count for form, count in self._fitting.items() if form[0] in family}
+        most = max(counts.values(), default=0)
+        best = [form for form in counts if form in self._forms]
+        best = best or [form for form, count in counts.items() if count == most]
+        ways = {how for _, how in best}
+        return set() if "" in ways else ways
+
+    def _way(self, ways: set[str], column: ImportColumn, settled: set[str]) -> str | None:
+        """Choose a decimal separator or date order from ``ways``; None if the user must decide."""
+        if len(ways) <= 1:
+            return "".join(ways)
+        if given := column.reading.decimal if ways & _DECIMALS else column.reading.dates:
+            return given
+        if len(settled & ways) == 1:
+            return min(settled & ways)
+        has_point = "." in self._separated and not self._table.decimal_is_unknown
+        return "." if has_point or not self._separated else None
+
+    def _open(self, column: ImportColumn, ways: set[str]) -> Guessed:
+        flag = "decimal" if ways & _DECIMALS else "dates"
+        text = replace(column, type=self._text_type)
+        return Guessed(text, open_flag=flag, example=self._separated)
+
+    def _typed(self, column: ImportColumn, kind: str, way: str) -> ImportColumn:
+        """Copy ``column`` with the type ``kind`` (text if empty), convention and null markers."""
+        nulls = self._marks
+        if self._given_nulls is None and not (kind or (self._natives and not self._seen)):
+            nulls = nulls & nulls_among_text(self._table)
+        reading = replace(column.reading, nulls=frozenset(nulls))
+        if way in _DECIMALS:
+            reading = replace(reading, decimal=way)
+        elif way:
+            reading = replace(reading, dates=way)
+        return replace(column, type=kind or self._text_type, reading=reading)
+
+    @property
+    def _text_type(self) -> str:
+        return "string" if self._table.is_text or (self._seen and not self._natives) else NATIVE
+
+    def _type(self, of_texts: str) -> str:
+        """The type that fits both the text cells and the typed ones; empty to
+        keep each as it is.
+        """
+        natives = self._natives
+        if self._seen and not of_texts:
+            return ""
+        if not natives:
+            return of_texts if self._seen else ""
+        of_texts = of_texts if self._seen else ""
+        if natives <= _NUMBERS and of_texts in ("", "long", "double"):
+            if natives == {int} and of_texts != "double":
+                return "long"
+            return "double" if float in natives or of_texts else ""
+        if natives == {datetime.date, datetime.datetime} and not of_texts:
+            return "localdatetime"  # a workbook gives midnight as a date
+        return of_texts if (natives, of_texts) == ({datetime.date}, "date") else ""
+
+    def _note(self, column: ImportColumn, is_typed: bool) -> str:
+        name, nulls = column.name, column.reading.nulls
+        if not is_typed and self._seen:
+            if self._natives:
+                return f"{name!r} mixes text with other values; each keeps its type"
+            form = max(self._fitting, key=lambda one: self._fitting[one])
+            if 2 * self._fitting[form] >= min(self._seen, _SAMPLE) and form in self._misfits:
+                line, cell = self._misfits[form]
+                return f"{name!r} stays text, because line {line} has {cell[:40]!r} there"
+            if re.fullmatch("[\uff0c-\uff19]+", str(self._first)):
+                return f"{name!r} stays text, because it has full-width digits: {self._first}"
+            if _AMOUNT.fullmatch(str(self._first)):
+                return f"{name!r} stays text, because its numbers have a unit: {self._first}"
+        if column.type == "long" and _DATE_NAME.search(name) and len(str(self._first)) == 5:
+            return f"{name!r} stays a number; if {self._first} is a day, format it as a date"
+        if self._given_nulls is not None:
+            return ""
+        if kept := self._marks - nulls - {""} if self._table.is_typed_in else None:
+            return (
+                f"{name!r} has {_listed(kept)}, which stays text; --null makes it a missing value"
+            )
+        if nulls - {""}:
+            where = " without quotes" * (self._table.is_text and column.type == "string")
+            listed = _listed(nulls - {""})
+            return f"in {name!r}, {listed}{where} is a missing value; --null overrides this"
+        return ""
+
+
+def _first_rounded(texts: TextCells, separator: str) -> str:
+    """The first of some numbers that a float would round; empty if there is none."""
+    if not (is_long := texts.lengths > _FLOAT_DIGITS).any():
+        return ""
+    texts = texts.take(is_long)
+    with suppress(arrow.ArrowInvalid):  # most long numbers are the shortest texts of floats
+        if separator == ".":
+            shortest = texts.array.cast(arrow.float64()).cast(texts.array.type)
+            texts = texts.take(arrow_bits(compute.not_equal(shortest, texts.array)))
+    for text in texts:
+        plain = text if separator == "." else text.replace(".", "").replace(",", ".")
+        if len(text) > _FLOAT_DIGITS and is_rounded(_GROUPING.sub("", plain)):
+            return str(text)
+    return ""
+
+
+def _is_rounded_number(number: int | Decimal) -> bool:
+    """Whether a float would round a typed cell. Readers have converted the other decimals."""
+    return isinstance(number, Decimal) or (abs(number) > 2**53 and is_rounded(str(number)))
+
+
+def _listed(marks: set[str] | frozenset[str]) -> str:
+    return " and ".join(sorted(marks))

@@ -1,0 +1,139 @@
+"""The sheets of Excel and OpenDocument workbooks as tables. A sheet is read whole.
+
+A cell of text is like a quoted cell of a CSV file: a column of text keeps it as it is.
+"""
+
+from __future__ import annotations
+
+import re
+import zipfile
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Final
+
+from rayft.frames.text_cells import Quoted
+from rayft.transfer.entities import FileProblem
+from rayft.transfer.tables.csv_blocks import TableBlock
+from rayft.transfer.tables.part_names import table_name
+from rayft.transfer.tables.table import Table, blocks_of
+
+# The default names of sheets, in several languages.
+_UNNAMED: Final = re.compile(r"(sheet|tabelle|feuil|feuille|hoja|foglio|blad|planilha) ?\d*", re.I)
+_REMARKS: Final = re.compile(r"read[ _-]?me|licen[cs]e", re.I)
+_UNCALCULATED: Final = re.compile(rb"</f>(<v ?/>|<v>0?</v>|</c>)")
+_SHEET_FILE: Final = re.compile(r"xl/worksheets/[^/]+\.xml|content\.xml")
+_ERROR_CELL: Final = re.compile(rb' t="e"|:value-type="error"')
+# Workbooks store only doubles, which represent all integers up to this value exactly.
+_EXACT_MAX: Final = 2**53
+_SAMPLE_ROWS: Final = 50
+
+
+class _Sheet(Table):
+    """A sheet as a table. Its header is the first row about as wide as those below it."""
+
+    is_typed_in = decimal_is_unknown = True
+
+    def __init__(self, name: str, origin: str, path: Path, rows: list[tuple[int, list[Any]]]):
+        widths = [sum(map(_is_filled, row)) for _, row in rows[:_SAMPLE_ROWS]]
+        usual = max(Counter(widths).most_common(), key=lambda pair: pair[::-1])[0]
+        least = max(usual - 1, min(max(widths), 2))
+        if len(rows[0][1]) == usual == 2 and not _is_filled(rows[0][1][0]):
+            least = 1  # pandas' index has no name
+        first = next(number for number, width in enumerate(widths) if width >= least)
+        line, header = rows[first]
+        self._rows = rows[first + 1 :]
+        names = [str(cell).strip() if _is_filled(cell) else None for cell in header]
+        super().__init__(name, origin, names, len(self._rows), [path])
+        if first:
+            self.notes.append(f"the header is in row {line}; the rows above it were left out")
+
+    def blocks(self) -> Iterator[TableBlock]:
+        return blocks_of(self._rows, len(self.header))
+
+
+def workbook_tables(path: Path) -> list[Table]:
+    """Read a workbook's non-empty sheets. Raises ``FileProblem`` if it cannot be read."""
+    import python_calamine
+
+    try:
+        with path.open("rb") as file:
+            book = python_calamine.CalamineWorkbook.from_filelike(file)
+            sheets = {name: _rows(book, name) for name in book.sheet_names}
+            visible = python_calamine.SheetVisibleEnum.Visible
+            hidden = {sheet.name for sheet in book.sheets_metadata if sheet.visible != visible}
+    except python_calamine.CalamineError as error:
+        raise FileProblem(
+            f"{path} is not a workbook that can be read ({error}). If it is an archive, unpack it"
+        ) from None
+    filled = {name: rows for name, rows in sheets.items() if rows}
+    if not filled:
+        raise FileProblem(f"{path} is empty: no sheet has cells")
+    remarks = [name for name in filled if _REMARKS.fullmatch(name)]
+    remarks = remarks if len(remarks) < len(filled) else []
+    filled = {name: rows for name, rows in filled.items() if name not in remarks}
+    tables: list[Table] = []
+    for name, rows in filled.items():
+        is_unnamed = len(filled) == 1 and _UNNAMED.fullmatch(name)
+        table = _Sheet(table_name(path) if is_unnamed else name, f"{path}[{name}]", path, rows)
+        table.part = name
+        if name in hidden:
+            table.notes.append(f"the sheet is hidden; --kind '{table.name}=skip' leaves it out")
+        tables.append(table)
+    tables[0].notes += [f"the sheet {name!r} is not a table, and was left out" for name in remarks]
+    tables[0].notes += _cells_without_values(path)
+    return tables
+
+
+def _cells_without_values(path: Path) -> Iterator[str]:
+    """Yield notes on cells that are read as empty: errors, and formulas never calculated."""
+    errors, is_uncalculated, is_xml = 0, False, False
+    with suppress(zipfile.BadZipFile), zipfile.ZipFile(path) as archive:
+        names = archive.namelist()
+        book = archive.read("xl/workbook.xml") if "xl/workbook.xml" in names else b""
+        for sheet in map(archive.read, filter(_SHEET_FILE.fullmatch, names)):
+            is_xml = True
+            errors += len(_ERROR_CELL.findall(sheet))
+            is_uncalculated |= b'fullCalcOnLoad="1"' in book and bool(_UNCALCULATED.search(sheet))
+    if errors or not is_xml:
+        count = f"{errors:,} in the workbook" if is_xml else "save as .xlsx to have them counted"
+        yield f"cells with an error such as #N/A or #DIV/0! are missing values ({count})"
+    if is_uncalculated:
+        yield (
+            "the workbook has formulas that no spreadsheet has calculated, so their cells are "
+            "empty or 0. Open and save it in a spreadsheet to get their values"
+        )
+
+
+def _rows(book: Any, name: str) -> list[tuple[int, list[Any]]]:
+    """Return a sheet's non-empty rows with their numbers.
+
+    Vertically merged cells all get the value of the top cell, except in OpenDocument files.
+    """
+    import python_calamine
+
+    try:
+        sheet = book.get_sheet_by_name(name, load_merged_cells=True)
+        merged = sheet.merged_cell_ranges
+    except python_calamine.MergedCellsNotSupported:
+        sheet, merged = book.get_sheet_by_name(name, load_merged_cells=False), []
+    cells = sheet.to_python(skip_empty_area=False)
+    for (top, left), (bottom, right) in merged:
+        for row in cells[top + 1 : bottom + 1] if left == right else ():
+            if left < len(row) and any(cell != "" for cell in row):
+                row[left] = cells[top][left]
+    rows = ((number, list(map(_cell, row))) for number, row in enumerate(cells, 1))
+    return [(number, row) for number, row in rows if any(map(_is_filled, row))]
+
+
+def _is_filled(cell: Any) -> bool:
+    return cell is not None and not (isinstance(cell, str) and cell.isspace())
+
+
+def _cell(value: Any) -> Any:
+    if isinstance(value, str):
+        return Quoted(value) if value != value.strip() else value or None
+    if isinstance(value, float) and value.is_integer() and abs(value) <= _EXACT_MAX:
+        return int(value)
+    return value
