@@ -13,8 +13,6 @@ the part of the statement that the peer does too. igraph lacks FastRP and kNN, s
 ``fastrp``, ``pynndescent`` and ``faiss-cpu``; a peer that is not installed is left out.
 """
 
-from __future__ import annotations
-
 import argparse
 import importlib
 import os

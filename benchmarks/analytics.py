@@ -13,8 +13,6 @@ The mean gain is that of the statements which take over half a second on one cor
 lookup beside a long statement, which ``rand()`` keeps in one piece for comparison.
 """
 
-from __future__ import annotations
-
 import argparse
 import multiprocessing
 import os

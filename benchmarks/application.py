@@ -13,8 +13,6 @@ the reads and the writes with each peer's, by the median statement.
 (``secured_shop.py``). ``--peer-warm-up`` gives a peer's just-in-time compiler the minutes it needs.
 """
 
-from __future__ import annotations
-
 import argparse
 import math
 import statistics

@@ -8,8 +8,6 @@ authentication. It is warmed up with each statement, and Rayft is not. Then they
 three values of a parameter, through the official driver. The answers must be equal.
 """
 
-from __future__ import annotations
-
 import argparse
 import subprocess
 import sys

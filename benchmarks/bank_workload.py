@@ -1,7 +1,5 @@
 """A generated bank, and what analysts ask of it: subqueries, lists, maps, dates and paths."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

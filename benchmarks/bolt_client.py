@@ -16,8 +16,6 @@ Format: Bolt specification 5.4 and PackStream 1, https://neo4j.com/docs/bolt/cur
 Standard library only; uvloop is used where it is installed (``run_event_loop``).
 """
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 import struct

@@ -6,8 +6,6 @@ prints, for each case, the median over the rounds of the mean time per unit (a r
 exchange), and the best round. The codec is pure Python; run it on an idle machine.
 """
 
-from __future__ import annotations
-
 import argparse
 import statistics
 import sys

@@ -14,8 +14,6 @@ Rayft's three servers sync every write to disk on a majority; a peer is one serv
 does by default. All share the machine with the client, ``bolt_client.py``.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os

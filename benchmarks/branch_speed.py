@@ -7,8 +7,6 @@ with changes to customers at random. Then three databases take turns, a short ro
 without branches, the parent, and one of its branches. A ratio is the median of the rounds' ratios.
 """
 
-from __future__ import annotations
-
 import argparse
 import statistics
 import sys

@@ -12,8 +12,6 @@ branches are dropped, and another restart gives the memory of the graph alone.
 The graph lies in mapped files. So its memory is given as the server's own memory plus those files.
 """
 
-from __future__ import annotations
-
 import argparse
 import shutil
 import statistics

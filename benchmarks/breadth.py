@@ -7,8 +7,6 @@ process and its children. A load and a frame run once, and of the others the bet
 counts. The answers of expressions must be equal. Needs duckdb, networkit and igraph.
 """
 
-from __future__ import annotations
-
 import argparse
 import tempfile
 import time

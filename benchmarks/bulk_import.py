@@ -8,8 +8,6 @@ does not run. ``--neo4j-admin`` may be any command that takes the same arguments
 ``--release NAME=PATH`` also measures the ``memgraph_ha`` of another version, with its own servers.
 """
 
-from __future__ import annotations
-
 import argparse
 import random
 import resource

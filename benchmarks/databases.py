@@ -8,8 +8,6 @@ turns, so that both meet the same noise, and for long enough to include checkpoi
 Linux only: it reads /proc.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import random

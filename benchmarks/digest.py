@@ -8,8 +8,6 @@ taken in a query thread, from a root that costs nothing to keep, so this is thro
 latency.
 """
 
-from __future__ import annotations
-
 import statistics
 import sys
 import time

@@ -10,8 +10,6 @@ The command fails if the load or the index causes an election, or if recall at 1
 Each server needs 4 bytes of disk for a number, and twice that during the move.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import sys

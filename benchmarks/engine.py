@@ -11,8 +11,6 @@ What is timed is one call from Python to Python rows, of the engine alone: no ne
 replication, no log. So it is for the peers, with what their packages need (``engine_peers.py``).
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import subprocess

@@ -12,8 +12,6 @@ query. Each peer runs as its package embeds it:
   whose ``sqlite3`` can load extensions.
 """
 
-from __future__ import annotations
-
 import csv
 import json
 import sys

@@ -3,8 +3,6 @@
 ``python benchmarks/engine_quick.py``. Each figure is the median of many runs in this process.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Callable

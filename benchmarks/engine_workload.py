@@ -5,8 +5,6 @@ the public Pokec workload of mgbench; the graph is made here, in its shape: user
 gender, as many friendships, skewed out-degrees.
 """
 
-from __future__ import annotations
-
 import hashlib
 import sys
 import time

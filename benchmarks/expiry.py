@@ -8,8 +8,6 @@ nodes, and one prolongs a node's ``ttl`` and links it. Their times are printed f
 ``ENABLE TTL``, while it builds its indexes, and until the last expired node is gone.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import sys

@@ -17,8 +17,6 @@ before it is stopped on purpose, and the time is taken from that request.
 At the end the acknowledged writes are looked for: each must be there, none twice.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

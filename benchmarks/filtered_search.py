@@ -5,8 +5,6 @@ centres, as those of texts do, or have no clusters, which is the hard case for a
 matches are a random share of the nodes, or the share that lies farthest in one direction.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 

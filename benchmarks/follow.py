@@ -10,8 +10,6 @@ The load begins as soon as the import has ended, while all servers still write t
 checkpoint. So the first seconds are reported separately.
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 import subprocess

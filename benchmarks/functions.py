@@ -6,8 +6,6 @@ large values, and then on ten times as much. Its arguments follow from the signa
 first. A growth of 10 is linear, and 0 stands for a value beyond the function's limit.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import sys

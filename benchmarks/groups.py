@@ -12,8 +12,6 @@ group is measured twice: with the load of one group, and with that of all. Choos
 machine keeps up with; the table shows the one that was reached. Linux only.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import random

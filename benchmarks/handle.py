@@ -7,8 +7,6 @@ percentile of all rounds), and of reading 200,000 rows; then what 200 tasks of R
 of which makes a handle and reads with it.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterator
 from statistics import median, quantiles

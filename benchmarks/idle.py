@@ -8,8 +8,6 @@ together. Processor time hardly depends on what else the machine does; the time 
 are ready does. Linux only: it reads /proc.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys

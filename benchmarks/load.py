@@ -13,8 +13,6 @@ Connections are spread evenly over the gateways, and each sends its next request
 is answered (a closed loop). Every figure is the median of several rounds.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

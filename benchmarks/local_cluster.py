@@ -8,8 +8,6 @@ are well; and ``kill_server`` kills one. Killing works on this machine only and 
 that is no Ray worker: a stale file must not cost somebody else's process its life.
 """
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import json

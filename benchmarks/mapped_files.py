@@ -22,8 +22,6 @@ scanned, backed up to a folder and to a file, and restored from both into new cl
 limit. A further column has the same files without a limit.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

@@ -5,8 +5,6 @@ queries, writes a snapshot and reads it back in a second process. ``--nodes`` an
 other sizes. Needs about 3 GB; takes some minutes.
 """
 
-from __future__ import annotations
-
 import argparse
 import subprocess
 import sys

@@ -5,8 +5,6 @@ make the same number of changes, spread over the whole graph: half set a propert
 relationship. Figures are milliseconds of processor time.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from pathlib import Path

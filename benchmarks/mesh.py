@@ -7,8 +7,6 @@ starts one host three times: as it is, with further groups, and with further gat
 prints by how much its first server and its first gateway grow for each further process. Linux only.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time

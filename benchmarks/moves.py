@@ -7,8 +7,6 @@ clients add 1 to random nodes, in managed transactions of the official driver. T
 transaction includes the driver's retries. At the end, the sum must equal their number.
 """
 
-from __future__ import annotations
-
 import argparse
 import random
 import sys

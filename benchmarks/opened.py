@@ -8,8 +8,6 @@ are given as processor time of all threads, and as elapsed time. Use a plain ins
 package loads pandas and pyarrow wherever they are installed. This needs Linux.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import statistics

@@ -13,8 +13,6 @@ patient   150 slow statements are sent at once, and nobody retries. An operator 
 tenants   One database's lookups, 50 a second, beside 200 busy connections to another database.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import logging

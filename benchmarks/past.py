@@ -7,8 +7,6 @@ One client of the official driver makes small writes, first without a past and t
 it deletes everything, and undoes that.
 """
 
-from __future__ import annotations
-
 import argparse
 import statistics
 import sys

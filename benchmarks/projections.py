@@ -9,8 +9,6 @@ statement, and the latencies of a client that changes projected nodes meanwhile.
 random, and has ten relationships for each node.
 """
 
-from __future__ import annotations
-
 import argparse
 import time
 from concurrent.futures import ThreadPoolExecutor

@@ -11,8 +11,6 @@ several processes share counts once (``Pss_Anon`` and ``Pss`` of proc_pid_smaps(
 ``RssAnon`` counts it for each of them.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import re

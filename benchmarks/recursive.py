@@ -10,8 +10,6 @@ whose time includes that of the Neo4j driver.
 networkx also checks the answers, and ``--alone`` leaves it out. Its time counts as 1 ms or more.
 """
 
-from __future__ import annotations
-
 import argparse
 import gc
 from collections.abc import Callable, Iterator

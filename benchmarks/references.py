@@ -8,8 +8,6 @@ foreign keys, and drawn schemas with the usual traps. A question counts as no li
 no server, and also runs with the Python of an earlier release.
 """
 
-from __future__ import annotations
-
 import argparse
 import csv
 import re

@@ -6,8 +6,6 @@ prints the processor seconds of both in ``rayft.open``, where client and databas
 Of the rows that differ, a half has another value, a quarter is gone, and a quarter is new.
 """
 
-from __future__ import annotations
-
 import argparse
 import tempfile
 from collections.abc import Callable

@@ -7,8 +7,6 @@ The figures are microseconds of process time for each transaction, when 1, 16 or
     python benchmarks/request_path.py
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import logging

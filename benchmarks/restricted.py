@@ -8,8 +8,6 @@ One user is denied a tenth of the nodes by a label, and a property. Another one 
 in a hundred. The third is denied the same nodes as the first, but by a property's value.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from pathlib import Path

@@ -18,8 +18,6 @@ Without ``--peer Rayft=...`` fresh servers are started, three or ``--servers``; 
 index, so on one machine that many indexes are built at a time.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os

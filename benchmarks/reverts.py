@@ -6,8 +6,6 @@ opens a database in this process. Each row of the load creates a node with a uni
 more properties, and a relationship to an earlier node. Small writes follow, which the revert keeps.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time

@@ -6,8 +6,6 @@ A lookup and an update of ``shop.py`` run on three clusters by turns: one server
 one with four, and three servers. Clients send managed transactions to the first gateway.
 """
 
-from __future__ import annotations
-
 from argparse import Namespace
 from contextlib import ExitStack
 

@@ -7,8 +7,6 @@ vectorized NumPy on the arrays of a CSR matrix. It also draws without replacemen
 nodes, and gives the ids of the relationships. The graph's degrees are skewed.
 """
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Callable
 from functools import partial

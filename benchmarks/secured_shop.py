@@ -4,8 +4,6 @@ The role's denials hide data that exists, and that the plain shop lacks. So the 
 to do, and the statements get the same answers as on the plain servers.
 """
 
-from __future__ import annotations
-
 import secrets
 import subprocess
 import tempfile

@@ -5,8 +5,6 @@ The statements named "GraphQL" are as Neo4j's GraphQL library 7.6 generates them
 At size N there are N customers, about 5.5 N nodes and 15.5 N relationships.
 """
 
-from __future__ import annotations
-
 import itertools
 import time
 from collections.abc import Callable, Iterable, Iterator

@@ -6,8 +6,6 @@ runs with the same parameters the fastest counts. The last column is the part of
 generated function finished.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from itertools import islice

@@ -10,8 +10,6 @@ during which some server was writing a snapshot, and the others of the same run.
 medians and their ratio are printed.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

@@ -4,8 +4,6 @@ At scale 1 it has 3 million nodes and 13 million relationships. No statement can
 twice in one pattern, so the answers are the same in engines that allow that.
 """
 
-from __future__ import annotations
-
 import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc

@@ -6,8 +6,6 @@ A tenth of the rows are customers, three tenths are orders with a foreign key, a
 join table. The graph is in this process. Prints processor seconds, and the client's peak memory.
 """
 
-from __future__ import annotations
-
 import argparse
 import subprocess
 import sys

@@ -3,8 +3,6 @@
 Run from the repository: ``python benchmarks/storage.py``. No cluster, no Bolt, one thread.
 """
 
-from __future__ import annotations
-
 import gc
 import statistics
 import sys

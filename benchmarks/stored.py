@@ -8,8 +8,6 @@ process of its own. Times are processor times, and for a query the least of five
 system cannot reclaim (Linux).
 """
 
-from __future__ import annotations
-
 import argparse
 import ctypes
 import gc

@@ -13,8 +13,6 @@ of one server that does not lead:
 Beside each: what both processes hold (resident memory, MiB) before, at most meanwhile, and after.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os

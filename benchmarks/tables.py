@@ -9,8 +9,6 @@ Python handle and with Neo4j's driver: in turns, the best of two rounds. The sec
 writing as many nodes from a Dataset, and starts a Ray of its own for that.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from time import perf_counter

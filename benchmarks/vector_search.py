@@ -6,8 +6,6 @@ Both load and index the drawn vectors of ``embeddings.py``, and search for the t
 of 200 others. All times are processor times. The peer needs ``pip install lancedb``.
 """
 
-from __future__ import annotations
-
 import argparse
 import time
 from collections.abc import Callable

@@ -7,8 +7,6 @@ prints the memory and the processor time of each server's process, and the size 
 directory. Memory that processes share is divided among them. Linux only: it reads /proc.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time

@@ -26,8 +26,6 @@ that wants these has nothing to convert.
 Kinds 7 to 10 are sent only to a client that has also asked for ``LISTS_PATCH``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from enum import IntEnum

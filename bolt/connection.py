@@ -24,8 +24,6 @@ wrong request; READY without authentication; memory use that a peer controls (``
 when to stop reading, every message is bounded by :mod:`bolt.limits`).
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Sequence
 from functools import lru_cache

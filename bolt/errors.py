@@ -16,8 +16,6 @@ In every case the request concerned was *not done*: all of these are raised befo
 whoever would carry it out, or, for ``EncodingError``, before the bytes of an answer exist.
 """
 
-from __future__ import annotations
-
 from rayft.bolt import status
 from rayft.graph import gql
 

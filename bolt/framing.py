@@ -11,8 +11,6 @@ accepted.
 Source: https://neo4j.com/docs/bolt/current/bolt/message/#chunking.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from struct import Struct
 

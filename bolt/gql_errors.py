@@ -5,8 +5,6 @@ The place that raises an error may give both (``graph/gql.py``). Otherwise they 
 code, or from openCypher's name of the error.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from rayft.graph.gql import Diagnostics

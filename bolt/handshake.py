@@ -16,8 +16,6 @@ lowest first, the eighth says that more follow.
 Source: https://neo4j.com/docs/bolt/current/bolt/handshake/.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from rayft.bolt.errors import RemoteProtocolError

@@ -34,8 +34,6 @@ zones have offsets with seconds.
 Source: https://neo4j.com/docs/bolt/current/bolt/structure-semantics/.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta, timezone, tzinfo

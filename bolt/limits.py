@@ -6,8 +6,6 @@ pipelines LOGOFF, LOGON and the next query in one packet, and the peer has been 
 already.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

@@ -8,8 +8,6 @@ query needs the values.
 Source: https://neo4j.com/docs/bolt/current/bolt/message/.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from enum import IntEnum

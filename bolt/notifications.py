@@ -12,8 +12,6 @@ Sources: https://neo4j.com/docs/bolt/current/bolt/message/ (HELLO, BEGIN, RUN),
 https://neo4j.com/docs/status-codes/current/notifications/.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

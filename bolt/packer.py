@@ -8,8 +8,6 @@ same keys, and structures, are packed field by field. Every value is written in 
 Source: https://neo4j.com/docs/bolt/current/packstream/.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from itertools import chain, repeat

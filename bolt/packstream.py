@@ -21,8 +21,6 @@ and keeps nothing: the gateway validates parameters which only a server turns in
 Source: https://neo4j.com/docs/bolt/current/packstream/.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from struct import Struct

@@ -5,8 +5,6 @@ as bytes. Packing goes by columns, since values of a column tend to be of one ty
 together at the end by one ``join`` each.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import lru_cache
 from itertools import chain

@@ -8,8 +8,6 @@ This module raises nothing. It stops before anything unusual, such as a structur
 and ``packstream.py`` then reads the item or reports its fault.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import cache
 from typing import Any, NamedTuple

@@ -4,8 +4,6 @@ Any client may send such a parameter, since its bytes are ordinary PackStream. T
 nested vector, whose embeddings are arrays like those in the store.
 """
 
-from __future__ import annotations
-
 from array import array
 from typing import Any
 

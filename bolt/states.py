@@ -30,8 +30,6 @@ Source: https://neo4j.com/docs/bolt/current/bolt/server-state/ and the transitio
 https://neo4j.com/docs/bolt/current/appendix/version-5/ and version-4/.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import Enum

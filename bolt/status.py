@@ -21,8 +21,6 @@ Source: Neo4j status codes, https://neo4j.com/docs/status-codes/current/, and th
 official drivers share for retries.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from rayft.bolt.gql_errors import MEANINGS, chain

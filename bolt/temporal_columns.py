@@ -5,8 +5,6 @@ its zones with null for a plain offset, and a buffer for each of the four fields
 bytes for each row, and is null if all of them are zero.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any

@@ -10,8 +10,6 @@ Sources: Bolt message specification, "Summary of changes per version",
 https://neo4j.com/docs/bolt/current/bolt/message/, and what the official drivers read and write.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from types import MappingProxyType

@@ -4,8 +4,6 @@ Pages link to one another across the whole repository, so all of them are copied
 with the files that they link to. The navigation follows the tables of ``docs/README.md``.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 from pathlib import Path

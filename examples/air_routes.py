@@ -11,8 +11,6 @@ It needs a database (``rayft``, or its address in RAYFT_ADDRESS), in which it cr
 embedding counts words, and the model is one layer of GraphSAGE in NumPy.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

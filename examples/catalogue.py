@@ -17,8 +17,6 @@ group in ``alternatives``. A relationship without ``alternatives`` is a requirem
 architecture in ``python3:any`` is dropped: it says which build will do, not which package.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field

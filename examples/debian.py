@@ -20,8 +20,6 @@ under way, say), the loader sends the same batch again. The driver itself retrie
 surely did not happen; for a plain CREATE that caution is right.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import itertools

@@ -16,8 +16,6 @@ that they speak of. So it also finds what the question has no word for. Give wha
 language model, as context for its answer.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Iterator

@@ -8,8 +8,6 @@ transactions, and other clients see none of them until the merge, which is one. 
 if the program fails, the database stays as it was.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 from collections import Counter

@@ -21,8 +21,6 @@ give it the printed points as context. Each run replaces the nodes that have the
     (:RagCommunity) -[:REPORTS]-> (:RagSentence)
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import re

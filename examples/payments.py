@@ -12,8 +12,6 @@ It needs a database (``rayft``, or its address in RAYFT_ADDRESS) and Ray Data: `
 out of it as they are found. So neither table has to fit into the program's memory.
 """
 
-from __future__ import annotations
-
 import argparse
 import random
 import sys

@@ -7,8 +7,6 @@ wave at a time, by index; the client keeps the set of what is broken. The number
 the length of the longest chain, a few dozen at most.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

@@ -15,8 +15,6 @@ write starts while cursors are open, the transaction goes on with a fork of its 
 old one to them.
 """
 
-from __future__ import annotations
-
 import threading
 from collections import OrderedDict
 from collections.abc import Mapping, Sequence

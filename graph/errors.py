@@ -23,8 +23,6 @@ Every error of this tree says that the statement was *not done*. Unknown outcome
 where there is a network, so they are a matter of ``rayft.actors.base.errors``.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any, NamedTuple
 

@@ -5,8 +5,6 @@ Many errors share a code, such as ``SyntaxError``, so the place that raises one 
 this module as its ``diagnostics``. ``bolt/gql_errors.py`` describes each status.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 

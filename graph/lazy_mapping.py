@@ -1,7 +1,5 @@
 """A mapping that loads its entries on first use, to reduce start-up time."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 
 

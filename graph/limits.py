@@ -4,8 +4,6 @@ Everything that a client or a damaged file could make grow has a bound here. Exc
 raises ``LimitError`` in a statement, and ``CorruptionError`` when decoding.
 """
 
-from __future__ import annotations
-
 # The limit on ids. Below it, ids stay exact in a client that stores them as doubles, and chunk
 # numbers stay small integers.
 ID_MAX = 2**48

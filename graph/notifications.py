@@ -5,8 +5,6 @@ Neo4j's, because programs filter by them; see https://neo4j.com/docs/status-code
 layer sends notifications, and they originate in ``rayft.graph.cypher.analysis.remarks``.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

@@ -1,7 +1,5 @@
 """Results: rows in columns, counters, and what a Bolt summary says about a statement."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 

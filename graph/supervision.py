@@ -4,8 +4,6 @@ These stages are pure, and their many functions pass no budget around. So their 
 ``count_work``, and the caller's check is found in a context variable.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextvars import ContextVar
 

@@ -11,8 +11,6 @@ Servers and gateways of a cluster call ``import_packages`` at their start instea
 for an import, and pip may replace their files.
 """
 
-from __future__ import annotations
-
 import logging  # noqa: F401  # see ``register_at_fork`` below
 import os
 import pkgutil

@@ -4,8 +4,6 @@ The job never waits for a report, and no failure of a report reaches it. A repor
 replaced by the next one.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable

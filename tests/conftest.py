@@ -5,8 +5,6 @@ The tests start hundreds of processes. Where the environment forbids Python to k
 compiled (``PYTHONDONTWRITEBYTECODE``), each would compile the whole project again.
 """
 
-from __future__ import annotations
-
 import faulthandler
 import fcntl
 import gc

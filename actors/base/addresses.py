@@ -9,8 +9,6 @@ with the membership. So every server can refuse a peer that uses a member's id w
 directory, even if it has never met that member. The address or the directory may be missing.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

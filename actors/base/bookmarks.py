@@ -7,8 +7,6 @@ A bookmark says nothing about the logs of other groups. A read that has a bookma
 is therefore linearizable, and so includes whatever its client has seen in any database.
 """
 
-from __future__ import annotations
-
 import re
 
 # The range of bookmark numbers for each group. At 30,000 entries a second it lasts a hundred years.

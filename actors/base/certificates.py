@@ -4,8 +4,6 @@ After a reload, open connections keep their old context. If the new files are un
 written, expired, or with a mismatched key), the old certificate stays in use.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import ssl

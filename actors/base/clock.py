@@ -5,8 +5,6 @@ read lease (``raft/lease.py``) for valid, though the others have long elected an
 Never compare a reading of this clock with one of ``time.monotonic``.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Callable

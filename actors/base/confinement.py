@@ -5,8 +5,6 @@ The tasks of one lane never overlap, so the data that only one lane uses needs n
 The tests and the simulator check the marks (``tests/support/confinement.py``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

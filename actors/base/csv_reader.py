@@ -9,8 +9,6 @@ Arrow's reader takes the other parts. It cannot replace this one: it silently re
 had quotes.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator
 from io import StringIO

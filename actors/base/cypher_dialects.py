@@ -1,7 +1,5 @@
 """The Cypher dialects. Where Neo4j and Memgraph differ, the dialect decides which one we follow."""
 
-from __future__ import annotations
-
 from typing import Final
 
 NEO4J: Final = "neo4j"

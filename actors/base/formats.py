@@ -49,8 +49,6 @@ released, raise ``NEWEST`` and ``OLDEST_PEER`` first, and delete the checks that
 as they were written then.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import MISSING, fields

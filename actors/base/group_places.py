@@ -1,7 +1,5 @@
 """The data directories of servers in Raft groups other than the first."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -4,8 +4,6 @@ The report maps names to texts. The host's servers show those of ``SHOWN_ITEMS``
 in SHOW STORAGE INFO, from where ``rayft status`` and rolling restarts read them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 

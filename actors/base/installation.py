@@ -1,7 +1,5 @@
 """The versions of what a server runs on, which SHOW SERVERS shows."""
 
-from __future__ import annotations
-
 import platform
 import sys
 

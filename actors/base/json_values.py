@@ -5,8 +5,6 @@ files and in the shell. Neo4j's Query API formats points as text, and leaves out
 zones (https://neo4j.com/docs/query-api/current/plain-json/).
 """
 
-from __future__ import annotations
-
 import math
 from base64 import b64encode
 from collections.abc import Callable, Mapping

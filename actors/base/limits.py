@@ -1,7 +1,5 @@
 """The limits and timeouts of servers and gateways, each with its rationale."""
 
-from __future__ import annotations
-
 # --- gateway -----------------------------------------------------------------
 # The limit on logged-in clients of one gateway (PostgreSQL: 100; Redis: 10,000). A connection takes
 # about 30 kB, and costs nothing else while idle. One client address may use half of the limit,

@@ -10,8 +10,6 @@ Modules write to ``log``. A database that runs in a user's process must leave th
 alone, so its threads have a log of their own (``use_own_log``), which ``new_thread`` passes on.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import os

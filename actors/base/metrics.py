@@ -9,8 +9,6 @@ The declarations are not in the components' modules, because a gateway may not i
 ``make reference`` generates ``docs/reference/metrics.md`` from them, in their order here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from enum import StrEnum
 from typing import Any, NamedTuple

@@ -5,8 +5,6 @@ leads to another database. The calls of the ``openat`` family, which Linux and m
 still lead to the directory that was opened.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import stat

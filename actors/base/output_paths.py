@@ -4,8 +4,6 @@ Output never overwrites a database, whatever the flags. Unfinished output gets a
 name, so no existing file is removed to make room for it.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import secrets

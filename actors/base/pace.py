@@ -5,8 +5,6 @@ than the fastest one so far, the round trip dominates, and the next step is twic
 stay small between near hosts and on thin links, and grow until they fill a long link.
 """
 
-from __future__ import annotations
-
 from math import inf
 
 # Steps grow while they take less than the first multiple of the fastest, and shrink beyond the

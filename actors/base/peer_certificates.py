@@ -9,8 +9,6 @@ renewal, the gateway vouches for its new certificate by an HMAC under the secret
 gains nothing from the proof, because it lacks the key of the certificate that the proof names.
 """
 
-from __future__ import annotations
-
 import hmac
 import ssl
 import time

@@ -1,7 +1,5 @@
 """The notes in SHOW SERVERS. Programs decide by a note's kind; its text is for people."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from enum import StrEnum
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Refuses servers that are older than the last release, for which the tools have no code."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Chooses a directory for Unix sockets, whose paths are limited to about 100 bytes."""
 
-from __future__ import annotations
-
 import os
 import sys
 import tempfile

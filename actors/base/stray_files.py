@@ -5,8 +5,6 @@ leaves strays out by these functions. One that only describes its folder is dele
 folder. Any other may hold somebody's data, or cannot be deleted, so it stays, and its folder too.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -5,8 +5,6 @@ and hangs in a forked child. A program's other threads and its ``atexit`` handle
 import and make backups then, as ``docs/reference/handle.md`` promises.
 """
 
-from __future__ import annotations
-
 import os
 import threading
 from collections import deque

@@ -1,7 +1,5 @@
 """Throttles background work, which competes with queries for the interpreter."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 # After each step, the thread sleeps ``PAUSE`` times as long as the step took, up to

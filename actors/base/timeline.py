@@ -13,8 +13,6 @@ skipped it, several states are candidates, and the user must choose one by its b
 retained past and the archived log both use these rules.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from itertools import pairwise
 from typing import Final, NamedTuple

@@ -4,8 +4,6 @@ A server gets its zone from ``--zone`` and tells it to the others when it introd
 is stored. The empty name means that a server has no zone.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence

@@ -5,8 +5,6 @@ administrator's password comes from a file, or from the environment variables th
 images of Neo4j and Memgraph use. It is hashed here, and only the hash is passed on.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable, Mapping

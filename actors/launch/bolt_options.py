@@ -3,8 +3,6 @@
 Where Memgraph has such a flag, it has the same name here.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Mapping

@@ -6,8 +6,6 @@ server announces its channel port to its peers. A host that must find its peers 
 tries the ports that they announced earlier (``PeerPorts``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace

@@ -6,8 +6,6 @@ would then still hold the directory and the port that its replacement needs. So 
 only once its process is gone.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable

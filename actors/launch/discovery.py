@@ -6,8 +6,6 @@ channel port (``actors/database/rpc/bridge.py``). Both searches run at startup a
 periodically; queries do not depend on them.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Mapping, Sequence

@@ -5,8 +5,6 @@ Ray of the program is not affected. The child exits when the program ends, for w
 (``rayft/cli/child.py``).
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import subprocess

@@ -1,7 +1,5 @@
 """Declares and parses the flags of ``rayft``. CONTRIBUTING.md says how to add one."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path

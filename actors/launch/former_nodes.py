@@ -9,8 +9,6 @@ Ray has no API for that. We make the gRPC call by which a stopping node unregist
 behalf of the dead node.
 """
 
-from __future__ import annotations
-
 from contextlib import closing
 from typing import Any
 

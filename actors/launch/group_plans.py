@@ -1,7 +1,5 @@
 """Plans a host's servers in Raft groups other than the first, from its copy of the catalog."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from rayft.actors.base.config import PORT_MAX

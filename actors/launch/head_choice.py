@@ -5,8 +5,6 @@ itself. So hosts that restart in the order of their ids end up in one Ray cluste
 and secrets agree, whichever servers have been removed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ An open port proves nothing. It may belong to a node manager, or to a head that 
 another token, or no memory of this host.
 """
 
-from __future__ import annotations
-
 import json
 import platform
 import socket

@@ -5,8 +5,6 @@ actors that the tables lack, as those of a restored disk do. So a record beside 
 actors that the head has known. Empty tables harm nobody, since that head knows no host.
 """
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

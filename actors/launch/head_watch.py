@@ -5,8 +5,6 @@ that must start an actor waits for it. The timeout counts from when the head fel
 does not wait for a head that has been down for long.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The layout of ``rayft --help``: the commands first, and then the flags by subject."""
 
-from __future__ import annotations
-
 import re
 import sys
 from pathlib import Path

@@ -3,8 +3,6 @@
 A host starts without them, too. So neither a damaged file nor a full disk is an error here.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from contextlib import suppress

@@ -5,8 +5,6 @@ server reaches the others over the bridge (``rpc/bridge.py``). Only servers on l
 which have no port for the bridge, depend on the first one's head.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import socket

@@ -5,8 +5,6 @@ together learn of one another's data, and an empty host hears from members that 
 Servers on loopback addresses have no such port, and decide from their directories alone.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable

@@ -8,8 +8,6 @@ A killed process keeps its files and ports until the system has finished its wri
 memory. For a large server that takes seconds, in which the next start would be refused.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

@@ -3,8 +3,6 @@
 The command follows the files, so a slow reader of its output never holds up a server.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import threading

@@ -27,8 +27,6 @@ directory records that. All other servers join that cluster. If they were founde
 empty logs could elect their own leader.
 """
 
-from __future__ import annotations
-
 import os
 import stat
 import sys

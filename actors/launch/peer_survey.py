@@ -1,7 +1,5 @@
 """Asks the other hosts what they run, for ``start_decision.decide``."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from concurrent.futures import Future, wait
 from typing import Any

@@ -5,8 +5,6 @@ refused calls without a pause, and keep the processors of both hosts busy. So ea
 port of its own, which its nodes use. Programs and starting hosts come through this relay.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import threading

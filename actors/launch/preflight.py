@@ -3,8 +3,6 @@
 Ray takes ten seconds to start. A port that is in use is reported before that wait.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import shutil

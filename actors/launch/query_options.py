@@ -4,8 +4,6 @@ These flags should be the same for every server of a cluster, or a query works o
 on the next; this is not checked, since each server is configured by its own operator.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from typing import Any

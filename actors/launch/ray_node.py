@@ -11,8 +11,6 @@ Ray replaces 127.0.0.1 by the machine's outward address when it starts. That is 
 embedded instance; nodes of a cluster on loopback addresses use 127.0.0.2, which Ray leaves alone.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import os

@@ -11,8 +11,6 @@ members must be up to date. Hosts often have the same reason at once, so the low
 All that must hold for several polls in a row, in which such hosts see each other.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Hashable, Mapping, Sequence

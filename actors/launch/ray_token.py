@@ -10,8 +10,6 @@ The operator's settings (RAY_AUTH_MODE, RAY_AUTH_TOKEN, RAY_AUTH_TOKEN_PATH) tak
 file of RAY_AUTH_TOKEN_PATH is read only at the start, too.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import secrets

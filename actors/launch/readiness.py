@@ -4,8 +4,6 @@ A server that starts reads its snapshot, hears from a leader how much of its log
 applies that. Until then it has no graph to answer from; after a crash that can take a minute.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any

@@ -6,8 +6,6 @@ directory that has *moved* calls only the hosts of its coordination file, and th
 at its new address. Servers that have stayed learn that address from the log, and call it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The directory, the ports and the group of a server that is about to start."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

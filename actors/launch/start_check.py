@@ -14,8 +14,6 @@ A *full* rehearsal also imports Ray and the server's code, which takes seconds a
 is made when the installation has changed, and before a planned restart unless memory is scarce.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import stat

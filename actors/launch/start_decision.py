@@ -10,8 +10,6 @@ and the test that draws operators' sequences call the same function, ``decide``.
   ``--replace_if_empty`` asks the leader for a new id (``server/succession.py``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 
 from msgspec import Struct

@@ -4,8 +4,6 @@ With ``--replace_if_empty``, ``--server_id`` names an entry of the file, that is
 server there may have succeeded the listed one under a new id. Its directory has that id.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass, replace

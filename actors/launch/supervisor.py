@@ -19,8 +19,6 @@ re-executes the command, which picks up a newly installed version. Nothing is st
 until that start has been rehearsed (``start_check.py``).
 """
 
-from __future__ import annotations
-
 import os
 import secrets
 import sys

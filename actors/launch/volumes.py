@@ -4,8 +4,6 @@ The record is in the user's home, which is not on that volume. Without it, a hos
 its volume is mounted would take itself for empty, or start an old copy below the mount point.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Parses ``--zone`` and ``--preferred_leader``, whose values may name zones."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

@@ -3,8 +3,6 @@
 This is the only way to stop a user's Python function that loops (``watchdog.py``).
 """
 
-from __future__ import annotations
-
 import ctypes
 
 

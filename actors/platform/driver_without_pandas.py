@@ -1,7 +1,5 @@
 """Imports the ``neo4j`` package without pandas and pyarrow: see ``without_pandas.py``."""
 
-from __future__ import annotations
-
 import sys
 
 from rayft.actors.platform.without_pandas import without_pandas

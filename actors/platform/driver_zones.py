@@ -5,8 +5,6 @@ for each offset, and that returns the named zone for zero. The driver has no opt
 commands need the driver to read other products. The handle does not use the driver's decoding.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any

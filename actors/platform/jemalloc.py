@@ -5,8 +5,6 @@ heap is large and long-lived. jemalloc keeps free blocks by size class, and take
 any heap.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -4,8 +4,6 @@ This calls libc, because Pythons that are built for old versions of it, such as 
 ``os.memfd_create``.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 

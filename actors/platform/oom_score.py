@@ -8,8 +8,6 @@ This works for any user. A process may lower its value as far as the last one th
 process has set for it. Only going below that needs CAP_SYS_RESOURCE.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path

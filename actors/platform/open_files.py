@@ -9,8 +9,6 @@ descriptor. A connection that gets one of the highest numbers is therefore close
 keeps those numbers for files.
 """
 
-from __future__ import annotations
-
 import sys
 from contextlib import suppress
 

@@ -4,8 +4,6 @@ TCP has no ``SO_PEERCRED``. But both ends of a local connection are in the kerne
 sockets, in which Linux looks one up by its addresses (sock_diag(7)). Other systems name nobody.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import struct

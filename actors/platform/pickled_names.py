@@ -9,8 +9,6 @@ Two kinds of pickles have others:
 * Registered functions are stored data, and may name a class where any release had it (``loads``).
 """
 
-from __future__ import annotations
-
 import io
 import pickle
 import sys

@@ -1,7 +1,5 @@
 """Pins an actor or a task to one Ray node."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy

@@ -1,7 +1,5 @@
 """Sets attributes of this process through prctl(2). Outside Linux, the functions do nothing."""
 
-from __future__ import annotations
-
 import ctypes
 import signal
 import sys

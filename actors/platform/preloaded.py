@@ -4,8 +4,6 @@ Other programs load a feature when they first use it. These processes must not p
 pip may replace their files while they run.
 """
 
-from __future__ import annotations
-
 from rayft._lazy_modules import import_packages
 from rayft.actors.platform import driver_without_pandas  # noqa: F401  # before neo4j
 

@@ -19,8 +19,6 @@ copied, and promote them to an older generation, which soon triggers a collectio
 So a server raises that threshold. The memory pool collects at once when memory is short.
 """
 
-from __future__ import annotations
-
 import ctypes
 import gc
 import os

@@ -1,7 +1,5 @@
 """Keeps a database usable while its program ends: in late threads, and in ``atexit`` handlers."""
 
-from __future__ import annotations
-
 import atexit
 import importlib
 import sys

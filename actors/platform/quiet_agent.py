@@ -6,8 +6,6 @@ ends. It replaces the dashboard's agent. On a node that runs only the database, 
 agent that prepares environments for tasks (``runtime_env``).
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import time

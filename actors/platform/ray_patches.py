@@ -8,8 +8,6 @@ over four times the processor time (``benchmarks/idle.py``).
 As a program, this module is Ray's own command (``ray start ...``) with these changes.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 import signal

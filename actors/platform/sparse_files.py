@@ -6,8 +6,6 @@ within a process, and last until the last descriptor and the last mapping are go
 process is killed.
 """
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import hashlib

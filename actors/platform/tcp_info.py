@@ -1,7 +1,5 @@
 """Reads the round trip that Linux has measured for a TCP connection."""
 
-from __future__ import annotations
-
 import socket
 import struct
 import sys

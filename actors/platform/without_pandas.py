@@ -5,8 +5,6 @@ all that a server or gateway imports when it starts, and a local cluster has six
 They need only the driver's value types. A later ``import pandas`` works as usual.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -12,8 +12,6 @@ After an upgrade has changed the imported files, workers are no longer forked. T
 and import the new version.
 """
 
-from __future__ import annotations
-
 import array
 import gc
 import json

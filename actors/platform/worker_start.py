@@ -6,8 +6,6 @@ does not answer, or if the job is a user's, which must not inherit the database'
 modules. This module imports little, because it runs once for each worker. See ``worker_forks.py``.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import resource

@@ -22,8 +22,6 @@ There is no checksum, because the transport has one. Decoding reads nothing twic
 and allocates in proportion to the bytes that are there, never to a length that they declare.
 """
 
-from __future__ import annotations
-
 from dataclasses import fields
 from operator import attrgetter
 from struct import Struct

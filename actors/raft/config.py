@@ -1,7 +1,5 @@
 """Configuration of one Raft core: identity, time-outs and a limit for everything that can grow."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Protocol
 

@@ -12,8 +12,6 @@ It raises AssertionError if the local server violates its contract, for example 
 write that was never handed out: carrying on would risk the data.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from math import inf
 from typing import Any

@@ -13,8 +13,6 @@ where its log ended, its *floor*, and votes for no candidate whose log ends belo
 itself. So it refuses every vote that it would have refused with its whole log.
 """
 
-from __future__ import annotations
-
 from rayft.actors.raft import follower, leader, lease
 from rayft.actors.raft.messages import (
     PreVoteReply,

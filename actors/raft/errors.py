@@ -1,7 +1,5 @@
 """Errors of the wire and storage forms that the core defines."""
 
-from __future__ import annotations
-
 
 class CodecError(ValueError):
     """The bytes are not a valid message or membership of a known version."""

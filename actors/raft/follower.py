@@ -4,8 +4,6 @@ By the time these functions run, the message's term is this server's term, and t
 leader. Acknowledgements and rejections are sent only after pending writes are durable.
 """
 
-from __future__ import annotations
-
 from rayft.actors.raft import lease
 from rayft.actors.raft.log import RaftLog
 from rayft.actors.raft.messages import (

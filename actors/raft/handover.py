@@ -16,8 +16,6 @@ A leader that has been voted out of the membership leaves: it steps down as soon
 its successor, and at the end of the time-out in any case.
 """
 
-from __future__ import annotations
-
 from rayft.actors.raft import lease
 from rayft.actors.raft.messages import StepDown, TimeoutNow, TransferLeadership
 from rayft.actors.raft.progress import Progress

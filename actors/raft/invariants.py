@@ -4,8 +4,6 @@ Cheap invariants are also asserted where the state changes, mostly in ``log.py``
 read the whole log, and are meant for tests and simulation.
 """
 
-from __future__ import annotations
-
 from rayft.actors.raft.core import RaftCore
 from rayft.actors.raft.log import ENTRY_OVERHEAD_BYTES, RaftLog
 from rayft.actors.raft.membership import Membership

@@ -4,8 +4,6 @@ Steps only note what happened. Sending is decided once for each Ready, in ``prep
 proposals become one Append for each follower, and an Append carries the newest commit index.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from operator import attrgetter
 

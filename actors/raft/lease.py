@@ -24,8 +24,6 @@ Two events need special care:
   appended after the transfer began. From then on, the requested election cannot be won.
 """
 
-from __future__ import annotations
-
 from rayft.actors.raft.state import Leadership, State
 
 # A safety margin, because leader and follower both truncate times to whole milliseconds.

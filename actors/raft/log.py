@@ -21,8 +21,6 @@ one of the snapshot that it follows, else the one that the cluster began with. K
 ensures that every append, truncation, compaction and reset updates it.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Sequence
 from typing import NamedTuple

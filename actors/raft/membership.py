@@ -19,8 +19,6 @@ under an old id without its disk would break promises that it no longer remember
 prevents this by other means may lift the rule (``AddMember.any_id``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
 from enum import IntEnum

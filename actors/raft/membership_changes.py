@@ -14,8 +14,6 @@ change is begun after which too few live voters would be left to commit it; and 
 leader does by itself (``drive``) follows from the log, so the next leader carries it on.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from rayft.actors.raft import handover

@@ -11,8 +11,6 @@ a frozen dataclass takes four times as long to construct.
 Indexes count from 1; 0 is the empty place before the log, and its term is 0.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import IntEnum
 from typing import NamedTuple

@@ -5,8 +5,6 @@ grown anew. A completion must then not count for the new entries: each truncatio
 index of the pending writes, so only a later write makes the new entries durable.
 """
 
-from __future__ import annotations
-
 from collections import deque
 
 from rayft.actors.raft.ready import HardState

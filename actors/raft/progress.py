@@ -8,8 +8,6 @@
 ``match_index`` is durable at the follower, so it survives everything within one leadership.
 """
 
-from __future__ import annotations
-
 from rayft.actors.raft.config import CoreConfig
 from rayft.actors.raft.ready import ProgressState, ProgressStatus, SnapshotMark
 from rayft.actors.raft.round_trip import RoundTrip

@@ -1,7 +1,5 @@
 """Quorum arithmetic: majority sizes, majority values and election results."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from enum import IntEnum
 

@@ -9,8 +9,6 @@ Contexts only grow, for as long as the core lives; one is never given to a secon
 an answer to a later context proves an earlier one too, a lost heartbeat costs no bookkeeping.
 """
 
-from __future__ import annotations
-
 from collections import deque
 
 from rayft.actors.raft.ready import ReadReady

@@ -15,8 +15,6 @@ Promises that rest on the disk (votes, acknowledged entries) are only ever found
 ``sequence`` is 0 exactly if there is nothing to write and nothing that waits for a write.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, fields
 from enum import IntEnum

@@ -9,8 +9,6 @@ in busy processes. The recent minimum leaves most of that out, and so stands for
 minimum of the latest few samples shows within a few heartbeats that the distance has grown.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Sequence
 from typing import NamedTuple

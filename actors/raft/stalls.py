@@ -13,8 +13,6 @@ confirms a read, and neither extends a lease: a leader that was stalled may have
 meanwhile.
 """
 
-from __future__ import annotations
-
 from rayft.actors.raft.messages import PeerBusy, Stalled
 from rayft.actors.raft.state import State
 

@@ -5,8 +5,6 @@ concern; ``core.py`` is the entry point. Nothing here sends, writes or waits: ou
 lists until the next Ready takes it.
 """
 
-from __future__ import annotations
-
 from rayft.actors.raft.config import CoreConfig, Randomness
 from rayft.actors.raft.log import Configuration, RaftLog
 from rayft.actors.raft.membership import Membership

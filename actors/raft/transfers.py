@@ -11,8 +11,6 @@ A snapshot superseded during the transfer is finished if the server still has it
 need not begin anew; else the newest one begins at offset 0.
 """
 
-from __future__ import annotations
-
 from rayft.actors.raft.messages import SnapshotChunk, SnapshotChunkRead, SnapshotReply
 from rayft.actors.raft.progress import Progress, Transfer
 from rayft.actors.raft.ready import ProgressState, SnapshotMark, SnapshotWanted

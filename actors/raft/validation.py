@@ -4,8 +4,6 @@ A peer may run another version, or be faulty or hostile. Invalid messages are dr
 before any other code sees them, so a failed assertion in the core always means a local bug.
 """
 
-from __future__ import annotations
-
 from rayft.actors.raft.errors import CodecError
 from rayft.actors.raft.membership import Membership
 from rayft.actors.raft.messages import (

@@ -7,8 +7,6 @@ which acknowledgements are prompt, and halves in each in which they are late. Th
 what counts as prompt from the measured round trip (``round_trip.py``).
 """
 
-from __future__ import annotations
-
 from collections import deque
 
 # Small writes gather for at least this time into a batch, which has a fixed cost on every server.

@@ -1,7 +1,5 @@
 """Removes the vector indexes that releases up to 0.6.0 saved, which no erasure would reach."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 

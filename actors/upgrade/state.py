@@ -1,7 +1,5 @@
 """What a replica knows about old data, and the one interface through which it is migrated."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from contextlib import AbstractContextManager, nullcontext
 from functools import partial

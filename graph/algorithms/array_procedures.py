@@ -6,8 +6,6 @@ page of a named array: its NumPy type, its shape, and its bytes or a list of its
 the property, and ``node KEY`` has their values.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Callable, Iterator
 from functools import partial

@@ -11,8 +11,6 @@ Servers of the last release pickle jobs for the workers of this one. So ``Job`` 
 new fields, and an algorithm must read any option that was added later with ``options.get``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any

@@ -13,8 +13,6 @@ The option ``seeds`` has an initial community for each node, or a negative numbe
 result then uses these ids, and numbers new communities from the greatest seed on.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Any
 

@@ -5,8 +5,6 @@ from SciPy (Pearce's variant of Tarjan's algorithm). Both are numbered by their 
 smallest id, so the same graph always gives the same numbers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Any
 

@@ -8,8 +8,6 @@ A node's random vector is a hash of the seed and the node's id. So it stays the 
 nodes come and go, and embeddings of two versions of a graph can be compared.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from typing import Any
 

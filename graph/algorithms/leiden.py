@@ -6,8 +6,6 @@ The levels are therefore nested, every community of every level is connected, an
 rises from level to level.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Any
 

@@ -4,8 +4,6 @@ Cheapest paths are searched in the store. BFS and DFS must visit neighbours in i
 store does not maintain, so they run on a projection of the reachable subgraph.
 """
 
-from __future__ import annotations
-
 import numpy as np
 
 from rayft.graph.algorithms.catalogue import Job, Runner, result_bytes, run_charged

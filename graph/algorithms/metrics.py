@@ -12,8 +12,6 @@
 A ``Metric`` compares many small groups of nodes in one call, so that NumPy does the loops.
 """
 
-from __future__ import annotations
-
 from typing import Any, Protocol
 
 import numpy as np

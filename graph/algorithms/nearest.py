@@ -12,8 +12,6 @@ In a small graph all pairs are compared, which is exact. A large one is searched
 The search may miss a neighbour, but the similarities that it returns are exact.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from functools import reduce
 from math import ceil, log2

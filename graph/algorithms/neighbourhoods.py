@@ -8,8 +8,6 @@ the graph (a hub makes a pair of every two of its neighbours), so it is computed
 blocks of rows with a bounded number of multiplications.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from typing import Any
 

@@ -7,8 +7,6 @@ only for the same restrictions and the same version of the relationships and lab
 towards the memory limit ``COPIES``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterator
 from dataclasses import dataclass
 from functools import cached_property

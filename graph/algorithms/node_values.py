@@ -7,8 +7,6 @@ A *column* has one entry per node. It stores ragged lists as an object array of 
 missing list is None.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from itertools import chain
 from typing import Any, NamedTuple

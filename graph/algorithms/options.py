@@ -5,8 +5,6 @@ invalid option is refused before anything is computed, with a message that says 
 parsed values are hashable, so that identical calls can be recognised.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass

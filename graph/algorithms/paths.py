@@ -4,8 +4,6 @@
 into columns. ``local_searches.py`` searches the stored graph without projecting all of it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from itertools import islice
 

@@ -5,8 +5,6 @@ Consecutive input rows of one CALL reuse the projection and, if their options ar
 so that ``MATCH (n) CALL pagerank.get() ...`` computes once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import partial

@@ -14,8 +14,6 @@ algorithm that follows, and a root lives only until the next write (figures in D
 one CALL share a projection (``Call.memo``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple

@@ -12,8 +12,6 @@ over the relationships serves many of them:
 Both scan all relationships for a level only while the frontier is dense.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator
 from functools import cached_property
 from typing import Any

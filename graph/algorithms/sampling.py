@@ -4,8 +4,6 @@ Each random choice is an index into a node's relationships, in the order that ``
 the result depends only on the seed and on the part of the graph that the user may see.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import numpy as np

@@ -5,8 +5,6 @@ streamed in blocks of rows, so a result of any length needs little memory. ``nei
 compares neighbours.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -13,8 +13,6 @@ graph; ``graph/authorization/restricted`` enforces it. The meaning is Neo4j's:
 * A privilege with a condition covers only the entities for which that is true.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from enum import Enum

@@ -8,8 +8,6 @@ The command-line tool imports this module at start-up. The value codec needs Num
 imported lazily.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Final, NamedTuple

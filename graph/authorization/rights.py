@@ -6,8 +6,6 @@ passed to a procedure as a string, shares the outer statement's budget, and so i
 same function.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from enum import Enum
 

@@ -1,7 +1,5 @@
 """The properties and labels that write sets have set or removed, whatever their values were."""
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Iterable
 from typing import Any, Final, NamedTuple

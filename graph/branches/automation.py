@@ -5,8 +5,6 @@ warns if they differ, an update of the branch keeps what the branch has done to 
 refused while it would discard a definition that only the branch has.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

@@ -7,8 +7,6 @@ Where one root has repacked a chunk, equal slots stand for different ids. All id
 has in such a chunk count as changed, and the caller compares their values.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator
 from itertools import chain, compress, count, takewhile
 from operator import ne

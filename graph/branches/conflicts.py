@@ -1,7 +1,5 @@
 """Merge conflicts, and their descriptions for users."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import Enum
 from itertools import islice

@@ -1,7 +1,5 @@
 """Adds steps to a write set that copy entities from another root."""
 
-from __future__ import annotations
-
 import numpy as np
 
 from rayft.graph.branches.diff import values

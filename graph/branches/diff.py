@@ -5,8 +5,6 @@ relationship has the same type and ends. Labels and keys are matched by name, be
 have numbered new ones in its own order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple
 

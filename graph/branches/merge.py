@@ -24,8 +24,6 @@ parent has a new relationship of the same type between the same nodes. What the 
 *assigned* since the base counts as changed in a revert, even if its value is the same.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from itertools import islice

@@ -16,8 +16,6 @@ it is a new node            the two nodes become one, with all their labels, pro
 No other violation is resolved, since that would take deleting data or dropping the constraint.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any, Final
 

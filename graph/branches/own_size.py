@@ -4,8 +4,6 @@ Heaps only grow, and all forks write to the same ones. So they also hold the val
 historical states and of refused writes.
 """
 
-from __future__ import annotations
-
 from rayft.graph.storage.cells.tagged_cells import TaggedCells
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.writes.growth import counted_bytes

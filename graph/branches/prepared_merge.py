@@ -6,8 +6,6 @@ parent would repeat the work. So the parent's few changes are applied to the mer
 for any long write (``storage/write_fork.py``).
 """
 
-from __future__ import annotations
-
 import numpy as np
 from msgspec import Struct
 

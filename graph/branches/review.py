@@ -5,8 +5,6 @@ a restart or a move, and it reveals nothing that is hidden from the user. A merg
 computes it again, from the graphs that it merges.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterator
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Sharing between related roots: a root's exclusive memory, and indexes that it can reuse."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

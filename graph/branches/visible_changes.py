@@ -5,8 +5,6 @@ visible changes are compared with the parent, and a user cannot merge a branch t
 changes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import numpy as np

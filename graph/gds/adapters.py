@@ -4,8 +4,6 @@ An adapter runs its algorithm, and gives the result the columns of GDS. Options 
 taken from ``ALGORITHMS``. An adapter declares only the ones that GDS adds or defines differently.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from math import inf

@@ -4,8 +4,6 @@ Users see their own projections. Administrators also see those of the others, an
 by name alone if they have none of that name themselves and exactly one other user does.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Container, Mapping, Sequence
 from typing import Any

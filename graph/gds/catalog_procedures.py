@@ -1,7 +1,5 @@
 """The procedures that make, list and drop whole projections."""
 
-from __future__ import annotations
-
 from datetime import UTC
 from typing import Any
 

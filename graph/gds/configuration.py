@@ -4,8 +4,6 @@ Options that do not affect the result, such as ``concurrency``, are accepted and
 unsupported option that would change the result is refused, unless it has its default value.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from difflib import get_close_matches
 from typing import Any

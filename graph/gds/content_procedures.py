@@ -1,7 +1,5 @@
 """The procedures that stream, write and drop the properties and relationships of a projection."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 

@@ -5,8 +5,6 @@ older ``CALL gds.graph.project.cypher`` runs one query for nodes and one for rel
 give their rows to a ``RowCollector``.
 """
 
-from __future__ import annotations
-
 import math
 from array import array
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Helpers for declaring GDS procedures, which yield single rows as dicts and many as chunks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 

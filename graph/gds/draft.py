@@ -1,7 +1,5 @@
 """Assembles a new projection. Native and Cypher projections share this code."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 

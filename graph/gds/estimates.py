@@ -1,7 +1,5 @@
 """The ``estimate`` mode: predicts the memory of a projection or algorithm without running it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The functions of ``gds``, other than the similarity functions."""
 
-from __future__ import annotations
-
 import math
 import reprlib
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Runs an algorithm of ``graph/algorithms`` on the selected labels and types of a projection."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from functools import partial

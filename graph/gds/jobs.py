@@ -1,7 +1,5 @@
 """Tracks running calls, for ``gds.listProgress`` and for the timings in their results."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any

@@ -1,7 +1,5 @@
 """The modes stream, stats, mutate and write of every algorithm, each with its ``estimate``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

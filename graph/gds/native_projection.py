@@ -5,8 +5,6 @@ then read a page at a time, through the statement's view of the graph, so a proj
 what its user may see.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial

@@ -12,8 +12,6 @@ part                   what it holds
 ``mutate`` adds a part, and never rewrites one. An undirected relationship is stored once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property

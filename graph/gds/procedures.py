@@ -1,7 +1,5 @@
 """The registry of all ``gds`` procedures, including those for feature discovery."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import lru_cache, partial
 

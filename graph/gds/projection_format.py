@@ -9,8 +9,6 @@ the high bytes are mostly equal and compress well together. Each of these runs i
 NumPy and Zstandard release the interpreter's lock for all of this.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import struct

@@ -5,8 +5,6 @@ the projection would pack them, and their size is scaled to the whole. A small p
 sampled, and one that is close to a limit is tried. Where the estimate is in doubt, it is too low.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from itertools import compress
 from typing import NamedTuple

@@ -4,8 +4,6 @@ A result has a value for each node, pairs of similar nodes, paths, or a traversa
 its modes, and the options and columns that they add, so an algorithm only says which form it has.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from itertools import repeat

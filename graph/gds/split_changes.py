@@ -4,8 +4,6 @@ All but the last transaction fill a draft (``graph/storage/projections/catalog.p
 appears at once, or not at all. The leader drops a draft whose statement has ended.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 from typing import TYPE_CHECKING

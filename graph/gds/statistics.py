@@ -1,7 +1,5 @@
 """Statistics of an algorithm's result: distributions and scaled scores."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The functions and aggregates of APOC, GDS and Memgraph, for ``cypher/functions/libraries.py``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 

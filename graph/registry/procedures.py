@@ -3,8 +3,6 @@
 An engine loads this module for the first statement that needs more than a vector search.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from rayft.graph.algorithms.array_procedures import ARRAY_PROCEDURES

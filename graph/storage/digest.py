@@ -22,8 +22,6 @@ cells would be, since servers may differ in which names are dense. Likewise, a p
 ``SCRUB_TURNS`` of them every chunk has been read again.
 """
 
-from __future__ import annotations
-
 import hashlib
 import struct
 from collections.abc import Callable, Iterator

@@ -8,8 +8,6 @@ Each step is complete in itself, and may get a newer root than the step before. 
 keeps no old state of the graph alive.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from itertools import islice, pairwise
 from typing import Any

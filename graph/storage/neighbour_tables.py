@@ -7,8 +7,6 @@ entered again, and stay listed under their old values, so the caller must test e
 With 2,000 rows that depend on each other, the tables make that statement over thirty times as fast.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Sequence
 from typing import Any

@@ -12,8 +12,6 @@ work on a root. So the errors of the storage are raised in one place. Only the o
 accepts a duplicate of a unique key, since its statement checks those when the clause ends.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from heapq import merge

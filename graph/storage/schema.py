@@ -41,8 +41,6 @@ A schema with the constraint ``CLOSED_SCHEMA`` allows only the labels, types and
 constraints name. Users see that constraint as the option ``closedSchema``, and it is never listed.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Container, Iterable, Mapping, MutableMapping, Sequence
 from copy import copy

@@ -30,8 +30,6 @@ An image is the same graph whatever its bytes: two servers may write different i
 roots. ``digest.py`` compares roots.
 """
 
-from __future__ import annotations
-
 import struct
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -16,8 +16,6 @@ changed in different threads at once: a shared piece is never written to, except
 indexes, which only grow, under their own locks.
 """
 
-from __future__ import annotations
-
 import threading
 
 from rayft.graph.storage.reading.single import SingleReads

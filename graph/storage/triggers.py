@@ -8,8 +8,6 @@ trigger's transaction has the matching ``Dequeue``. So a change is committed ato
 queued firing, and the trigger's writes atomically with the removal of that firing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from functools import cached_property
 from typing import Final

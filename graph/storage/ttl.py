@@ -7,8 +7,6 @@ historical states. Queries neither use nor list these indexes, and no statement 
 drop them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import asdict, dataclass, replace
 from itertools import chain

@@ -12,8 +12,6 @@ use. Blind writes (``SetNodeProperty.blind``) and changes of the graph catalog m
 they neither hold other writes back, nor are held back by a COMMIT.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from rayft.graph.errors import GraphError

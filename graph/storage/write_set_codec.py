@@ -20,8 +20,6 @@ precision in 32 bits. Only the Raft log and imports use it, and only for a write
 column.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable, Sequence
 from functools import lru_cache

@@ -18,8 +18,6 @@ rows an inner ``BatchedStatement`` runs, whose steps are passed to the caller
 (``library/apoc/periodic.py``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import partial

@@ -24,8 +24,6 @@ The procedures of ``gds`` are the exception. They work on an earlier snapshot, s
 write disturbs them. The same holds for a statement whose only writes are ``gds`` calls.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, fields
 from typing import TYPE_CHECKING, Any

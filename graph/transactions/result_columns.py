@@ -3,8 +3,6 @@
 A column stays a vector where it can be sent without a Python object for each row.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import chain, islice
 from typing import Any

@@ -7,8 +7,6 @@ parts of its write in ``Result.parts``. The caller then runs them as it runs the
 way, but is visible only after its last part (``graph/gds/split_changes.py``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any

@@ -13,8 +13,6 @@ For a user with restrictions, a view takes the place of the root from the start
 (``restricted/view.py``). Nothing that runs in the transaction gets hold of the root itself.
 """
 
-from __future__ import annotations
-
 import weakref
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial

@@ -11,8 +11,6 @@ With negative costs, as for the longest paths, the search runs in an acyclic gra
 (``unfolding.py``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from heapq import heapify, heappop, heappush

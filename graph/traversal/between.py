@@ -8,8 +8,6 @@ When the two sides have done as much work as a complete search by SciPy would ta
 answers instead. Its tree also serves later pairs that have the same end.
 """
 
-from __future__ import annotations
-
 import numpy as np
 
 from rayft.graph.traversal.breadth import FULL_SEARCH_WORK, BreadthFirst

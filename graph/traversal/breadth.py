@@ -6,8 +6,6 @@ or in SciPy once the work so far equals their setup cost. All methods visit the 
 of a first-in, first-out queue, so a caller cannot tell where one took over from another.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from functools import partial
 from itertools import chain, groupby

@@ -7,8 +7,6 @@ searches within a radius that grows until the targets lie inside. In a subgraph 
 for SciPy, ``delta_stepping.py`` takes over once the queue is long.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from heapq import heappop, heappush
 from math import inf

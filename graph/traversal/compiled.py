@@ -4,8 +4,6 @@ A call cannot be interrupted and holds the interpreter lock. ``SubgraphNetwork.s
 whether a subgraph is small enough for that. SciPy is imported by the first call.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import partial

@@ -4,8 +4,6 @@ SciPy handles subgraphs of medium size. Tarjan's algorithm (1972) in plain Pytho
 subgraphs, and those that are too large for an uninterruptible call of SciPy.
 """
 
-from __future__ import annotations
-
 import numpy as np
 
 from rayft.graph.traversal.limits import HeldMemory, SearchBudget

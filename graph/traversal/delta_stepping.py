@@ -8,8 +8,6 @@ That halves the time of a long route by ``CALL apoc.algo.dijkstra(a, b, 'ROAD>',
 250,000 junctions.
 """
 
-from __future__ import annotations
-
 import numpy as np
 
 from rayft.graph.traversal.compiled import tree_of_costs

@@ -1,7 +1,5 @@
 """Depth-first search in plain Python, for searches that may stop early or at a depth."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import numpy as np

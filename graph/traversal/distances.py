@@ -6,8 +6,6 @@ the graph than it must. A node that the backward search has not reached is furth
 frontier.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import pairwise
 from typing import Final

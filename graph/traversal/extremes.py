@@ -8,8 +8,6 @@ Lengths come from a breadth-first search, and unbounded sums from the search for
 other value takes a round of relaxation for each step (Bellman 1958).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import count

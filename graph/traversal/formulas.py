@@ -10,8 +10,6 @@ the same node and meet at another, only the best one therefore needs to go on. W
 the length, that path must also be no longer than the others, so the paths advance step by step.
 """
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 import numpy as np

@@ -6,8 +6,6 @@ for a thousand. That suits many small searches. Those that turn out deep or larg
 one (``breadth.py``, ``between.py``), where a level and a node cost less.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from itertools import pairwise

@@ -11,8 +11,6 @@ with the values of ``username()`` and ``roles()``, and any change of a label inv
 privilege tests a value, any write of a property invalidates it, too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterator
 from typing import NamedTuple
 from weakref import WeakKeyDictionary

@@ -3,8 +3,6 @@
 Work is counted, not timed. Its unit is about a nanosecond; only the ratios matter.
 """
 
-from __future__ import annotations
-
 from typing import Protocol
 
 # The fixed cost of one step with arrays, and of one call of SciPy.

@@ -5,8 +5,6 @@ chain, that overhead dominates. ``NarrowTrails`` therefore takes over from the o
 trails are few.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from functools import partial
 from itertools import repeat

@@ -12,8 +12,6 @@ For many rows among 100,000 accounts, this makes ``MATCH p =
 shortestPath((a)-[:SENT*..8]->(b))`` over twenty times as fast.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import numpy as np

@@ -5,8 +5,6 @@ and follows that one backwards. Both parts have the real ids of the relationship
 none of them twice.
 """
 
-from __future__ import annotations
-
 from itertools import takewhile
 
 import numpy as np

@@ -6,8 +6,6 @@ first of its bottlenecks as a label. A node to which two different labels lead h
 step from it is a new label. Strongly connected components are processed in topological order.
 """
 
-from __future__ import annotations
-
 from itertools import groupby
 from operator import itemgetter
 

@@ -4,8 +4,6 @@ A *network* consists of the edges (*steps*) that one search may follow, and thei
 know nothing else of the graph. ``stored.py`` has the network that reads the store.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace

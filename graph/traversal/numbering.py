@@ -5,8 +5,6 @@ that it reaches. The numbers are kept in a dictionary. They move to an array ind
 the ids are dense, and the search is large enough that zeroing the array costs comparatively little.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from itertools import count, filterfalse, islice, repeat
 

@@ -1,7 +1,5 @@
 """Represents a set of paths without enumerating them, and the values computed along them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import Any, Literal

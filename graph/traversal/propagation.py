@@ -5,8 +5,6 @@ graph as in a wide one, and integers stay exact. A state has the value None if n
 non-null value reaches it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from operator import add, gt, lt, mul
 from typing import NamedTuple

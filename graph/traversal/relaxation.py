@@ -10,8 +10,6 @@ only the cheaper labels, as delta-stepping does (Meyer and Sanders 2003), so tha
 in vain.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from math import inf
 

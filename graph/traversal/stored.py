@@ -7,8 +7,6 @@ fails, the network goes back to evaluating only the steps that the search takes.
 reaches the user only from a relationship that the search has come to.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable, Iterator
 from dataclasses import dataclass, replace
 from functools import partial

@@ -5,8 +5,6 @@ which a search follows it. The entries of a node keep the order in which the sto
 a search visits the nodes in the same order in a subgraph as in the store.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any

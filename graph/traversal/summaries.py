@@ -8,8 +8,6 @@ There are three methods:
 * Otherwise the paths are unfolded into a graph without cycles, through which the values propagate.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from math import isnan
 from typing import NamedTuple

@@ -4,8 +4,6 @@ A step lies on such a path if the distance of the node before it and its own wei
 distance of the node after it. The paths are read off backwards from their ends, in blocks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

@@ -11,8 +11,6 @@ no relationship twice. It labels each node with the relationship by which the se
 origin. A relationship between nodes with different labels closes a cycle.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import numpy as np

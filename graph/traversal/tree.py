@@ -3,8 +3,6 @@
 Most callers need only the nodes, so the edges are computed lazily when a path is requested.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

@@ -9,8 +9,6 @@ which paths must be told apart.
 A large component would need too many states, and raises ``MustListError``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """Walks as matrices: many walks of one length, with a row for each."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

@@ -9,8 +9,6 @@ AND NOT (x)-[:USES]->() RETURN x.id, sum(reduce(n = 1, r IN rs | n * r.amount))`
 fast.
 """
 
-from __future__ import annotations
-
 import numpy as np
 
 from rayft.graph.storage.base.distinct import distinct

@@ -10,8 +10,6 @@ search of its own (Al Zoobi, Coudert and Nisse 2021).
 Paths that differ only in parallel relationships are different paths, as they are in GDS.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Iterator
 from itertools import accumulate, count

@@ -1,7 +1,5 @@
 """NumPy helpers: concatenating ranges, batching rows, sorting by several keys, deduplicating."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Any
 

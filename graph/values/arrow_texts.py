@@ -4,8 +4,6 @@ An ``ArrowTexts`` is a STRING vector that builds its Python strings only when ``
 array holds valid UTF-8, no null, and no string that is large enough to be charged by itself.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 

@@ -3,8 +3,6 @@
 A vector is the last axis of an array. One that is all zeros has no direction, and gives NaN.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

@@ -3,8 +3,6 @@
 Modules that every program loads reach this one through ``lazy_driver.py``.
 """
 
-from __future__ import annotations
-
 # The package comes before its modules, so that a thread of the user's that imports it at the same
 # time takes Python's locks in the same order.
 import neo4j  # noqa: F401

@@ -6,8 +6,6 @@ the database, so that an id of one database finds nothing in another. While a gr
 form. Programs may have stored such ids, so every database accepts them.
 """
 
-from __future__ import annotations
-
 _NODE, _RELATIONSHIP = "4", "5"
 # Any number with at most this many digits fits in 64 bits.
 _DIGITS_MAX = 18

@@ -1,7 +1,5 @@
 """The values of a property as one NumPy array, in which embeddings are the rows of a matrix."""
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Sequence
 from itertools import chain

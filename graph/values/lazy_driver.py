@@ -4,8 +4,6 @@ The driver's package loads pyarrow and pandas with it. So code that handles plai
 these before it names a type of the driver, and no table that is made at import holds such a type.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from rayft._lazy_modules import LazyModule

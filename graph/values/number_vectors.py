@@ -7,8 +7,6 @@ infinite or -0.0, so two vectors are equal exactly if their types and bytes are.
 Source: Neo4j's Cypher manual, "Vectors" and "Vector functions".
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Sequence
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """The valid coordinates of points, and access to their fields by name."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from typing import Any

@@ -8,8 +8,6 @@ hashable and equal by id. They become ``graph.values`` objects only when a row l
 of the store for all nodes of the column and one for all relationships.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from itertools import chain, islice
 from typing import Any, Protocol

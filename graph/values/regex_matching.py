@@ -6,8 +6,6 @@ matches do. So a short text is first tried with the lock held and a very short t
 is set if the pattern's structure bounds the work (``regex_translation.py``).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from functools import lru_cache

@@ -4,8 +4,6 @@ These have only characters, plain classes, groups, alternatives, and quantifiers
 possessive. A group may be optional but not repeated, because the two differ on empty repetitions.
 """
 
-from __future__ import annotations
-
 import re
 from functools import lru_cache
 from typing import NamedTuple

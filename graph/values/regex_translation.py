@@ -10,8 +10,6 @@ the unrolled pattern is limited. And it builds search tables for a run of litera
 cubic time (3 s for 2,000 equal ones), so long runs are broken up.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from math import inf

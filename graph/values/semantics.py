@@ -15,8 +15,6 @@ Python's own ``==`` is none of these: it finds 1 equal to True. Dispatch is on t
 (fast), then on the value's base classes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from operator import eq
 from typing import Any

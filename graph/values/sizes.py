@@ -4,8 +4,6 @@ The two differ because lists and maps share their parts. ``tail(list)`` takes on
 each element, and ``[x IN list | list]`` takes quadratic time to compare, hash or print.
 """
 
-from __future__ import annotations
-
 from itertools import islice
 from sys import getrefcount, getsizeof
 from typing import Any

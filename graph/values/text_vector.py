@@ -5,8 +5,6 @@ store returns strings in this form, with a column's heap as the dictionary. Code
 the class filters, groups and sorts by ``codes`` instead. Code 0 stands for null.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections import defaultdict
 from collections.abc import Sequence

@@ -13,8 +13,6 @@ NODE and RELATIONSHIP vectors hold ids (int64); they become ``graph.values`` obj
 row leaves the engine. Vectors are immutable once made: never write into ``data``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import IntEnum

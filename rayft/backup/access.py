@@ -3,8 +3,6 @@
 The cluster's leader decides what to restore (``auth/restored_access.py``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from msgspec import json

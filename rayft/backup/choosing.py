@@ -4,8 +4,6 @@ If the folder holds other data that the user may have meant to restore, that is 
 functions raise ``BackupRefused``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from datetime import datetime, timedelta

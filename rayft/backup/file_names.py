@@ -5,8 +5,6 @@ A backup's name contains its start time by the clock of the host that made it. T
 index. An archiver gives each file a later name than the one before, whatever its clock says.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from datetime import UTC, datetime

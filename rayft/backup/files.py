@@ -4,8 +4,6 @@ A backup is written to a temporary file in the target directory, synced, verifie
 renamed.
 """
 
-from __future__ import annotations
-
 import os
 import tempfile
 from collections.abc import Callable, Iterable, Iterator

@@ -4,8 +4,6 @@ They are code, so a cluster takes them only over a connection that may register 
 them without loading them, and runs them only on servers that allow functions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from rayft.actors.database.databases.directory import SYSTEM_DATABASE

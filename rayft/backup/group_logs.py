@@ -3,8 +3,6 @@
 All logs continue from the same backups, whose manifests have an index for each group.
 """
 
-from __future__ import annotations
-
 import posixpath
 import threading
 from collections.abc import Callable, Iterable

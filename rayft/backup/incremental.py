@@ -7,8 +7,6 @@ A new backup must not inherit damage unnoticed. So it relies on no pack that is 
 size or is in cold storage, and it reads and verifies a random sample of the packs.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterable, Iterator
 from itertools import chain, islice

@@ -1,7 +1,5 @@
 """What backups and the archived log tell their cluster about themselves."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 

@@ -10,8 +10,6 @@ it is in two, the copy with the higher move count is used. If it is in none, all
 again.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Container, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack

@@ -4,8 +4,6 @@ Within one cluster's log, indexes decide whether the log or the newest backup is
 logs of different clusters, such as a lost one and its restored successor, are compared by time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from datetime import UTC, datetime, timedelta
 

@@ -13,8 +13,6 @@ A program whose clock is wrong takes a live lease for an expired one. So a backu
 that nothing it needs is deleted or marked for deletion (``incremental.py``).
 """
 
-from __future__ import annotations
-
 import random
 import re
 import secrets

@@ -7,8 +7,6 @@ continues from. Backups of one chosen database count as a cluster of their own
 (``BackupHead.series``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial

@@ -3,8 +3,6 @@
 A file gets its final name only when it is complete. A backup is also read back and verified first.
 """
 
-from __future__ import annotations
-
 import os
 import posixpath
 import stat

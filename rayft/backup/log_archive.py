@@ -17,8 +17,6 @@ Changes of users and roles are archived, since they hold denials. The hashes of 
 blanked unless the schedule saves users.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext, suppress

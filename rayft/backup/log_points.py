@@ -4,8 +4,6 @@ A restore always replays the log up to an index. Only a moment needs the log's t
 be out of order (``base/timeline.py``).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress

@@ -8,8 +8,6 @@ failed.
 Names, aliases, settings and privileges were not lost, and are not taken from the archive.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass

@@ -9,8 +9,6 @@ Releases up to 0.8.0 recorded no rank. The log orders their backups if one clust
 otherwise their names do.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cmp_to_key
 from math import inf

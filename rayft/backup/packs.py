@@ -12,8 +12,6 @@ itself is scanned.
 A block may be in several packs. The newest intact copy is used.
 """
 
-from __future__ import annotations
-
 import re
 import secrets
 import struct

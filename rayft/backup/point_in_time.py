@@ -6,8 +6,6 @@ backup that a chain continues from can be rolled forward to any later point in t
 it, as a server does at startup. Both go by log indexes; ``log_points.py`` finds that of a moment.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field

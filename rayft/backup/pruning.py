@@ -9,8 +9,6 @@ A backup in progress has no file yet that lists its blocks. So nothing is delete
 lease is alive, or if a new backup has appeared since the block lists were read (``leases.py``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 
 from rayft.actors.database.storage.backup_file import (

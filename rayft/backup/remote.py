@@ -11,8 +11,6 @@ unusable after any failure. Only OpenSSH's rename replaces a file. Elsewhere the
 renamed to ``NAME.replaced``, and counts as ``NAME`` while that is missing.
 """
 
-from __future__ import annotations
-
 import copy
 import logging
 import posixpath

@@ -1,7 +1,5 @@
 """Reads a cluster's list of databases as a client, and builds statements that change it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Final
 

@@ -8,8 +8,6 @@ backup (``joining.py``). The part also has the last state of each database that 
 group, because the log of the destination may end before the database arrives.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import UTC, datetime
 

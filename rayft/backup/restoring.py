@@ -9,8 +9,6 @@ Settings and aliases come from the backup if all of a cluster's databases are re
 database has to be created. A copy under another name gets no aliases, and is online and writable.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import partial

@@ -17,8 +17,6 @@ A backup without a manifest names neither its cluster nor its job. These are tak
 files if possible, and otherwise assumed to be this run's, so that such backups expire, too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Reads the graphs of a backup, whether they are in its file or in the blocks beside it."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace

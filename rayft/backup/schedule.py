@@ -6,8 +6,6 @@ monotonic clock measures the intervals. Old backups are deleted only after a new
 as ``retention.py`` decides. Then the blocks that only they needed are deleted (``pruning.py``).
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta

@@ -4,8 +4,6 @@ Whenever the graphs have grown by ``GROWN_BYTES``, they are written as a checkpo
 directory, and are read from its mapped files from then on. Small graphs never touch the disk.
 """
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import Iterable, Mapping
 from contextlib import ExitStack

@@ -4,8 +4,6 @@ fsspec by itself accepts any key, and so would give the password and the backup 
 answers. This module needs the packages fsspec and paramiko.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Finds the archived writes that a restore does not use, so that none is lost unnoticed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from datetime import datetime
 from itertools import count

@@ -5,8 +5,6 @@ file is first converted to blocks. The blocks of a graph's branches follow in th
 shared blocks are not repeated.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress

@@ -5,8 +5,6 @@ restarts from the next backup. A restore tries every backup from before the requ
 succeeds for each moment that this replay has reached.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import datetime

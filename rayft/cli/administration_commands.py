@@ -5,8 +5,6 @@ Each connects over Bolt to any one server (``--address``), sends one statement o
 finished in the time that ``--wait`` was given; 2 called wrongly; 3 unknown whether it was done.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Callable, Iterator

@@ -8,8 +8,6 @@ Neither takes its database from NEO4J_DATABASE: a variable that is set for other
 make a backup leave databases out.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence

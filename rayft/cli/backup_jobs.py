@@ -1,7 +1,5 @@
 """Makes a ``rayft backup`` command a job that its cluster shows."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Callable, Iterator, Sequence

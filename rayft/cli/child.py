@@ -6,8 +6,6 @@ The child polls its parent's process id, which changes when the parent exits. Th
 parent ended, and whichever of its threads had started the child.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

@@ -3,8 +3,6 @@
 This is a pure function of the results of SHOW SERVERS, SHOW STORAGE INFO and other statements.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from types import MappingProxyType

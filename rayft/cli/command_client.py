@@ -5,8 +5,6 @@ All of them take the same flags and environment variables (``client/cluster_addr
 Exit status of all of them: 0 done; 1 certainly not done; 2 called wrongly; 3 unknown whether done.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import shlex

@@ -1,7 +1,5 @@
 """Opens a directory for a command that runs beside other programs for a long time."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -4,8 +4,6 @@ Commands talk to Neo4j's driver, which knows only TCP. This port needs no passwo
 takes only the connections of its own process. It copies their bytes to the handle's sockets.
 """
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Formats the rows of ``rayft.cluster.jobs()`` for ``rayft status`` and ``rayft jobs``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 

@@ -4,8 +4,6 @@ Exit status: 0 all jobs are healthy, or done; 1 a job has a problem, or not done
 3 unknown whether the job was forgotten.
 """
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

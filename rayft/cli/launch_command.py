@@ -1,7 +1,5 @@
 """``rayft`` without a subcommand: checks its flags, starts servers, watches and stops them."""
 
-from __future__ import annotations
-
 import errno
 import os
 import signal

@@ -4,8 +4,6 @@ If the first argument is a word, click runs that subcommand, and only its module
 Otherwise the command starts servers (``launch_command.py``).
 """
 
-from __future__ import annotations
-
 import difflib
 import errno
 import pkgutil

@@ -3,8 +3,6 @@
 Unlike the servers' status, this shows what a client of each server would experience right now.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from statistics import median

@@ -6,8 +6,6 @@ directory's state, explains what may be lost, and changes nothing until the oper
 cluster's id. Exit status: 0 done; 1 not done; 2 called wrongly.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from datetime import UTC, datetime

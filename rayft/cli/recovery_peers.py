@@ -1,7 +1,5 @@
 """Asks whether a stopped server's cluster still works, before ``rayft recover`` forks it."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait

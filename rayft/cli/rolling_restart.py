@@ -18,8 +18,6 @@ cluster, as after an upgrade of Python, the hosts with higher ids restart once m
 In a cluster of several groups, a host restarts all of its servers, and each must catch up.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """``rayft serve``: opens a port with a password for a directory, until the command is stopped."""
 
-from __future__ import annotations
-
 import secrets
 import signal
 from collections.abc import Sequence

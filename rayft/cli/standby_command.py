@@ -3,8 +3,6 @@
 Exit status: 0 stopped, or taken over; 1 not done; 2 called wrongly.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable

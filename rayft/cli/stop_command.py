@@ -1,7 +1,5 @@
 """``rayft stop``: ends the background server of a directory, or the server of ``rayft start``."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING

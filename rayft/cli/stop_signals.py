@@ -5,8 +5,6 @@ cleans up on the connection whose message was cut off, so it can raise another e
 wait for ever. A service manager sends its signal only once, so the command repeats it.
 """
 
-from __future__ import annotations
-
 import signal
 import threading
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Running a subcommand of ``rayft``: from its arguments to the exit status."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Callable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Plain tables with aligned columns, for the commands that describe a cluster."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any

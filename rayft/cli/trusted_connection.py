@@ -4,8 +4,6 @@ The Bolt port refuses them whatever the login. The Unix socket of a gateway take
 looks for one that belongs to the cluster at its address (``security/handle_access.py``).
 """
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress

@@ -8,8 +8,6 @@ frames. Only ``table``, whose schema must be known in advance, makes strings of 
 is, and other values become JSON.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable, Sequence
 from itertools import accumulate, chain

@@ -26,8 +26,6 @@ distant or have zones of their own. So a column gets the same type however its r
 ``storage_type`` gives the type of the array.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import reduce
 from itertools import chain

@@ -4,8 +4,6 @@ Temporal arrays are read as the integers that Arrow stores, because Python's own
 their nanoseconds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from decimal import Decimal
 from functools import cache, partial

@@ -1,7 +1,5 @@
 """Packages that are loaded at their first use: Arrow, and those that ``rayft`` does not install."""
 
-from __future__ import annotations
-
 from importlib import import_module
 from typing import Any
 

@@ -5,8 +5,6 @@ NaN among them, while polars and Arrow distinguish null from NaN. None of these 
 imported before a program has passed one of its frames.
 """
 
-from __future__ import annotations
-
 import os
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Converts the nodes, relationships and paths in a result to a NetworkX graph."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from typing import Any

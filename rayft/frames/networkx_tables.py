@@ -4,8 +4,6 @@ Labels and types are read from the attributes that ``networkx_graphs.py`` writes
 names them.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field

@@ -5,8 +5,6 @@ list with 64 bits, so the stored precision is inferred by the store's own rule: 
 holds all numbers exactly. A VECTOR has its own type.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any

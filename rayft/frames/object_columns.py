@@ -4,8 +4,6 @@ An object has the form that pandas gives a value in a typed column, as far as th
 a node is a dictionary of its fields, and a date-time is a ``datetime`` with its own zone.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta, tzinfo

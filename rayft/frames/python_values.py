@@ -9,8 +9,6 @@ any Mapping, set, range, generator's list    maps and lists
 dataclasses; paths                           maps of their fields; strings
 """
 
-from __future__ import annotations
-
 import datetime as native
 import os
 from collections.abc import Mapping, Sequence, Set

@@ -3,8 +3,6 @@
 The types and values are those that ``arrow_types.py`` gives the objects.
 """
 
-from __future__ import annotations
-
 from functools import reduce
 from typing import Any
 

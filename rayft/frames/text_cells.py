@@ -4,8 +4,6 @@ Arrays are made from buffers, because ``pyarrow.array`` imports pandas. That wou
 the import of a small file.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Sequence
 from functools import cached_property, lru_cache

@@ -3,8 +3,6 @@
 A column of any other type gives a list with a Python value for each cell (``arrow_values.py``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import Any

@@ -1,7 +1,5 @@
 """Sends batches together with the check that their keys are still free (``key_checks.py``)."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Collection
 from typing import Any, Final

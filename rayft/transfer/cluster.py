@@ -1,7 +1,5 @@
 """Sends an import's statements to a cluster, and retries them when servers fail."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager

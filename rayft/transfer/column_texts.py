@@ -4,8 +4,6 @@ Arrow's kernels join, and write integers, Booleans and the strings that need no 
 cells go through the function that defines the format, so both ways give the same text.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable
 from typing import Any, Final

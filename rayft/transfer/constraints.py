@@ -3,8 +3,6 @@
 The servers still check every write, because only they see hidden nodes and concurrent writes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final

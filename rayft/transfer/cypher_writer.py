@@ -1,7 +1,5 @@
 """Exports a graph as a Cypher script, which any openCypher database with indexes can run."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import IO, Any
 

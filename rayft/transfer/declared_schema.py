@@ -6,8 +6,6 @@ Without this check, creating the constraint for a table's key would add a misspe
 schema.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace

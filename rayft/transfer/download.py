@@ -5,8 +5,6 @@ Query API's typed JSON. The page sends the rows that it has, so no statement run
 output is a line of JSON with ``error``, or one with ``bytes`` that the file follows.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 import sys

@@ -1,7 +1,5 @@
 """Converts the Neo4j driver's vectors and zoned date-times to Rayft's values."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final

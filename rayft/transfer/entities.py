@@ -1,7 +1,5 @@
 """The nodes and relationships that files hold, and their positions in those files."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol, runtime_checkable

@@ -4,8 +4,6 @@ Properties are stored in columns. If the rows are sparse (each has only a few of
 keys), the batch stores one map per row instead.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace

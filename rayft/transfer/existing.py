@@ -14,8 +14,6 @@ back as a column, too. Other lookups return a single row of lists, because the d
 many rows.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Hashable, Mapping, Sequence

@@ -4,8 +4,6 @@ A file has only the text of a date or a time. So that text is made from the colu
 the whole column at once, because the objects would cost more than all the rest of an export.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 from functools import partial

@@ -1,7 +1,5 @@
 """Chooses an export's format and writer, and replaces the target only once it is complete."""
 
-from __future__ import annotations
-
 import os
 import sys
 import tempfile

@@ -4,8 +4,6 @@ Everything is read in one read transaction, which sees a consistent snapshot. Ro
 they arrive, so memory use does not grow with the graph.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any, Final, Protocol

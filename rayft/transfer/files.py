@@ -3,8 +3,6 @@
 The first bytes of a file determine its format. Its name only decides between text formats.
 """
 
-from __future__ import annotations
-
 import glob
 import hashlib
 import re

@@ -6,8 +6,6 @@ and relationship types in ``label``. Labels that contain a colon are also stored
 key. TinkerPop uses the keys ``labelV`` and ``labelE`` instead.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ A privilege names a label, a type or a property, and does not follow data to ano
 import never moves data from where a denial hides it to where none does.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Sequence
 from typing import Final, NamedTuple
 

@@ -10,8 +10,6 @@ The fingerprint of a non-negative integer is its value, whether it comes as a nu
 That of another id consists of two 64-bit hashes, so collisions are negligible.
 """
 
-from __future__ import annotations
-
 import secrets
 import tempfile
 from typing import Any, Final

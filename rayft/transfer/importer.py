@@ -16,8 +16,6 @@ If the database rejects a batch because of one row, such as one that violates a 
 batch is bisected until that row is found. The row is then skipped.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import chain

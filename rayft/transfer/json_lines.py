@@ -5,8 +5,6 @@ type of each such property. Other programs can ignore that member, and an import
 the original values.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping, Sequence
 from typing import IO, Any, Final

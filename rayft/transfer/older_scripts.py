@@ -5,8 +5,6 @@ AWAIT have no semicolon. These commands are dropped, because the import chooses 
 transactions. Values set by ``:param`` are inlined, so that each statement is self-contained.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator
 from typing import Final

@@ -5,8 +5,6 @@ builds a plan once the proposal has no open questions, and ``carried_out`` runs 
 module neither prints nor prompts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, replace

@@ -3,8 +3,6 @@
 A real import finds them in the graph, since it writes all nodes before any relationship.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import chain
 from typing import Final

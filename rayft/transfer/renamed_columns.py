@@ -4,8 +4,6 @@ Unlike a subscriber, an import cannot trace a table or column through a rename. 
 the input lacks a name which a denial has, and brings one that the graph has not had.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final
 

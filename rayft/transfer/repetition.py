@@ -6,8 +6,6 @@ has, or its type between the labels of its ends, and those nodes have its furthe
 overlap is for the user to decide, before the first write.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field

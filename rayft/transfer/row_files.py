@@ -1,7 +1,5 @@
 """Writes the rows of a query to a file: CSV for spreadsheets, JSON Lines, or Parquet."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable, Sequence
 from functools import partial

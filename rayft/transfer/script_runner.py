@@ -9,8 +9,6 @@ key. A statement that commits in batches cannot have such a key, so it is never 
 automatically.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Callable, Iterator, Sequence

@@ -5,8 +5,6 @@ offset. An import sends encoded values, which have an offset. So it asks the ser
 A zone changes its offset at most once a day, so most values need no question for themselves.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any, Final
 

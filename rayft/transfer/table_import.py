@@ -1,7 +1,5 @@
 """Imports mapped tables into a database: first constraints for their keys, then rows."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from itertools import chain
 from typing import Final

@@ -4,8 +4,6 @@ Each file is scanned completely before the import starts. So a byte that its enc
 reported with its line before anything is written.
 """
 
-from __future__ import annotations
-
 import codecs
 import io
 from collections.abc import Iterator

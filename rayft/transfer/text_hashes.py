@@ -1,7 +1,5 @@
 """Hashes a column of texts at once, with keys that each process draws at random."""
 
-from __future__ import annotations
-
 import secrets
 from typing import Final
 

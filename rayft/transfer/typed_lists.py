@@ -1,7 +1,5 @@
 """Formats lists, byte arrays, vectors and nested values as the text of a single cell."""
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Iterable

@@ -7,8 +7,6 @@ value, a type that JSON lacks is written as an object such as ``{"$type": "date"
 "2024-02-29"}``.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Mapping, Sequence

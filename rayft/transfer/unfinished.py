@@ -1,7 +1,5 @@
 """Lists, forgets or undoes interrupted imports, using their ``:RayftImport`` progress records."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Final
 

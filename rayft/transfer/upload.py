@@ -8,8 +8,6 @@ The files come from a client, and are read on a server's host. So the process ru
 and has limits on its memory and on the size of its files.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import os

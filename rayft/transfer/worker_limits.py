@@ -1,7 +1,5 @@
 """The limits of a process that reads or writes a client's files on a server's host."""
 
-from __future__ import annotations
-
 import os
 import resource
 from contextlib import suppress

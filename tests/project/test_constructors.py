@@ -3,8 +3,6 @@
 Any other takes the parts that it uses, so that a test can build it without a server.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The settings of pytest fail a test for a deprecated call in our code, and for no other."""
 
-from __future__ import annotations
-
 import warnings
 
 import pytest

@@ -6,8 +6,6 @@ the rule, with its reason; a table entry that is no longer needed fails too. Bel
 tried on a snippet that breaks it, because a rule that finds nothing may also be blind.
 """
 
-from __future__ import annotations
-
 import ast
 import gc
 import re

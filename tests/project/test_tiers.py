@@ -1,7 +1,5 @@
 """Whole files decide the tier, and what is named on pytest's command line runs whole."""
 
-from __future__ import annotations
-
 import ast
 import re
 import textwrap

@@ -1,7 +1,5 @@
 """A test that hangs ends the run with its stack, also where its timeout cannot interrupt it."""
 
-from __future__ import annotations
-
 import shlex
 import subprocess
 import sys

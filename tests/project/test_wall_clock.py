@@ -4,8 +4,6 @@ Before you enter a file here, ask what a step of ten years in either direction d
 durations with a monotonic clock, and take orders from the log.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 
@@ -15,7 +13,7 @@ READS_THE_CLOCK = re.compile(
     r"|\b(datetime|DateTime|date|Date)\.(now|utcnow|utc_now|today)\b|\.st_[acm]time|\buuid[17]\b"
     r"|\.time_of_day\b|(\b|_)wall_clock\.|(runtime|around)\.now\b"
 )
-# The beginning of each row in the manual, and the files below ``actors/`` and ``rayft/`` that it speaks for.
+# The beginning of each row in the manual, and the files that it speaks for.
 USES = {
     "the times of log entries": [
         "database/execution/executor.py",

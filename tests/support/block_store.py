@@ -1,7 +1,5 @@
 """A disk in memory: blocks for the tests of stored roots, and files for rows that spill."""
 
-from __future__ import annotations
-
 from weakref import WeakSet
 
 from rayft.actors.upgrade.roots.reader import OLD_VERSION, open_any_root

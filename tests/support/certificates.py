@@ -1,7 +1,5 @@
 """Host certificates with any kind of key, which trustme does not make."""
 
-from __future__ import annotations
-
 import ipaddress
 from datetime import UTC, datetime, timedelta
 from functools import partial

@@ -7,8 +7,6 @@ Only the product can be at fault. A test may call any method from any thread, al
 within a step. So a call passes if code of a test stands between it and the start of its place.
 """
 
-from __future__ import annotations
-
 import sys
 import threading
 from collections.abc import Callable, Iterator

@@ -3,8 +3,6 @@
 Pytest itself prints failures at the end of a run, which a run that is cut off never reaches.
 """
 
-from __future__ import annotations
-
 
 class _Printer:
     def __init__(self, terminal) -> None:

@@ -5,8 +5,6 @@ checkpoints, and deletes old checkpoints and log segments. So a file may come or
 listing and its use, and the work must then begin again.
 """
 
-from __future__ import annotations
-
 import shutil
 import stat
 import time

@@ -1,7 +1,5 @@
 """Requests of a gateway for tests, with the fields of their statements given beside the others."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from rayft.actors.database.rpc import requests

@@ -4,8 +4,6 @@ to be.
 Otherwise a missing program would silently take its tests out of CI.
 """
 
-from __future__ import annotations
-
 import os
 import re
 

@@ -1,7 +1,5 @@
 """Leaves the files of desktops and file systems in folders."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -5,8 +5,6 @@ a path or ``-m`` runs the quick tier, and says so. A file that is named runs who
 tests, which can take hours, run only if ``-m`` names their mark.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Container
 from pathlib import Path

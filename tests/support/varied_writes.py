@@ -1,7 +1,5 @@
 """Transactions that change a graph in every way that triggers and change capture tell apart."""
 
-from __future__ import annotations
-
 __all__ = ["VARIED_WRITES"]
 
 # Pairs of values of which some are stored alike, and some only look alike.

@@ -17,8 +17,6 @@ for ever. It gets more of them where they are not wasted: in a steady queue, and
 far longer than any client that gave up.
 """
 
-from __future__ import annotations
-
 from bisect import insort
 from collections import deque
 from collections.abc import Callable, Iterator

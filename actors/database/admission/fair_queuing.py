@@ -9,8 +9,6 @@ the one that was served last, as a thread that wakes up does in Linux's schedule
 tenant's job is the next to run, and a tenant that becomes loud is soon level with the others.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable, Iterator
 from itertools import chain, count
 from math import inf

@@ -1,7 +1,5 @@
 """A piece of work as admission control sees it: whose it is, and how far its transaction is."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from dataclasses import dataclass
 from math import inf

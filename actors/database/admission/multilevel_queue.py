@@ -18,8 +18,6 @@ A job is *urgent* if other work waits for it, or if it is the server's own. Urge
 of their own, in which each has a slot, and nothing is predicted about them.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from math import inf
 

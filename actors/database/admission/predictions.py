@@ -12,8 +12,6 @@ be long gets a *probe* of one slice all the same. A text that comes seldom gets 
 Beyond that slice, ``level.py`` lets a short statement overtake long ones of its predicted level.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from math import inf
 

@@ -1,7 +1,5 @@
 """Records who has lately used a process's time, and says when the process is overloaded."""
 
-from __future__ import annotations
-
 from math import inf
 from typing import Any, NamedTuple
 

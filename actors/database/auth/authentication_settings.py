@@ -1,7 +1,5 @@
 """The operator's authentication settings: the first administrator and the OIDC issuer."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any

@@ -4,8 +4,6 @@ A client asks for them by impersonating ``Confinement.name``, which no user can 
 contains a colon. That needs no privilege, because it only takes rights away.
 """
 
-from __future__ import annotations
-
 import re
 from functools import lru_cache
 from typing import Final

@@ -11,8 +11,6 @@ a role in a token            is a name. A renamed role's denials still hold for 
 When a name may be reused for something else, its grants are removed, but its denials remain.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -11,8 +11,6 @@ Source: Memgraph's manual, "Role-based access control" and "Multi-role users", a
 ``src/auth/models.cpp``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 

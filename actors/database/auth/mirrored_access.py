@@ -13,8 +13,6 @@ the client repeats its request, so that an interruption loses none of them. The 
 further new users as a restore does.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ An import must not move data to a name that the same denials do not cover. Its u
 PRIVILEGE, so the list has numbers for roles and conditions, and only names that the user may read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -5,8 +5,6 @@ only the first thread has the gateway's priority. Further ones have a low priori
 can give to a single thread.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

@@ -10,8 +10,6 @@ set from OWASP's recommendations: 16 MiB and about 0.3 s of a core. This cost is
 hashing must never run in an event loop's thread. It releases the GIL.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import hmac

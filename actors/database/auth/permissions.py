@@ -4,8 +4,6 @@
 without locks: two threads may compute the same result, which is harmless.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Sequence
 from fnmatch import translate

@@ -9,8 +9,6 @@ A user's login number is the index of the log entry that sets a password, so one
 user at most.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 

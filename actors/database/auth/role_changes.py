@@ -3,8 +3,6 @@
 ``user_changes.decide`` calls the functions in ``DECIDERS``, and checks what must hold afterwards.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import replace

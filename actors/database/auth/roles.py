@@ -7,8 +7,6 @@ Five roles are built in and cannot be changed. Every user also has ``PUBLIC``, w
 be changed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from functools import cached_property
 from typing import Final

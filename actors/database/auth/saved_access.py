@@ -5,8 +5,6 @@ restored database to those who were denied it. Only on request does it hold all 
 Both are values of ``Users``, to which the archived log can be applied.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace

@@ -8,8 +8,6 @@ A cluster that has an administrator always keeps one who can log on: otherwise e
 locked out. docs/guides/users.md says how to recover from a lost password.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import Any, get_args

@@ -12,8 +12,6 @@ one's connections. Two numbers belong to no user: ``NOBODY``, and ``CLUSTER``, w
 itself (the Python handle, and every client where authentication is off).
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace

@@ -3,8 +3,6 @@
 Such a constant keeps the offset that it had when the privilege was given.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 
 from msgspec import structs

@@ -5,8 +5,6 @@ record of that kind, each server forks the parent's graph as of that entry. So a
 branch and stores it again under a new number, and a merge does the same after its writes.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from typing import Final

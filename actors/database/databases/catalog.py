@@ -3,8 +3,6 @@
 See ``groups/DESIGN.md``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container
 from typing import Final
 

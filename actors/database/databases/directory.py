@@ -8,8 +8,6 @@ There is always a database called ``neo4j``, the default. It has the number 0 un
 the name ``parent@branch`` (``branches.py``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Parses and validates the options of CREATE DATABASE and ALTER DATABASE."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass, replace

@@ -5,8 +5,6 @@ forms have a colon, which the name of a branch never has. A bookmark may also be
 the handle has it. ``shop@815`` is such a state unless ``shop`` has a branch of that name.
 """
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime, timedelta
 from typing import Final, NamedTuple

@@ -15,8 +15,6 @@ Third, the graph is measured. That takes a pass over its cells while other datab
 so a measurement is reused.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from math import inf
 from typing import Final

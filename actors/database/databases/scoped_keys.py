@@ -5,8 +5,6 @@ byte that never occurs in UTF-8. In a cluster with groups, the database's number
 that its keys can move with it.
 """
 
-from __future__ import annotations
-
 import hashlib
 from typing import Final
 

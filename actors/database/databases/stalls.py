@@ -5,8 +5,6 @@ explicitly either. Each stall has a *mark*, a counter or a time, which ``executi
 compares with the current state to see whether the stall is over.
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 from typing import Final
 

@@ -4,8 +4,6 @@ They are no Ray tasks, because a node whose head is lost starts no worker. A sta
 second, so one process is kept for a while after its job.
 """
 
-from __future__ import annotations
-
 import pickle
 import socket
 import subprocess

@@ -9,8 +9,6 @@ During an upgrade, a server starts the program that is installed, which may be n
 module's name and its messages must stay.
 """
 
-from __future__ import annotations
-
 import os
 import pickle
 import signal

@@ -9,8 +9,6 @@ A task is outside the server's memory limit. But a container that runs out of me
 its server, so there large tasks run one at a time, and only if their estimate fits.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import tempfile

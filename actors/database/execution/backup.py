@@ -22,8 +22,6 @@ The rows are made as they are fetched. A backup lacks what belongs to the cluste
 outcomes of transactions.
 """
 
-from __future__ import annotations
-
 import threading
 import weakref
 from collections.abc import Callable, Iterable, Iterator, Mapping

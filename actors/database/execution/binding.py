@@ -6,8 +6,6 @@ one record of its database. Registering functions creates new engines, whose sta
 has a plan for each schema (``statements/prepared.py``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import cache, partial
 from typing import TYPE_CHECKING, Any

@@ -14,8 +14,6 @@ A database is *suspended* on a server that could not apply an entry to it, becau
 damaged. Its graph cannot be opened there until it is rebuilt (``server/repair/``) or restored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import cached_property, partial

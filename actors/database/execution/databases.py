@@ -8,8 +8,6 @@ A database of another group has no ``ServerDatabase`` here, so no local graph ca
 its graph. Only ``Databases.find`` returns it, as a ``RemoteDatabase``.
 """
 
-from __future__ import annotations
-
 from bisect import bisect
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence

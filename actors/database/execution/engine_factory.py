@@ -6,8 +6,6 @@ later. The log holds a function's results, not the call: the function runs once,
 may be nondeterministic.
 """
 
-from __future__ import annotations
-
 import threading
 import traceback
 from collections.abc import Callable, Iterator, Mapping

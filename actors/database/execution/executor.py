@@ -12,8 +12,6 @@ A statement that has written is answered once it has locked the entities that it
 to run again on a newer view (``isolation/refreshing.py``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import partial
 from math import inf

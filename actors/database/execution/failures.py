@@ -1,7 +1,5 @@
 """The errors with which a server ends requests, and the reply that carries an error."""
 
-from __future__ import annotations
-
 import traceback
 import uuid
 

@@ -4,8 +4,6 @@ No user's code is run for that. Code that kills its process when it is loaded wo
 all servers at every start.
 """
 
-from __future__ import annotations
-
 import io
 import pickle
 import sys

@@ -1,7 +1,5 @@
 """Describes requests to admission control (``admission/``), and refuses abandoned ones."""
 
-from __future__ import annotations
-
 from math import inf
 from typing import Any
 

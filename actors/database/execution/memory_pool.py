@@ -23,8 +23,6 @@ growth. It runs the garbage collector if it suspects much garbage. Both tasks ar
 fraction of the time, which is larger when memory is short.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from functools import partial

@@ -3,8 +3,6 @@
 ``rights.PrivilegeGuard`` checks them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -4,8 +4,6 @@ Both are keyed by their gateway and the id of the request that created them. The
 their client's connection closes, or after an idle timeout.
 """
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from collections.abc import Callable

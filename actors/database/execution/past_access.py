@@ -5,8 +5,6 @@ user are shown only to somebody from whom nothing is hidden, and who could also 
 SHOW TRANSACTIONS or in the captured changes.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator
 from typing import Any, Final, NamedTuple

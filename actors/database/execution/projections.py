@@ -5,8 +5,6 @@ too. A server refuses such a statement with ``CHANGES_CATALOG``, and the gateway
 transaction again on the leader, with ``Begin.catalog_only``.
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 from rayft.actors.database.auth.confinement import impersonates

@@ -10,8 +10,6 @@ parameters and error messages are left out, and a text that could not be prepare
 all: it may be a misspelled command with a password that lacks its quotes.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from contextlib import suppress

@@ -4,8 +4,6 @@ The settings are passed as one value from the command line (``options.py``) to e
 gateway.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

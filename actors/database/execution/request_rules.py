@@ -3,8 +3,6 @@
 A server calls ``accept`` and ``proceed`` in a row. A reader applies its server's log in between.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from rayft.actors.database.execution.context import RequestContext

@@ -1,7 +1,5 @@
 """Sends the replies to requests, and ends the transactions that those replies end."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from rayft.actors.database.databases.catalog import Catalog

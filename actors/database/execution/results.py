@@ -4,8 +4,6 @@ A *cursor* is a result that its client has not read to the end. It holds the roo
 from, so it shows one state of the graph however late it is read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import lru_cache
 from typing import Any

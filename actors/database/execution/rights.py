@@ -15,8 +15,6 @@ connection away and log on again; it is returned for a login whose password was 
 user was removed or suspended since.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 from typing import Any, NamedTuple

@@ -5,8 +5,6 @@ Only the thread that executes writes knows whether the mark was set before the c
 gives the answer (``outcome``), so a transaction that will commit is never reported as terminated.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A server's clocks, random numbers and threads, bundled so that the simulator can replace them."""
 
-from __future__ import annotations
-
 import random
 import time
 from collections.abc import Callable

@@ -14,8 +14,6 @@ writes. An ``InlineTrial`` stops those that take long there, and they move to th
 (``long_writes.py``).
 """
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The procedure ``apoc.util.sleep``, which the server provides because the engine cannot sleep."""
 
-from __future__ import annotations
-
 import time
 from typing import Any, Final
 

@@ -8,8 +8,6 @@ the log's reserve. If others fill the disk afterwards, the files are closed befo
 refuse a write.
 """
 
-from __future__ import annotations
-
 import _thread
 import shutil
 import sys

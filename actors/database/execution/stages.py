@@ -12,8 +12,6 @@ comes too late if the state machine has already checked for aborts; EXECUTE then
 abort.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum, auto
 from typing import Final
 

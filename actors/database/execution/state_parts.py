@@ -13,8 +13,6 @@ Those features read ``PARTS``, and have no code for individual parts. ``test_sta
 for a field of a root, or of the replicated state, that no part has among its ``fields``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from datetime import UTC, datetime
 from functools import partial

@@ -6,8 +6,6 @@ path enters the engine by ``new_transaction``, so it cannot leave a field out. `
 lists the paths.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, NoReturn
 

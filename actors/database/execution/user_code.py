@@ -12,8 +12,6 @@ versions inside that of its own (``joined_registration``), and each server picks
 A generator function becomes a procedure, any other a scalar function.
 """
 
-from __future__ import annotations
-
 import hashlib
 import inspect
 import platform

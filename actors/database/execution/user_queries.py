@@ -4,8 +4,6 @@ A read streams its rows. A write runs at once, as a part of the calling statemen
 graph in place, so the reads that are still open are first read to their end and buffered.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any

@@ -4,8 +4,6 @@ The leader logs each step (``PastChange.clock_step_ms``), and stamps entries by 
 until then. So the log says exactly which entries have which clock (``base/timeline.py``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

@@ -15,8 +15,6 @@ long pause, in case the user's code has caught the exception, and never once the
 thread's stack.
 """
 
-from __future__ import annotations
-
 import sys
 import threading
 import time

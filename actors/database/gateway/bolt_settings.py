@@ -3,8 +3,6 @@
 The settings are passed as one value from the command line (``bolt_options.py``) to every gateway.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from rayft.actors.base import limits

@@ -4,8 +4,6 @@ The frontend knows servers only through a ``Router``, and nothing of Ray. So a g
 database in a user's process serve their clients with the same code.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from functools import cached_property, partial

@@ -4,8 +4,6 @@ All of it is asyncio code in one event loop, which ``GatewayActor`` runs. It put
 together, listens for clients, and watches the servers and the other gateways.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import os

@@ -6,8 +6,6 @@ An asyncio actor, whose loop Ray owns, would cost about twice as much per call. 
 ``Gateway`` is imported only in the actor's process, because the launcher needs just this class.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import threading

@@ -1,7 +1,5 @@
 """Statements such as CREATE GROUP, which the first group's leader turns into catalog changes."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Final
 from uuid import UUID, uuid5

@@ -5,8 +5,6 @@ lacks (``difference``). That group's leader adapts the delta to its own state (`
 the result.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Any, NamedTuple

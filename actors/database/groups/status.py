@@ -1,7 +1,5 @@
 """A group's status, and the groups that the reply to a change must wait for."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from math import inf
 

@@ -1,7 +1,5 @@
 """What a leader tells the gateways about the health of its group."""
 
-from __future__ import annotations
-
 from msgspec import Struct
 
 from rayft.actors.database.health.verdict import Ailment

@@ -15,8 +15,6 @@ down or cut off altogether is therefore not overdue, and gets no padded probes. 
 stands while either end is stalled: between its stalls a server is heard, but answers seconds late.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections import deque
 from functools import lru_cache

@@ -5,8 +5,6 @@
 ``Patience`` makes sure that the reason lasts, and that the leadership comes to rest.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from enum import StrEnum
 from math import inf

@@ -5,8 +5,6 @@ which the server's threads could not run is taken out of the times of disk and n
 the time that a modest disk needs for what the server has just written.
 """
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The times by which servers are measured and judged. ``DESIGN.md`` explains how they add up."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

@@ -5,8 +5,6 @@ majority. A server is *slow* if it is much slower than the best other one. So a 
 servers share, such as an overloaded laptop, singles out none of them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from enum import StrEnum
 from statistics import fmean

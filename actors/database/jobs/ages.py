@@ -6,8 +6,6 @@ then the smaller of the two results, but at least the time for which the server 
 So no step changes the age of a stamp that was new when the server saw it, and every age grows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from math import inf
 

@@ -5,8 +5,6 @@ has got. Every release sends these entries, in every format of the log. Each ser
 records as it applies them, so these jobs are also seen during an upgrade, and with older tools.
 """
 
-from __future__ import annotations
-
 from msgspec import structs
 
 from rayft.actors.database.databases.directory import DatabaseDirectory

@@ -5,8 +5,6 @@ texts are shown to operators, and stay in the log. So both ends remove secrets a
 characters from them.
 """
 
-from __future__ import annotations
-
 import re
 from enum import StrEnum
 from typing import Annotated, Final

@@ -1,7 +1,5 @@
 """The columns of ``rayft.cluster.jobs()``, which are also the fields of a job in JSON."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Decides whether a job works. Status, notes, the page and the metrics all show this verdict."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Final, NamedTuple
 

@@ -5,8 +5,6 @@ databases move first, since they tend to be the smallest. A database goes only t
 room for it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from math import inf
 from types import MappingProxyType

@@ -1,7 +1,5 @@
 """The metadata that a group needs, besides blocks, to take over another group's database."""
 
-from __future__ import annotations
-
 from msgspec import Struct, structs
 
 from rayft.actors.database.databases.directory import SEPARATOR, DatabaseRecord

@@ -4,8 +4,6 @@ Each group keeps its last move in its own log, as a ``Transit``. Any step may co
 from several gateways. It takes effect only if ``advanced`` allows that.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 from typing import Final
 

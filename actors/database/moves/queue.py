@@ -4,8 +4,6 @@ The first group's leader applies these rules. A move gets its id, and so begins,
 groups has another move under way. It stays in the queue until both groups are done with it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Final
 

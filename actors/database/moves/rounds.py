@@ -4,8 +4,6 @@ A round copies what was written during the one before. So the duration of the la
 for how long a freeze would stop writes.
 """
 
-from __future__ import annotations
-
 from math import inf
 from typing import Final
 

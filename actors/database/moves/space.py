@@ -1,7 +1,5 @@
 """The free disk space that a move needs in its target group, so that writes there can continue."""
 
-from __future__ import annotations
-
 from typing import Final
 
 _MIB: Final = 2**20

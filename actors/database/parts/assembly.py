@@ -1,7 +1,5 @@
 """Builds the ``Exchange`` through which a server or a reader takes part in parallel reads."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 
 from rayft.actors.database.execution.runtime import Runtime, Task

@@ -7,8 +7,6 @@ parts that it is running. The coordinator thus notices both lost messages and lo
 reassigns their parts.
 """
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from collections.abc import Callable

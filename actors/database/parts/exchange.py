@@ -3,8 +3,6 @@
 It is the engine's ``Workers`` (``graph/cypher/runtime/workers.py``), in a server and in a reader.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace

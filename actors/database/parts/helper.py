@@ -3,8 +3,6 @@
 A helper's context has no user. Each task carries its statement's restrictions and budget.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from functools import partial

@@ -3,8 +3,6 @@
 A message for all processes of a server goes to its readers, or to the server if it has none.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Collection, Mapping
 from math import inf

@@ -6,8 +6,6 @@ loses them if they turn out to wait for one another or for a core. A statement w
 ``runtime=parallel`` always gets them.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from concurrent.futures import Executor

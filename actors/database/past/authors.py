@@ -5,8 +5,6 @@ Keys of the metadata that begin with ``rayft.`` are Rayft's own: a gateway remov
 client, except the two by which an import names itself.
 """
 
-from __future__ import annotations
-
 import os
 import secrets
 from collections import Counter

@@ -4,8 +4,6 @@ A step changes no state's age. So every time is first converted to the *last clo
 the leader had after its last step, by adding the steps that came later.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import accumulate, pairwise
 from typing import NamedTuple

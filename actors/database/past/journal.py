@@ -13,8 +13,6 @@ The records are kept in a ``ChangeLog``, which compresses them in segments. Chec
 as a part of an otherwise empty root, and so write only the new segments.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple

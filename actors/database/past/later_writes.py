@@ -4,8 +4,6 @@ Two states do not show a commit that has set a value which was there already. Bu
 relies on that value. A log entry that is too large for a journal is not seen here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import Final
 

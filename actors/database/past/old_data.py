@@ -5,8 +5,6 @@ log while the cluster serves. Until then, and for as long as the past has such s
 from storage passes through here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from typing import Protocol
 

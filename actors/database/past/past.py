@@ -15,8 +15,6 @@ records the database's time in one such group, and translates between these inde
 bookmarks that clients got there.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from heapq import merge

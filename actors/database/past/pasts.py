@@ -1,7 +1,5 @@
 """The time-travel histories of a server's databases, and a small cache of rebuilt past states."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterable, Mapping
 from itertools import islice

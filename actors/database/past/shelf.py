@@ -3,8 +3,6 @@
 They stay in memory until a checkpoint has written them, and are then read from its files.
 """
 
-from __future__ import annotations
-
 from rayft.actors.database.storage.roots import Changes, Roots, StoredRoot
 from rayft.graph.storage.store import Root
 

@@ -4,8 +4,6 @@ Space is measured in the newest checkpoint. A block counts for the newest period
 for none if the present graph has it. So forgetting the oldest period frees just its bytes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Checks which positions time-travel queries may read, and rebuilds the graph as of one."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from itertools import chain, pairwise

@@ -7,8 +7,6 @@ No monotonic clock covers the time before a server started. The wall clock must 
 counts only once for each start, and only up to a limit.
 """
 
-from __future__ import annotations
-
 
 class Stopwatch:
     """One server's measure of the time since a history was last aged."""

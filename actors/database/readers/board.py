@@ -13,8 +13,6 @@ that carried the request act as memory barriers, so the reader sees every commit
 posted before acknowledging it to the client.
 """
 
-from __future__ import annotations
-
 import mmap
 import os
 import struct

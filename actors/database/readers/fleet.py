@@ -1,7 +1,5 @@
 """Starts, monitors and stops a server's reader processes, and announces them to gateways."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Sequence
 from contextlib import suppress

@@ -6,8 +6,6 @@ The request then waits until that index is applied. Entries come from the shared
 a message.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from itertools import count
 from math import inf

@@ -5,8 +5,6 @@ would build its own copy. So a reader has an empty stand-in for such an index, a
 statements that may search it to its server.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import NoReturn

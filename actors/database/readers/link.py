@@ -1,7 +1,5 @@
 """One reader as its server sees it: its process, its last report, and its unanswered calls."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Protocol

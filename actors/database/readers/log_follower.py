@@ -1,7 +1,5 @@
 """A reader's copy of the replicated state: the newest checkpoint, and the log entries after it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from rayft.actors.base.errors import DirectoryRefused

@@ -3,8 +3,6 @@
 Both ends run the same version, so the form may change freely.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from msgspec import Struct, msgpack

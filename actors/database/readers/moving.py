@@ -7,8 +7,6 @@ The reader describes the transaction in its DECLINED reply, and the gateway copi
 ``Begin``. So the description travels between versions: append new fields, with defaults.
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 from msgspec import msgpack, structs

@@ -9,8 +9,6 @@ is not up to date. A later statement is refused by ``moving.describe``. In each 
 done.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Chooses the number of a server's reader processes, from its cores and its read load."""
 
-from __future__ import annotations
-
 import os
 from collections import deque
 from collections.abc import Iterator

@@ -11,8 +11,6 @@ programs through Ray. Here it can call only a few methods, and only plain values
 below are unpickled.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hmac
 import io

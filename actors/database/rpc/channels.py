@@ -11,8 +11,6 @@ Raft resends its lost messages, the gateway resends its requests (``message_orde
 server resends its replies.
 """
 
-from __future__ import annotations
-
 import secrets
 import select
 import socket

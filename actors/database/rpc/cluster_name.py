@@ -5,8 +5,6 @@ log, and so an id, of its own. Introductions and announcements carry a whole ``C
 Envelopes have the id in their head, and other encoded messages have it in a label before them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any, NamedTuple
 

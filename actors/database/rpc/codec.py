@@ -3,8 +3,6 @@
 A message is eight zero bytes and a MessagePack array. Nothing is ever pickled.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import reduce
 from operator import or_

@@ -1,7 +1,5 @@
 """Encodes a merge's conflicts for a gateway, and formats them for an error message."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterator, Sequence
 from itertools import islice

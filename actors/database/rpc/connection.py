@@ -16,8 +16,6 @@ is buffered, up to a limit, and written by a background thread. Its socket is a 
 because macOS waits in ``send`` on a blocking socket despite ``MSG_DONTWAIT``.
 """
 
-from __future__ import annotations
-
 import os
 import select
 import socket

@@ -1,7 +1,5 @@
 """Opens an authenticated channel to a server, for a peer, a reader or another Ray cluster."""
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Sequence
 

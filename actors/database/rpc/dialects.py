@@ -1,7 +1,5 @@
 """Numbers the Bolt dialects, so that a request can say how to encode values for its client."""
 
-from __future__ import annotations
-
 from rayft.bolt.versions import PROTOCOLS, Dialect
 
 # Messages identify a dialect by its index in this tuple, so only append to it.

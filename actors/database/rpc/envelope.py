@@ -27,8 +27,6 @@ was first seen, by this server or by a peer that reported it. The binding is per
 A message that is refused is dropped and the reason kept, for the log and for ``SHOW SERVERS``.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable, Iterable, Mapping, Sequence
 

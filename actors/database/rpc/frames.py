@@ -16,8 +16,6 @@ connection. Frames follow:
 skipped: a later version may send them.
 """
 
-from __future__ import annotations
-
 import hmac
 import secrets
 import struct

@@ -5,8 +5,6 @@ gatekeeper asks such a process for its present name before it admits it, and aga
 until it has one. It asks foreign processes, too, and reports those servers that still answer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from concurrent.futures import Future
 from dataclasses import dataclass

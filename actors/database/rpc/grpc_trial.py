@@ -4,8 +4,6 @@ gRPC brings its own TLS library, which knows fewer kinds of keys and signatures 
 a certificate that it cannot use, Ray waits for minutes and names no cause.
 """
 
-from __future__ import annotations
-
 from codecs import BOM_UTF8
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor

@@ -9,8 +9,6 @@ file in the durability directory, which is read for each new connection, or by a
     allow_plaintext   RAYFT_ALLOW_PLAINTEXT    a host with TLS also talks to hosts without
 """
 
-from __future__ import annotations
-
 import json
 import os
 from functools import lru_cache

@@ -3,8 +3,6 @@
 This module has few imports: the command that starts the actors does not need their code.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, fields, replace
 from typing import Any

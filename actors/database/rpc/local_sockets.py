@@ -9,8 +9,6 @@ open the socket may do what that user may: no password is asked. ``<database>`` 
 directory that the servers of one command have in common.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import socket

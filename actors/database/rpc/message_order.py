@@ -10,8 +10,6 @@ acknowledges them. When the transport changes, it resends them on the new one. T
 (``Receiver``) drops duplicates, and holds early messages back until their predecessors arrive.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 

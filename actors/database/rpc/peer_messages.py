@@ -24,8 +24,6 @@ Like all messages between servers, notes may be lost, duplicated or delayed, so 
 retried.
 """
 
-from __future__ import annotations
-
 import struct
 from typing import Any, NamedTuple
 

@@ -1,7 +1,5 @@
 """Lets one thread wait for data on all channels at once. Other threads can wake it."""
 
-from __future__ import annotations
-
 import selectors
 import socket
 from collections import deque

@@ -7,8 +7,6 @@ On Linux the memory belongs to no file system, so a stalled or full disk does no
 nothing is left when the process is killed. Elsewhere it is a file in the server's directory.
 """
 
-from __future__ import annotations
-
 import mmap
 import os
 import struct

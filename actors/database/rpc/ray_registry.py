@@ -7,8 +7,6 @@ the table can run code on every host of the cluster, so the secret in an entry g
 access.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -5,8 +5,6 @@ transaction (``gateway/cluster/locator.py``). The client of an open transaction 
 retries.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from rayft.actors.database.rpc.replies import Reply, Status

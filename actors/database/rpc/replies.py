@@ -7,8 +7,6 @@ not done and never will be. Without any reply the outcome is unknown. For a writ
 asks the next leader (``requests.Outcome``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from enum import IntEnum
 

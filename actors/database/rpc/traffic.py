@@ -5,8 +5,6 @@ lossy link. So each kind has a connection of its own, or a queue of its own with
 type of a message decides its kind, and its size does not: messages of one stream keep their order.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 
 from rayft.actors.database.rpc.part_notes import PartNote

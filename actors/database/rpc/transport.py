@@ -10,8 +10,6 @@ process dies. A broken connection gives a different error, and the peer may be a
 partition. The transport then keeps the peer and retries, because nobody will introduce it again.
 """
 
-from __future__ import annotations
-
 import queue
 import threading
 import time

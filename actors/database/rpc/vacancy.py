@@ -5,8 +5,6 @@ whether it has data, and the cluster that the actors which it knew at this addre
 notes the callers that have data.
 """
 
-from __future__ import annotations
-
 import itertools
 import socket
 import threading

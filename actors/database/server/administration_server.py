@@ -22,8 +22,6 @@ and directories once it has met them. It likewise records the new address of a m
 introduces itself from another address with the same directory.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 

@@ -3,8 +3,6 @@
 Only the leader uses these functions, which read the core's state and the records of its peers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

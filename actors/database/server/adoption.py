@@ -10,8 +10,6 @@ also *reopens* the graphs that are mostly new: they take their pieces from a roo
 from the files.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from typing import NamedTuple

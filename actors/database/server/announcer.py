@@ -1,7 +1,5 @@
 """Tells gateways and other servers who leads, which members answer, and how healthy they are."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -7,8 +7,6 @@ handed in as ``ServerEnvironment`` and ``ServerLinks``. ``ServerActor`` hands in
 simulator hands in its own and so runs the very same code.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Sequence
 from functools import partial

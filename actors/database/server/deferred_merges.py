@@ -5,8 +5,6 @@ checkpoint would rewrite all lists. So checkpoints defer most merges while a loa
 (``graph/storage/stored/groups.py``), and one checkpoint does them when the load has ended.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Iterable
 from contextlib import suppress
 from weakref import WeakSet

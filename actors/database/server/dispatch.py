@@ -14,8 +14,6 @@ Other requests wait for a view as Begin does, go to the state machine's queue of
 answered here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from functools import partial

@@ -1,7 +1,5 @@
 """What a server is given from outside: its data directory, links, clocks and threads."""
 
-from __future__ import annotations
-
 import random
 import uuid
 from collections.abc import Callable, Mapping, Sequence

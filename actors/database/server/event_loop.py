@@ -9,8 +9,6 @@ Only this module implements the contract of a Ready (``raft/ready.py``): state t
 the log first, and the messages that depend on it wait in ``_held`` until it is durable.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Sequence
 from typing import Protocol

@@ -1,7 +1,5 @@
 """A server's report to a gateway about its group: the catalog, free space, and the archive."""
 
-from __future__ import annotations
-
 from msgspec import structs
 
 from rayft.actors.database.groups.status import GroupStatus

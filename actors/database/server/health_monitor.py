@@ -6,8 +6,6 @@ once. Only the leader's verdict is shown, logged and announced, and only the lea
 leadership. ``health/DESIGN.md`` has the whole picture.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from math import inf, isclose

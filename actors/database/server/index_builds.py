@@ -6,8 +6,6 @@ build begins when the database is opened, so a starting server opens such databa
 Otherwise a rolling restart would leave all servers to begin with the first search.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any

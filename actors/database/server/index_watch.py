@@ -5,8 +5,6 @@ index that has proved wrong in either way is built again (``index/range_building
 does all this for itself, since indexes are not replicated.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial

@@ -1,7 +1,5 @@
 """The replies about a server itself: SHOW RAFT INFO, SHOW STORAGE INFO, RESTART SERVER."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """A server's policy for damaged files: repair the block, enter quarantine, or fail the read."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from typing import NoReturn

@@ -6,8 +6,6 @@ waits. One lock guards all fields, and whoever brings work wakes the loop only i
 too long.
 """
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Opens a server's data directory: loads the newest snapshot, and reads and salvages the log."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -4,8 +4,6 @@ The write's leader was lost before it answered. The request has passed a lineari
 write that is not in the replicated table by now was never committed, and never will be.
 """
 
-from __future__ import annotations
-
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import failure

@@ -6,8 +6,6 @@ server's own work holds the interpreter's lock, and would do so on any other hos
 that waits for that lock wakes up at each switch interval, which tells the two apart.
 """
 
-from __future__ import annotations
-
 import random
 import resource
 import sys

@@ -1,7 +1,5 @@
 """A reader as a Ray actor: the real threads, socket and disk around a ``Reader``."""
 
-from __future__ import annotations
-
 import os
 import sys
 import threading

@@ -4,8 +4,6 @@ A reader connects to the server's channels (``rpc/channels.py``), and ends when 
 does. So neither its messages nor its end depend on Ray's head node, which may be down.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

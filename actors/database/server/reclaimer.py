@@ -13,8 +13,6 @@ log. So bulk work is followed by a *last checkpoint*. Two checkpoints cannot hav
 index, so if nobody writes any more, the leader is asked for an empty entry.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable
 from contextlib import suppress

@@ -21,8 +21,6 @@ the suspect the sighting. One of two things follows:
   does a suspect that has gone on, once it has no leader but the one that sends the sighting.
 """
 
-from __future__ import annotations
-
 import threading
 import zlib
 from collections.abc import Mapping, Sequence

@@ -4,8 +4,6 @@ A block is verified when it is first used. But the blocks of an idle database ma
 months, and by then the other servers' copies may be damaged, too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 

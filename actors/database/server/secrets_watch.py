@@ -4,8 +4,6 @@ A *problem* will lock the host or its clients out unless the operator acts. A *t
 of a change that the operator has begun. Both are items of SHOW STORAGE INFO, which needs no leader.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Any
 

@@ -18,8 +18,6 @@ again by Raft.
 The server itself is imported where it runs: the command that starts it only needs this class.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from typing import Any

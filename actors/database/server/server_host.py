@@ -1,7 +1,5 @@
 """What a server does for its state machine (``state_machine/host.py``)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 
 from rayft.actors.base.logs import log

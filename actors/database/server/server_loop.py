@@ -6,8 +6,6 @@ when a trigger blocks. So a step that outlasts ``PATIENCE_SECONDS`` keeps its th
 thread goes on with the loop, as in Go's scheduler after a blocked system call.
 """
 
-from __future__ import annotations
-
 import queue
 import threading
 import time

@@ -7,8 +7,6 @@ A thread watches the peers' ``watch`` calls: when a peer's process dies the core
 when a thread fails, when the disk fails, and when its supervisor is gone.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import threading

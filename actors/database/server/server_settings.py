@@ -1,7 +1,5 @@
 """A server's settings, in a module with few imports, since the starting command loads it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from rayft.actors.base import formats, limits

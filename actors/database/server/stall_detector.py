@@ -6,8 +6,6 @@ notified before any other event (``raft/stalls.py``). The gateway detects a stal
 from the server's liveness record (``rpc/pulse.py``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from math import inf
 from typing import Any

@@ -9,8 +9,6 @@ The leader of each further group does the same, once the successor has started a
 (``launch/group_plans.py``).
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Collection, Iterable
 

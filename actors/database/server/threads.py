@@ -3,8 +3,6 @@
 Each lane owns its data, and reports to the Raft core through the mailbox.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections import deque

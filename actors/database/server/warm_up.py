@@ -4,8 +4,6 @@ A block is verified and parsed at its first use. Clients that use all of a large
 for that, in one thread, during their first seconds. Here all cores verify the blocks at once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress

@@ -3,8 +3,6 @@
 Nobody sees such a draft (``graph/gds/split_changes.py``), but it takes memory on all servers.
 """
 
-from __future__ import annotations
-
 from math import inf
 
 from rayft.actors.base.confinement import MACHINE, confined_to

@@ -24,8 +24,6 @@ batch is being replicated, this server does not reply, because it does not know 
 gateway asks the next leader, which has counted the batches in the log (``outcomes.py``).
 """
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from collections.abc import Callable

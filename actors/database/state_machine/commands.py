@@ -7,8 +7,6 @@ the next one waits until the previous one's proposal is committed. A command tha
 leaves the queue while a query thread does the work, and is then executed again with the result.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable
 from functools import cache

@@ -10,8 +10,6 @@ discarded (``storage/compaction.py``); the answer then says where the log begins
 its leader proposed it. ``log_commands.decode`` decodes a command's payload.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from msgspec import Struct

@@ -21,8 +21,6 @@ status, no server stops, and the operator decides.
 An idle cluster compares nothing, and neither does one server alone.
 """
 
-from __future__ import annotations
-
 import hashlib
 import threading
 from collections import Counter

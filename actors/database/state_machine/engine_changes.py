@@ -6,8 +6,6 @@ proposes a function, it checks that the name is not built in, that the size is w
 that the function loads. So code for another Python can only join code for the leader's.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from rayft._lazy_modules import LazyModule

@@ -4,8 +4,6 @@ A feature's handlers are in its folder. A handler's last argument says that this
 command, so that its graph is in the view already.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 

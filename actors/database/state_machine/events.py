@@ -4,8 +4,6 @@ Each request has a token, which its answer repeats. The state machine's tokens a
 ``FIRST_TOKEN``, and those of cluster administration (``server/administration_server.py``) above.
 """
 
-from __future__ import annotations
-
 from msgspec import Struct
 
 from rayft.actors.raft.messages import EntryKind

@@ -15,8 +15,6 @@ may be protecting it, for example. Later runs skip it for a while, so that it do
 entities from expiring.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from itertools import filterfalse, islice
 from math import inf

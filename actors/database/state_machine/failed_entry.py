@@ -14,8 +14,6 @@ remedies in order:
    directory.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from rayft.actors.base.errors import RayftError

@@ -14,8 +14,6 @@ newest question whose answer is applied. ``since`` also advances while this serv
 deposed leader may not notice its loss for one election timeout.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from math import inf

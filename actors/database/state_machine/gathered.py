@@ -4,8 +4,6 @@ The leader has checked each of them. Combined, they hold enough single-entity ch
 as columns (``graph/storage/writes/regrouped.py``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from itertools import groupby
 

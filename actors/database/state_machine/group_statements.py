@@ -1,7 +1,5 @@
 """Executes statements about groups on a leader, and copies the shared state (``groups/``)."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Protocol
 

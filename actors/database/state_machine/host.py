@@ -1,7 +1,5 @@
 """The interface through which the state machine uses its server (``server/server_host.py``)."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Any, Protocol
 

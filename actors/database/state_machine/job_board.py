@@ -5,8 +5,6 @@ So the leader may decide on a report while the previous one is uncommitted. That
 because every report has the job's whole state.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """What every server does for the log entries in which jobs report, and for stored jobs."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from msgspec import convert

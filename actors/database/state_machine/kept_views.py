@@ -12,8 +12,6 @@ index is not applied yet, the caller waits. The view at an earlier index is foun
 Nothing is kept while nobody asks.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable
 from contextlib import suppress

@@ -7,8 +7,6 @@ which index it has stored them durably. The leader periodically records that ind
 entries, so they show up to when an archive is complete, even if nobody writes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Protocol
 

@@ -29,8 +29,6 @@ no single message between servers grows large enough to hold up a heartbeat. ``s
 put the time and the authors on a payload and take them off again, without copying the whole of it.
 """
 
-from __future__ import annotations
-
 import re
 import struct
 from collections.abc import Callable, Sequence

@@ -15,8 +15,6 @@ Both tables are bounded by rules that depend only on the log, so all servers evi
 An evicted outcome is reported as unknown, never as "not committed".
 """
 
-from __future__ import annotations
-
 import struct
 from base64 import b64decode, b64encode
 from collections import deque

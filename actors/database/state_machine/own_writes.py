@@ -7,8 +7,6 @@ Nobody repeats such a write after a change of leader. Whoever starts one must fi
 left in the replicated state, and the write must remove the work that it has done from that state.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from itertools import count
 from typing import Any

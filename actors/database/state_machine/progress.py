@@ -1,7 +1,5 @@
 """A server's place in the log and its role, for components that only read them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Protocol
 

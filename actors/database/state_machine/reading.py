@@ -17,8 +17,6 @@ The name of a request's database is resolved in the state that the request gets.
 follower finds a database that was created or replaced before the read began.
 """
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from collections.abc import Sequence

@@ -18,8 +18,6 @@ another cluster, which the identity lists under ``recovered_from``. Ids that wer
 servers that are added get new ones.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import secrets

@@ -15,8 +15,6 @@ recovered cluster keep it. Since log format 3 (``formats.ELEMENT_IDS``), the fir
 is the id of its original cluster. All servers assign it at the same log entry.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress

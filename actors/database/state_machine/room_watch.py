@@ -19,8 +19,6 @@ Large writes may still fill the memory for a while, until a checkpoint has moved
 small writes have a *reserve* of their own, which only they use up, and only while memory is full.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from math import inf
 

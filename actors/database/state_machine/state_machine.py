@@ -6,8 +6,6 @@ requests are handled by the components ``reading``, ``writer``, ``commands``, ``
 ``jobs``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from math import inf
 from typing import NoReturn

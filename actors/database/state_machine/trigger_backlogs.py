@@ -5,8 +5,6 @@ runs in order. So a slow or failing trigger delays no other one. Nothing is kept
 leader would need: the backlogs are in the graph.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

@@ -4,8 +4,6 @@ The leader validates a statement against the current users (``user_changes.py``)
 change goes through the log as an entry of its own (``log_commands.UsersChanged``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Parses and validates commands about servers, and lists the columns of SHOW SERVERS."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from msgspec import structs

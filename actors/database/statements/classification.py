@@ -5,8 +5,6 @@ first words begin a command, or if that is needed to find its USE clauses. Comma
 cached, since they may contain passwords.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from enum import Enum, auto

@@ -1,7 +1,5 @@
 """Guesses from its keywords whether a statement writes, without parsing it."""
 
-from __future__ import annotations
-
 import re
 from functools import lru_cache
 from typing import Final

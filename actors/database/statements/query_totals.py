@@ -4,8 +4,6 @@ A server counts the statements that it runs (``execution/query_log.py``). A gate
 for their totals, and adds up those of equal texts and databases.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Mapping
 from typing import Any, Final

@@ -4,8 +4,6 @@ The leader reports the kind as the item ``refused_writes`` of SHOW STORAGE INFO.
 the health endpoints and the web page all show the same sentence for it.
 """
 
-from __future__ import annotations
-
 ALL, ADDING, LARGE = "all", "adding", "large"
 
 _MEMORY = "memory is nearly full. Delete data, or raise --memory_limit."

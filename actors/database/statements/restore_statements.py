@@ -43,8 +43,6 @@ These are sent as autocommit statements. ``rayft backup`` and ``restore``, and `
 ``restore`` of the Python handle, run the whole sequence.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 from uuid import UUID

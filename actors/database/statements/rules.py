@@ -6,8 +6,6 @@ server. To add a command, give it a syntax node (``graph/cypher/syntax/commands.
 (``graph/cypher/parser/commands/``), a row here, and a function in ``gateway/commands/``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import Enum, auto
 from typing import Final

@@ -1,7 +1,5 @@
 """The rows in which servers report running transactions to gateways, and the ids in them."""
 
-from __future__ import annotations
-
 ENDED = "Transaction terminated."
 NOT_FOUND = "Transaction not found."
 READER_SILENT = (

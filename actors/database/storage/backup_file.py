@@ -27,8 +27,6 @@ Formats 4 and 5 are formats 2 and 3 with a manifest (``backup_manifest.py``), wh
 -3 and follows the directory. They may also hold the graphs of branches and of their bases.
 """
 
-from __future__ import annotations
-
 import hashlib
 import struct
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

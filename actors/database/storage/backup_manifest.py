@@ -4,8 +4,6 @@ A client asks for a manifest with the parameter ``$contents`` of BACKUP DATABASE
 releases do not, and so get files that they can read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

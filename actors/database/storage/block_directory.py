@@ -1,7 +1,5 @@
 """Numbers, opens and removes the block files in a server's snapshot directory."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterable
 from math import inf

@@ -6,8 +6,6 @@ each at a multiple of ``ALIGNMENT``, and then their parity (``parity.py``), whic
 did not write. A table (``block_table.py``) says where the blocks are.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
 from rayft.actors.database.storage.disk import AppendFile, Disk, MappedFile, release_pages

@@ -12,8 +12,6 @@ manifests have together written as many rows as are settled, both levels are mer
 settled block. That at most doubles the work.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Mapping
 from functools import cached_property

@@ -3,8 +3,6 @@
 The host's server of the first group writes the file. The supervisor and the gateway read it.
 """
 
-from __future__ import annotations
-
 import os
 import threading
 from contextlib import suppress

@@ -13,8 +13,6 @@ The blocks are one tree (``checkpoint_catalog.py``), and a table says where each
 So the files can be merged, cleaned and sent without opening any graph.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field

@@ -7,8 +7,6 @@ that a change of one database among thousands writes one page:
 * A page of the directory of databases is a leaf, which holds JSON.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain

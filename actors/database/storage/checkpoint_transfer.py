@@ -15,8 +15,6 @@ databases still reach a new server. A receiver that may hold the last good copy 
 checkpoint with a suspended database as well.
 """
 
-from __future__ import annotations
-
 import struct
 from collections import Counter, deque
 from collections.abc import Container

@@ -4,8 +4,6 @@ The live blocks are found by counting references, which visits only the director
 no longer used. So an unchanged graph costs nothing, and neither do the blocks that graphs share.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress

@@ -36,8 +36,6 @@ An archive is well ahead of its position in the log, so beyond that the newest o
 needs older ones, all are dropped, and nothing more is kept for the archive until it has advanced.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Sequence
 

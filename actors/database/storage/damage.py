@@ -4,8 +4,6 @@ Blocks never change. So a good copy stays in memory, where it answers the reads 
 place, until the next checkpoint has written it to a new file.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NoReturn
 

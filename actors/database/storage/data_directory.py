@@ -22,8 +22,6 @@ version that knows no witnesses leaves it alone. Format 2::
      "directory": "5c1e...", "removed": false, "peers": {"1": "ab12...", "3": "77f0..."}}
 """
 
-from __future__ import annotations
-
 import fcntl
 import json
 import os

@@ -5,8 +5,6 @@ put a simulated one in its place (lost and torn writes, full disk, failing sync)
 the real one. Any failure to write or to sync raises ``DiskFailure``; it is never retried.
 """
 
-from __future__ import annotations
-
 import _thread
 import errno
 import mmap

@@ -4,8 +4,6 @@ Syncing a file without new data may not reach the device, and writing to the log
 for ever. Nobody reads this file.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from rayft.actors.base.errors import DiskFailure

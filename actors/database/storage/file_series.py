@@ -4,8 +4,6 @@ An erasure rewrites each file that has a dead block. So it puts the blocks into 
 small as merging allows, and the next erasure finds most of those unchanged.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from rayft.actors.database.storage.block_files import BlockFile, BlockWriter, MappedBlock, Place

@@ -7,8 +7,6 @@ other blocks through the new name. They are removed once the old name is gone, a
 file open under it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 
 from rayft.actors.database.storage.block_files import BlockFile, padded

@@ -1,7 +1,5 @@
 """A snapshot that arrives from another server in chunks: an image's file, or a checkpoint."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from rayft.actors.database.storage.block_directory import BlockDirectory, CheckpointDraft

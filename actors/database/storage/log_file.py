@@ -6,8 +6,6 @@ run of entries, compressed by zlib. Uncompressed, an entry is
     index u64 | term u64 | kind u8 | length u32 | data
 """
 
-from __future__ import annotations
-
 import struct
 import zlib
 from collections.abc import Iterable, Iterator

@@ -12,8 +12,6 @@ The size limit for a small file grows with the data, which bounds the number of 
 One checkpoint moves a bounded number of bytes, and the next one goes on where it has stopped.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from math import inf
 

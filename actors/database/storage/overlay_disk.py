@@ -1,7 +1,5 @@
 """A disk that changes no file, for a read-only open and for the inspection by ``recover``."""
 
-from __future__ import annotations
-
 import os
 import sys
 from dataclasses import dataclass

@@ -7,8 +7,6 @@ Each block is one *record*::
 The name is a hash of the block (``graph/storage/base/blocks.py``), so a record needs no checksum.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator
 from typing import NamedTuple

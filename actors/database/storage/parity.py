@@ -6,8 +6,6 @@ the *syndrome*: the bits that have changed, but not the stripe that they are in.
 trying, since a block's name is its checksum.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 

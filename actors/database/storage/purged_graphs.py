@@ -4,8 +4,6 @@ The new blocks go to new block files. The first checkpoint that includes a purge
 files unchanged. Until then no manifest lists them, so a restart removes them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from rayft.actors.base.errors import NoDiskRoom

@@ -1,7 +1,5 @@
 """The graphs in a snapshot: one root for each database, keyed by database number."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Protocol

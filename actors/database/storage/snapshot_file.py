@@ -10,8 +10,6 @@ A snapshot and a backup differ in their magic and their heads. Writing and readi
 at a time. Nothing is allocated by a length that a damaged file declares.
 """
 
-from __future__ import annotations
-
 import json
 import struct
 from bisect import bisect_right
@@ -142,7 +140,7 @@ def typed_head[T](reader: FileReader, kind: type[T], version: int) -> T:
         )
     kinds = {field.name: field.type for field in fields(kind)}  # type: ignore[arg-type]
     if found.keys() != kinds.keys() or not all(
-        type(value).__name__ == kinds[name] for name, value in found.items()
+        type(value) is kinds[name] for name, value in found.items()
     ):
         raise CorruptionError("its header does not have the expected fields")
     return kind(**found)

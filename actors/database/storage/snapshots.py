@@ -14,8 +14,6 @@ the format of the log, and format 4 no name of the database; they are still read
 are written.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

@@ -8,8 +8,6 @@ strings, each of which has its own checksum::
     <block's name>.spare      the settled rows, or another page; they outlive most checkpoints
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import suppress

@@ -4,8 +4,6 @@ Blocks are held compressed until a checkpoint has them, and are then read from i
 checkpoint stores them as one directory that lists all of them as leaves.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 
 from msgspec import Struct

@@ -19,8 +19,6 @@ it when the log is opened. The *spare*, a small file beside the segments, gets e
 before the log does. After a compaction and at the close, it also learns where the log ends.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 

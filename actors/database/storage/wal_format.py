@@ -20,8 +20,6 @@ type u8, length u32, payload.
 The *spare* is a small file beside the segments, with the state that no other server could supply.
 """
 
-from __future__ import annotations
-
 import struct
 from enum import IntEnum
 from typing import NamedTuple

@@ -15,8 +15,6 @@ are lost that the server may have acknowledged. It then gets
 * the next term, which deposes a leader that still counts on the lost entries.
 """
 
-from __future__ import annotations
-
 import struct
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """Starts and stops the background server of a shared directory (``background_server.py``)."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

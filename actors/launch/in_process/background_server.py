@@ -8,8 +8,6 @@ A new server replaces one of an older release. It also replaces an idle one that
 which a program asks, such as ``import_directory``. So it does not matter which program comes first.
 """
 
-from __future__ import annotations
-
 import fcntl
 import json
 import os

@@ -4,8 +4,6 @@ The program's threads only ask for these steps and wait for them, so an interrup
 half done. The directory stays locked until no thread writes to it any more.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil

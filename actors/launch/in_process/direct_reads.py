@@ -15,8 +15,6 @@ A read that needs operators runs in the ``ReadThread``, if its earlier runs were
 list or terminate that read, so it is declined after ``_SHORT_SECONDS_MAX``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple, NoReturn

@@ -12,8 +12,6 @@ A guest speaks Bolt on the socket. It may first send its ``ConnectionOptions``, 
 (``client/guest_port.py``).
 """
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import math

@@ -5,8 +5,6 @@ no request runs in the program's threads, where Ctrl-C could stop it half-way. H
 processes are called guests, and connect to the Unix socket of ``directory_sharing.py``.
 """
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import os

@@ -4,8 +4,6 @@ The server starts as usual: it replays its log, and elects itself leader. Its ow
 memory (``OverlayDisk``). Clients' writes are refused, because they would be lost on closing.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 from contextlib import ExitStack

@@ -4,8 +4,6 @@ The caller only puts a task into one ``SimpleQueue``, and waits at another. Both
 so an interrupt leaves nothing half done. An abandoned task ends at its own deadline.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from queue import Empty, SimpleQueue

@@ -5,8 +5,6 @@ the program exits. A handle that is garbage-collected without ``close`` counts a
 database serves a port, where others may use it.
 """
 
-from __future__ import annotations
-
 import os
 import tempfile
 import threading

@@ -4,8 +4,6 @@
 the interpreter and exits on a failure. This module does neither.
 """
 
-from __future__ import annotations
-
 import os
 import threading
 import time

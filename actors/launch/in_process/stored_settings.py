@@ -3,8 +3,6 @@
 A program that leaves them out gets the values that were last given.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Literal

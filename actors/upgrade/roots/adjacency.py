@@ -10,8 +10,6 @@ their own::
 All numbers are i64. An opened group has runs that convert these when they are read.
 """
 
-from __future__ import annotations
-
 import struct
 from collections import defaultdict
 from functools import partial

@@ -5,8 +5,6 @@ relationship table, each key of nodes, each key of relationships. Opened arrays 
 compaction later makes the thin ones sparse.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

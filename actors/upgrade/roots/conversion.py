@@ -6,8 +6,6 @@ synced. One rename then replaces the snapshot's file, and only after that are ol
 a crash leaves the old checkpoint or the new one, and the next start removes what is unused.
 """
 
-from __future__ import annotations
-
 from msgspec import Struct
 
 from rayft.actors.base.logs import log

@@ -5,8 +5,6 @@ later: in a backup, in the log of a restore or a move, and in the snapshot of a 
 Such a root converts each part when it is read, and is written in the current version.
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 import numpy as np

@@ -1,7 +1,5 @@
 """What every server does for the log entries of ``leader.py``, and for arriving graphs."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import TYPE_CHECKING
 

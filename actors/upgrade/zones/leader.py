@@ -9,8 +9,6 @@ the rules by which its past and its captured changes are read from then on. A ne
 unfinished graph again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from itertools import islice
 

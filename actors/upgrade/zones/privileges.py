@@ -1,7 +1,5 @@
 """Gives offsets to the date-times with which the conditions of privileges compare."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from rayft.actors.database.auth.roles import RoleChange, RolePrivilege

@@ -4,8 +4,6 @@ To *restate* a value is to write it again, which stores the offset that it has i
 (``zone_codec.py``). The searches for old values read bytes, and may find deleted ones, too.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterable, Iterator
 from dataclasses import replace

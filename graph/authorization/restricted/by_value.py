@@ -1,7 +1,5 @@
 """Evaluates a property-based access rule, for many entities or for one."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from functools import partial
 

@@ -5,8 +5,6 @@ counts of a view may take a scan, which is too expensive for a small statement. 
 if the hidden entities are known (``hidden.py``), and is estimated from a sample otherwise.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, cast
 

@@ -13,8 +13,6 @@ credit equals its price, and each read then continues it for a bounded number of
 pays for the whole graph, and a state that is soon replaced is never searched.
 """
 
-from __future__ import annotations
-
 import threading
 from collections import Counter
 from collections.abc import Callable, Hashable

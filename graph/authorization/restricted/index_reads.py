@@ -4,8 +4,6 @@ The root's index is asked, and an entry counts if its entity and all its values 
 index never finds an entity by a hidden value, and never sorts by one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial

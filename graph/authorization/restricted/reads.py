@@ -5,8 +5,6 @@ one, and a hidden property like one that is not there. Counts are exact: they ar
 less the hidden entities if those are known (``hidden.py``), and take a scan otherwise.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Read rules that are derived from a user's privileges alone, independently of any graph."""
 
-from __future__ import annotations
-
 from functools import lru_cache
 
 from rayft.graph.authorization.privileges import AccessRule, GraphAction, Restrictions

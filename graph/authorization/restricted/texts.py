@@ -5,8 +5,6 @@ user could learn which words hidden texts contain from the scores of visible one
 figure of BM25 comes from visible documents alone, and a hidden property matches nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

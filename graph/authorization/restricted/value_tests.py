@@ -1,7 +1,5 @@
 """Compiles the condition of a property-based privilege to a test of a single value."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import lru_cache
 from typing import Any

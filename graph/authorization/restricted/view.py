@@ -11,8 +11,6 @@ new method of ``Root`` fails for restricted users until somebody has decided wha
 it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from functools import partial
 from itertools import compress

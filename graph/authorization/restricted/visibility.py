@@ -10,8 +10,6 @@ known (``hidden.py``). The argument ``work`` is the number of ids that the calle
 them. A nonexistent id may be reported as visible, since the root has no data for it anyway.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from functools import partial
 

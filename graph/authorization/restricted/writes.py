@@ -9,8 +9,6 @@ keys of hidden entities. So a write stays pending only if it surely passes those
 applied at once in any doubt.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple, Self
 

@@ -4,8 +4,6 @@ A row with weight n stands for n equal rows. Both rewrites use the function's
 ``AggregateDefinition`` (``functions/aggregates.py``).
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from rayft.graph.cypher.functions.aggregates import definition_of

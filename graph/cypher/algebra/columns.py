@@ -4,8 +4,6 @@ For each kind of step, ``_COLUMNS`` gives the columns that it binds, and those t
 of its expressions. The functions here derive everything else from that table.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from typing import cast, get_args
 

@@ -11,8 +11,6 @@ A read set consists of *marks*. A mark is a pair such as ``("label", "User")``, 
 None is a wildcard. An unknown kind of expression is assumed to read everything.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from rayft.graph.cypher import plan as p

@@ -9,8 +9,6 @@ With ``by_row``, an error is considered only if it depends on the row. A compare
 allows a rewrite to drop an expression, but not to evaluate it for additional rows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ In an inner plan, a property holds for the rows of each outer row separately. A 
 not listed here is assumed to have none of the properties.
 """
 
-from __future__ import annotations
-
 from functools import reduce
 
 from rayft.graph.cypher import plan as p

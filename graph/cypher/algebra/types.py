@@ -5,8 +5,6 @@ which ``failures.py`` proves that an expression cannot fail: a ``size`` is an in
 cannot overflow, and a ``node``, ``relationship`` or ``path`` is not deleted. Any value may be null.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from rayft.graph.cypher import syntax as s

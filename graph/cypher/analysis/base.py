@@ -1,7 +1,5 @@
 """The shared state of the analysis: scopes, errors, parameters and procedures."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from typing import Any, Final, NoReturn

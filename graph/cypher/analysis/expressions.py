@@ -9,8 +9,6 @@ misplaced (in WHERE, SET or the body of a comprehension), or nested in another a
 ``projections.py`` checks which expressions may be combined with an aggregate.
 """
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from collections.abc import Callable, Mapping
 from enum import Enum

@@ -8,8 +8,6 @@ pattern cannot declare the same name both inside and outside. A predicate inside
 outer variable except the path itself.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

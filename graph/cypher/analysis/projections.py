@@ -5,8 +5,6 @@ and the new columns. Otherwise each result row merges many input rows, so they s
 They may also repeat a projected expression, which then refers to its column.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import fields, is_dataclass
 from typing import Any, Final

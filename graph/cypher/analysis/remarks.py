@@ -8,8 +8,6 @@ has a Cartesian product.
 Databases share shapes, so the result of such a check must not be stored in the shape.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final, NamedTuple

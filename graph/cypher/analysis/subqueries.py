@@ -6,8 +6,6 @@ a WITH projects. In a CALL without that list, a leading WITH in each UNION part 
 and a later WITH may drop them.
 """
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from enum import Enum
 from typing import Final

@@ -4,8 +4,6 @@ The analysis applies them to the written query (``expressions.py``), and the pla
 expressions (``algebra/types.py``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import reduce
 from typing import Final

@@ -20,8 +20,6 @@ subexpression that can raise an error is never removed. No operand of AND or OR 
 subexpression, since the operand might guard against the error.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from itertools import groupby

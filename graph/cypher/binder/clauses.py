@@ -11,8 +11,6 @@ A bound query consists of the classes of the syntax tree, with these promises:
 * Expressions are canonical (``canonical.py``).
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import NamedTuple
 

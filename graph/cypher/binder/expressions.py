@@ -1,7 +1,5 @@
 """Binds the variables of expressions and patterns. ``clauses.py`` extends this to queries."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager

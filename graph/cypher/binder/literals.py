@@ -14,8 +14,6 @@ A few values decide the plan, however:
 back into the tree. The planner sees no other literal, so a plan is right for all the others.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

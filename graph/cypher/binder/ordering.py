@@ -1,7 +1,5 @@
 """The canonical order of operands. It depends neither on names nor on the order in the text."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from rayft.graph.cypher import syntax as s

@@ -9,8 +9,6 @@ A subexpression that cannot be computed from the new variables always refers to 
 holds for an aggregate, and for an expression whose variable DISTINCT or an aggregation has dropped.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TypeGuard
 

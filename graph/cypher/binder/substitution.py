@@ -3,8 +3,6 @@
 Variable capture cannot occur, because the binder gives every variable a unique identity.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import cast
 

@@ -4,8 +4,6 @@ This is the only code that unrolls. The binder applies it to each pattern as it 
 A logical join applies it when it drops a variable, or is split into its lengths.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from rayft.graph.cypher import syntax as s

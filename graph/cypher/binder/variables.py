@@ -4,8 +4,6 @@ An identity is a string that no other variable of the query has, so it also serv
 column. One variable of each name has that name as its identity, and the others get a suffix.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from rayft.graph.cypher.syntax.kinds import ANY, ENTITIES, PATH

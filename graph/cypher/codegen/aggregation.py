@@ -4,8 +4,6 @@ A group is a Python list: the values of its keys, then for each aggregate a coun
 its values. ``Aggregate.of_values`` makes the result of such a list.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Converts rows of generated code to a chunk, for calls of vectorized operators and expressions."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

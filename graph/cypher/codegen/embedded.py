@@ -4,8 +4,6 @@ The rows of the node's input are collected and passed to the operator as its arg
 code continues with the operator's output, so the rest of the plan still runs as generated code.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace

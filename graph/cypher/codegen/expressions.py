@@ -6,8 +6,6 @@ An expression for which no code is generated is evaluated in its vectorized form
 row.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial

@@ -4,8 +4,6 @@ Those results are computed on the graph below the piece's overlay. So their watc
 overlay's changes, before a row takes one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace

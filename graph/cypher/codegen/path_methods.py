@@ -3,8 +3,6 @@
 A generated function only handles few paths, so it simply enumerates them.
 """
 
-from __future__ import annotations
-
 from contextlib import AbstractContextManager
 
 from rayft.graph.cypher import plan as p

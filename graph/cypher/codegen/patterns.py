@@ -4,8 +4,6 @@ For one input row, rows come in the same order as from the vectorized operators:
 storage order, and variable-length paths in order of length.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from itertools import chain

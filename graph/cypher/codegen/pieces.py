@@ -5,8 +5,6 @@ of the statement. Only counted work, and not time, decides whether a piece falls
 operators. So a statement that is replayed allocates the same ids.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Generates the code for filters, projections, UNWIND, DISTINCT, SKIP and LIMIT."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager
 from typing import Any

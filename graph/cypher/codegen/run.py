@@ -8,8 +8,6 @@ A run changes nothing that others see, so it can be aborted at any moment by rai
 ``FallbackError``. The operators then run the statement from its beginning.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sized
 from itertools import chain
 from operator import attrgetter

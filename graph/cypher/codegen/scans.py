@@ -1,7 +1,5 @@
 """Generates the code for the start of a pattern: index seeks, id seeks and small scans."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import replace

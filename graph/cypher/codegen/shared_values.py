@@ -1,7 +1,5 @@
 """Lets the consecutive rows of a piece share the work on a list that they all hold."""
 
-from __future__ import annotations
-
 from operator import is_
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Lets generated code use ``graph.traversal`` for searches that are too small to need arrays."""
 
-from __future__ import annotations
-
 from rayft.graph.cypher.codegen.run import FunctionRun
 from rayft.graph.storage.adjacency import Incident
 from rayft.graph.storage.reading.single import Expander

@@ -6,8 +6,6 @@ a generated name. ``line`` refuses quotation marks, so a mistake in the generato
 string literal.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager

@@ -3,8 +3,6 @@
 An inner plan's code is nested in the loops of the outer plan, so it can read the outer row.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from typing import Any

@@ -5,8 +5,6 @@ clause sees a part of another one's effects. The writes go to an ``Overlay``, wh
 the run falls back.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any

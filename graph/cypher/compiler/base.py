@@ -1,7 +1,5 @@
 """The ``Compiler`` class, with the helpers that the compilation of each plan node uses."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

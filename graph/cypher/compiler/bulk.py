@@ -4,8 +4,6 @@ The input must have many rows, and must not build a list, map or path for each r
 chunk is then proportional to its number of rows.
 """
 
-from __future__ import annotations
-
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import is_write, keys_read, steps

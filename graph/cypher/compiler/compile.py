@@ -1,7 +1,5 @@
 """The compiler's entry point, with the table from plan nodes to their operators."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from rayft._lazy_modules import LazyModule

@@ -1,7 +1,5 @@
 """Compiles the plan node that counts the matches of a pattern."""
 
-from __future__ import annotations
-
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.effects import keys_read
 from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods

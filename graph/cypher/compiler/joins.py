@@ -1,7 +1,5 @@
 """Compiles the plan nodes that have more than one input."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from rayft.graph.cypher import plan as p

@@ -1,7 +1,5 @@
 """Compiles the plan nodes that compute a result over many paths without enumerating the paths."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial, reduce
 

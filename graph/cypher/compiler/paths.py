@@ -1,7 +1,5 @@
 """Compiles the plan nodes that repeat paths and select among them."""
 
-from __future__ import annotations
-
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.effects import steps
 from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods

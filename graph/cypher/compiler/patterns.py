@@ -1,7 +1,5 @@
 """Compiles the plan nodes that follow single relationships, and build paths of them."""
 
-from __future__ import annotations
-
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
 from rayft.graph.cypher.compiler.remainders import guarded_input

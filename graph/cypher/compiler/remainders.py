@@ -4,8 +4,6 @@ The remainder is the part of the pattern that is still unmatched at a plan step.
 an expression fails at that step (``planner/matching/remainders.py``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 
 from rayft.graph.cypher import plan as p

@@ -1,7 +1,5 @@
 """Compiles the relational plan nodes: filters, projections, aggregation, sorting and limits."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Compiles the plan nodes that search along several relationships."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import cache
 

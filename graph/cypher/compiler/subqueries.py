@@ -1,7 +1,5 @@
 """Compiles the plan nodes of CALL { } and FOREACH."""
 
-from __future__ import annotations
-
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.columns import bound_by, read_for
 from rayft.graph.cypher.algebra.effects import is_random, is_repeatable_subquery

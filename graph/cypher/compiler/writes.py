@@ -1,7 +1,5 @@
 """Compiles the plan nodes that change the graph."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from rayft._lazy_modules import LazyModule

@@ -7,8 +7,6 @@ Chunks of a few rows always take the scalar path, because the fixed cost of NumP
 ``reduce`` computes one row at a time, however long its list is.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from operator import add

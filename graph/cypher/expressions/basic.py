@@ -5,8 +5,6 @@ chunk. The fields of maps and dates are also read for a whole column at once. Ot
 handled row by row.
 """
 
-from __future__ import annotations
-
 import itertools
 from contextlib import suppress
 from typing import Any

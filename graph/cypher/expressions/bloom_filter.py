@@ -4,8 +4,6 @@ Most tested values are not in the list. The filter rejects them in a few vectori
 their integer and id fields, so that only the rest need a lookup.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

@@ -3,8 +3,6 @@
 A null argument gives a null result, unless the function handles nulls itself.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import chain, repeat
 from operator import is_

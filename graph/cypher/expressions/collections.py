@@ -1,7 +1,5 @@
 """Evaluates list and map literals, map projections, indexing and slicing."""
 
-from __future__ import annotations
-
 import math
 import operator
 from collections.abc import Sequence

@@ -6,8 +6,6 @@ comparison with a FLOAT vector only if that is exact (up to 2^53), because Cyphe
 unrounded numbers.
 """
 
-from __future__ import annotations
-
 import itertools
 import operator as operators
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Converts the values that are compared with ``elementId(x)`` to numeric entity ids."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from rayft.graph.cypher.runtime.evaluation import Compiled, Context, counted

@@ -8,8 +8,6 @@ Aggregations and patterns do not belong here: the planner replaces them by varia
 columns of its operators before it compiles (``trees.substitute``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any, TypeGuard

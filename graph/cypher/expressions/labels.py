@@ -5,8 +5,6 @@ the store, and the operators combine the resulting masks. Dynamic names (``$(...
 row to row. Rows with the same names are evaluated together.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from operator import contains
 from typing import Any, Protocol

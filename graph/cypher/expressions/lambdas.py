@@ -8,8 +8,6 @@ call in a body that does not use the bound variable has one value for all elemen
 ``OncePerRow`` computes it once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import repeat
 from typing import Any, cast

@@ -5,8 +5,6 @@ CASE evaluates a branch only for the rows that take it. So ``x <> 0 AND 10 / x >
 WHEN x = 0 THEN 0 ELSE 1 / x END`` do not fail on zeros, whatever else is in the chunk.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Evaluates ``value IN list`` with a hash set, or vectorized (``membership_columns.py``)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any

@@ -6,8 +6,6 @@ Other lists are hashed once, as pairs of (list number, element), and each row lo
 maps that contain null or NaN are evaluated row by row.
 """
 
-from __future__ import annotations
-
 import itertools
 from operator import is_
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """The operator ``=~``, which matches a whole string against a regular expression."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 

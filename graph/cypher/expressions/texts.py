@@ -7,8 +7,6 @@ Equality and IN compare codes, and substring tests search the stored bytes
 (``storage/cells/heap_texts.py``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TypeGuard
 

@@ -3,8 +3,6 @@
 All elements of a typed vector have the same type, so the type is tested only once.
 """
 
-from __future__ import annotations
-
 import unicodedata
 from typing import Any
 

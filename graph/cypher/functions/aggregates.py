@@ -12,8 +12,6 @@
 between chunks, or that mixes types, goes value by value.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple, cast

@@ -3,8 +3,6 @@
 They keep the vectors of each chunk, and sort them by group at the end (``values/nested/``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
 from typing import Any, cast

@@ -8,8 +8,6 @@ squares (Chan, Golub, LeVeque 1979), which stays accurate where the sum of squar
 A plan may give ``sum`` and ``avg`` a second argument, which says how many rows each row stands for.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from fractions import Fraction

@@ -1,7 +1,5 @@
 """The interface of all aggregates, and arrays that grow with the number of groups."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Functions that return the current user and roles, as in Memgraph."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from rayft.graph.cypher.functions.definition import Family, expect_string

@@ -12,8 +12,6 @@ gives ``None`` where it does not apply. Unless ``nulls`` says otherwise a null a
 result null without a call.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Literal, TypedDict, Unpack

@@ -5,8 +5,6 @@ limits between calls. Others multiply their arguments, as ``replace`` does, or v
 a value many times. Such a call is refused if it would exceed the statement's memory limit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any
 

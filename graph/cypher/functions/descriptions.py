@@ -6,8 +6,6 @@ SHOW FUNCTIONS shows the signature as it is written. The names, types and defaul
 are parsed from it, so that they always agree with it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final

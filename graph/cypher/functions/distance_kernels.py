@@ -1,7 +1,5 @@
 """Kernels for the distances between a column of strings and one string (see ``kernels.py``)."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import numpy as np

@@ -4,8 +4,6 @@ Only 64-bit floats are used, so all processors get the same result. In contrast,
 has 53, 64 or 113 bits of precision. The arithmetic functions accept floats or arrays of floats.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Functions of nodes, relationships and paths: id, labels, type, properties, nodes, length ..."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from itertools import chain
 from typing import Any

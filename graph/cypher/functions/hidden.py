@@ -4,8 +4,6 @@ They implement ``s"..."``, map comprehensions, ``IS BEFORE``, and the extended `
 Cypher 25.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -6,8 +6,6 @@ inputs on which it is known to equal the function's plain definition. For any ot
 one that would raise an error, it returns None, and the plain definition decides.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Sequence
 from functools import partial

@@ -4,8 +4,6 @@ The libraries depend on the query engine, and are slow to import. So this layer 
 the name of their registry, and loads it when a statement first calls a function with a dot.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple, Protocol
 

@@ -3,8 +3,6 @@
 Each returns None for invalid arguments or too many elements. The caller then works row by row.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Sequence
 from itertools import chain

@@ -1,7 +1,5 @@
 """Kernels that work on the flat elements of a column of lists (see ``kernels.py``)."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

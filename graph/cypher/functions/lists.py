@@ -1,7 +1,5 @@
 """List functions. ``reverse`` is in ``strings.py``, and list conversions are in ``scalar.py``."""
 
-from __future__ import annotations
-
 from itertools import chain
 from typing import Any
 

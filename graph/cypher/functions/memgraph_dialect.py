@@ -5,8 +5,6 @@ Only the parser generates calls of them (``parser/dialect.py``).
 Sources: Memgraph's manual, "Functions" and "Data types".
 """
 
-from __future__ import annotations
-
 import math
 from typing import Any, Final
 

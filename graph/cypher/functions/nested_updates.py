@@ -4,8 +4,6 @@ A *path* is the list of keys between a statement's variable and the map that it 
 are never changed: each map along the path is copied.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -4,8 +4,6 @@ They follow IEEE 754, so an argument outside the domain gives NaN instead of an 
 ``log(-1)``.
 """
 
-from __future__ import annotations
-
 import decimal
 import math
 from collections.abc import Callable, Sequence

@@ -4,8 +4,6 @@ That holds for integers, floats or strings of one type, without null and NaN. Fo
 holds for the ids of entities. Such elements need no sort keys, type checks or reference objects.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from itertools import chain, pairwise
 from typing import Any

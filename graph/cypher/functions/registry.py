@@ -4,8 +4,6 @@ The *libraries* are the functions of APOC, GDS and Memgraph. Their names have a 
 imported when the first of them is asked for.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import cache
 

@@ -4,8 +4,6 @@ The list never grows. If a later release adds a built-in with the name of a user
 user's queries keep calling the user's function.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 _NAMES: Final = """

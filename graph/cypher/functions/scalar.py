@@ -4,8 +4,6 @@
 their arguments.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Callable, Sequence

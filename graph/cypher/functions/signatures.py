@@ -4,8 +4,6 @@ The analysis type-checks calls against a ``Signature``. The planner derives from
 call, and whether the call can fail.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from functools import reduce

@@ -5,8 +5,6 @@ out nulls, and give 0 if an argument is null. The others read a null element as 
 argument is null, and need two lists of one length. A vector counts as the list of its numbers.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import Any

@@ -5,8 +5,6 @@ points, the arc is measured at their mean height, and is combined with their dif
 the Pythagorean theorem.
 """
 
-from __future__ import annotations
-
 import math
 from typing import Any
 

@@ -1,7 +1,5 @@
 """String functions. Positions count from 0, in Unicode characters."""
 
-from __future__ import annotations
-
 import unicodedata
 from collections.abc import Callable, Sequence
 from operator import itemgetter

@@ -8,8 +8,6 @@ transaction's, and ``.realtime()`` the time of the call. All come from the conte
 has no clock of its own. The default time zone is UTC.
 """
 
-from __future__ import annotations
-
 import datetime as native
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial

@@ -5,8 +5,6 @@ quarter (year, quarter, dayOfQuarter), ordinal (year, ordinalDay). Missing field
 date if there is one, read in the same system, else they are 1; the year cannot be missing.
 """
 
-from __future__ import annotations
-
 import datetime as native
 from collections.abc import Mapping
 from typing import Any

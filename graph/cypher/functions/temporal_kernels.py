@@ -3,8 +3,6 @@
 Arrow's ``strftime`` is slower than this, which fills the columns of a matrix of bytes.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -4,8 +4,6 @@ That includes basic and extended notation; calendar, week, quarter and ordinal d
 precision; and offsets and zone names.
 """
 
-from __future__ import annotations
-
 import datetime as native
 import re
 from collections.abc import Callable

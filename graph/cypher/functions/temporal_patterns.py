@@ -4,8 +4,6 @@ The letters of a duration's pattern are units. Each counts what the larger units
 leave over: 14 months give "14" with the pattern ``M``, but "1 2" with ``y M``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from fractions import Fraction

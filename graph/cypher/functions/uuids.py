@@ -3,8 +3,6 @@
 Source: Neo4j's Cypher manual, "UUID functions".
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -4,8 +4,6 @@
 Cypher manual, "Vector functions"). A column of equally long vectors is computed as matrices.
 """
 
-from __future__ import annotations
-
 import math
 from array import array
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """The union of several access paths, for alternative labels or predicates."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import numpy as np

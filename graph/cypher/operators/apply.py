@@ -5,8 +5,6 @@ numbers the rows; every row that the inner plan gives back carries the number of
 to, so that existence, counts and lists are scatter operations.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 import numpy as np

@@ -1,7 +1,5 @@
 """CALL of a procedure for each input row."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import replace

@@ -10,8 +10,6 @@ pass without evaluating anything.
 Generated code never keeps a failed row. It falls back to the operators.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterator
 from math import inf

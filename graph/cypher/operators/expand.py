@@ -5,8 +5,6 @@ input chunk whose nodes have many relationships is split first, by degree. The a
 stay below ``PIECE_ENTRIES_MAX``, unless a single node has more relationships than that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import chain, pairwise
 from typing import Any

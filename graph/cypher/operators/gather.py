@@ -9,8 +9,6 @@ their memory. If the sum exceeds its remaining budget, it stops the workers and 
 itself.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import replace

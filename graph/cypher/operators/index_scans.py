@@ -6,8 +6,6 @@ above decides. Below a LIMIT, ranges and keys that many entities share are read 
 small.
 """
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from collections.abc import Iterator
 from dataclasses import replace

@@ -4,8 +4,6 @@ Each distinct key gets an integer code, and the rows are sorted by that code. Nu
 codes for a single column of integers, nodes or relationships. Other keys use a Python dictionary.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from itertools import count, repeat
 from typing import Any

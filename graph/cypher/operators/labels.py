@@ -6,8 +6,6 @@ an earlier label, so no set of seen nodes is needed. If the rows ask for many di
 share one scan.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from itertools import chain

@@ -4,8 +4,6 @@ Each row of the read comes from exactly one part (``rules/division.py``). A part
 has a budget of its own, and buffers its rows until the statement takes them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sized
 from dataclasses import replace
 from typing import Any

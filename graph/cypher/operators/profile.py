@@ -7,8 +7,6 @@ operator's figures exclude those of its inputs.
 An operator's memory is the peak of its charges to the budget. Rows in transit do not count.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from msgspec import Struct

@@ -6,8 +6,6 @@ Nothing here runs before an expression has failed. The search for a match has a 
 reaches that limit, it assumes a match, so that an error is reported and no row is lost silently.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from enum import Enum, auto

@@ -1,7 +1,5 @@
 """Counts the rows that pass the predicates of a run, for ``statements/observations.py``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from msgspec import Struct

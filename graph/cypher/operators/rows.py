@@ -1,7 +1,5 @@
 """Stateless operators, which process each row independently of the others."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

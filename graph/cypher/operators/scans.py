@@ -1,7 +1,5 @@
 """Leaves that scan for nodes and relationships, or find them by id, for each row of their input."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import Any
 

@@ -6,8 +6,6 @@ Algorithms", 3.1). A row that cannot be estimated stays. The steps above then co
 scores, and raise the errors.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any, Final
 

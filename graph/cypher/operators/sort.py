@@ -6,8 +6,6 @@ In an inner plan (``Execution.partition``), the number of the outer row is the f
 SKIP and LIMIT apply to each outer row separately.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from itertools import repeat

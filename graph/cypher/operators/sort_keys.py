@@ -4,8 +4,6 @@ A column of one typed kind becomes NumPy keys, and so do the fields of maps and 
 short lists. Any other is ranked through ``order_key``, Cypher's total order over all types.
 """
 
-from __future__ import annotations
-
 from itertools import repeat
 from operator import is_not
 from types import NoneType

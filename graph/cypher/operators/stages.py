@@ -1,7 +1,5 @@
 """The stages of a long plan run one after another, so that their generators are not nested."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

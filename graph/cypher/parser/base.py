@@ -10,8 +10,6 @@ can run out of stack: nesting is counted while parsing (``DEPTH_MAX``), and the 
 tree is measured where long chains such as ``1+1+1+...`` could have made it higher than its nesting.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from typing import Final, NoReturn

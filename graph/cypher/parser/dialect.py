@@ -5,8 +5,6 @@ unaware of dialects, and a cached plan has the dialect of its engine. A statemen
 version prefix always has Neo4j's semantics, because Memgraph has no such prefix.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Suggests corrections in syntax errors, for typos and for words or operators of SQL or C."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from difflib import get_close_matches
 from typing import Final

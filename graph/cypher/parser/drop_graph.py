@@ -4,8 +4,6 @@ Each step has its own transactions, and the data is deleted in batches. The priv
 are checked before the first one.
 """
 
-from __future__ import annotations
-
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.parser.base import TokenCursor
 

@@ -4,8 +4,6 @@ Nodes get a temporary label and number, by which relationships find them. Each s
 as soon as it is complete, so memory does not grow with the graph.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 

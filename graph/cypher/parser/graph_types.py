@@ -16,8 +16,6 @@
 uniqueness constraint of an element type becomes a command of its own.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple
 

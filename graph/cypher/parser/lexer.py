@@ -18,8 +18,6 @@ The regular expression matches at every offset, and each of its quantifiers that
 one token is possessive. So tokenizing takes linear time for any input.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final

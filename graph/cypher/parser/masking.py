@@ -4,8 +4,6 @@ The text is rebuilt from the lexer's tokens, so comments are left out, and a str
 in each spelling that the language has. Names of labels, properties and parameters stay.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -28,8 +28,6 @@ whether or not its literals are lifted. To report the error to a client, the cal
 original text.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from rayft.graph.cypher.parser.lexer import (

@@ -6,8 +6,6 @@ code. The other options choose between Neo4j's planners and runtimes. They chang
 a misspelt one is refused as in Neo4j.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NoReturn
 
 if TYPE_CHECKING:

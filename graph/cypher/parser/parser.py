@@ -19,8 +19,6 @@ argument: ``schema.py``, ``show.py``, ``clauses/load.py``, ``clauses/merge.py``,
 about servers, users and transactions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Final

@@ -24,8 +24,6 @@ projection, as in ``[x IN list WHERE x:A | x.name]``. The last bar does that, an
 its token index.
 """
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from dataclasses import replace
 from typing import Final

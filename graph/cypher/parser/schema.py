@@ -26,8 +26,6 @@
            |  property (IS :: | :: | IS TYPED) type
 """
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, Final
 

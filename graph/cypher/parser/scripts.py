@@ -9,8 +9,6 @@ reads the script (``:param x => 1``), as in cypher-shell. It ends with the line.
 ``:auto`` is skipped: a statement follows it, and has a transaction of its own in any case.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from typing import Final

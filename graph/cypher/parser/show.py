@@ -20,8 +20,6 @@ The words before INDEXES and CONSTRAINTS choose rows by their ``type``; the comm
 types that they allow.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NoReturn

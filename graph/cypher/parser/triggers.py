@@ -8,8 +8,6 @@
     ALTER TRIGGER name OWNER TO CURRENT USER | DISCARD BACKLOG | DISCARD ERRORS     (Rayft's own)
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 from rayft.graph.cypher.syntax import CallProcedure, Literal, Mode, Query, SingleQuery

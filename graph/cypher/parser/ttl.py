@@ -7,8 +7,6 @@
     DISABLE TTL
 """
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, Final
 

@@ -12,8 +12,6 @@ After a type, ``|`` belongs to it only if another type follows: it does not in
 ``[x IN l WHERE x IS :: INTEGER | x]``.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from rayft.graph.cypher.parser.base import TokenCursor

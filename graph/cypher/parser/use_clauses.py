@@ -7,8 +7,6 @@ messages right. The engine does not know database names, and refuses any remaini
 The parser finds the clauses. ``classification.use_clauses`` returns cached results.
 """
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, Final
 

@@ -12,8 +12,6 @@ either in the same order or crosswise. A self-loop fits both cases, so a third t
 double count.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial

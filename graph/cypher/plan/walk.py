@@ -1,7 +1,5 @@
 """Helpers that traverse and rebuild plan trees."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from functools import cache, partial
 

@@ -5,8 +5,6 @@ need it. But a pattern is computed as a column, before its expression (``context
 fail, the operands before it become columns too, and it runs only for the rows that they leave open.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from itertools import groupby

@@ -5,8 +5,6 @@ use a label scan or an index. Both ``n:B|C`` and ``n:B OR n:C`` can be answered 
 scans.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from math import prod

@@ -1,7 +1,5 @@
 """Decides whether to count the paths of a pattern like ``-[*1..3]->`` separately per length."""
 
-from __future__ import annotations
-
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.columns import bound_by
 from rayft.graph.cypher.plan.walk import steps_of

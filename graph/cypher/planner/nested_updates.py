@@ -8,8 +8,6 @@ In ``SET row.node.rank = 1``, the entity to update is ``row.node`` rather than `
 does not show that, so ``@owner`` finds the entity at run time (``functions/nested_updates.py``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import groupby
 

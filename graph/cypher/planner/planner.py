@@ -7,8 +7,6 @@ Planning needs statistics and the list of indexes, so a plan is valid for one sc
 plans again when the schema changes. Rewrites of whole physical plans are in ``rules/``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from itertools import islice

@@ -4,8 +4,6 @@
 when they have changed much.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from msgspec import Struct

@@ -1,7 +1,5 @@
 """The physical steps for projections, groupings, DISTINCT, sorts, limits and selections."""
 
-from __future__ import annotations
-
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.aggregates import aggregate_item

@@ -5,8 +5,6 @@ of inhabitants, and an inhabitant lives in one country. The sample is spread ove
 label with few nodes is read completely.
 """
 
-from __future__ import annotations
-
 from weakref import WeakKeyDictionary
 
 import numpy as np

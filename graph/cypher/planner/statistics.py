@@ -1,7 +1,5 @@
 """Collects a graph's statistics for the planner, and the coarse size that invalidates plans."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from dataclasses import replace
 from functools import cache

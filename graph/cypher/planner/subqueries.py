@@ -4,8 +4,6 @@ Both are an ``Apply``: the inner plan runs once for a chunk of outer rows. FOREA
 that unwinds its list and runs the clauses for each element, and gives no rows back.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

@@ -5,8 +5,6 @@ Neo4j. Two items are in different stages if a pattern or subquery of one names a
 the other writes. This is part of what the clause means, and no optimization.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import product
 

@@ -1,7 +1,5 @@
 """Planning of CREATE, MERGE, SET, REMOVE and DELETE."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 

@@ -7,8 +7,6 @@ with ``Memory``. An operator that never ran has ``Executed: false`` in ``args``.
 (``plan_details.py``).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from functools import partial

@@ -4,8 +4,6 @@ A hidden column is called ``anon_7``, as in Neo4j's plans. Parentheses are added
 operands that are operations themselves.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable
 from typing import Any

@@ -5,8 +5,6 @@ another label there, and no node has both. The graph type does not forbid such a
 is checked for one. A statement without a warning is not examined again until the schema changes.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from typing import Final

@@ -7,8 +7,6 @@ whatever the planner can do with an index, and never names an index that it woul
 An index spares only the scan. So it is not advised if the rows that it would select cost more.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from functools import cache

@@ -5,8 +5,6 @@ catalog changes. A user with read restrictions gets no suggestion, because only 
 which names that user may see.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import lru_cache, partial
 from typing import Final

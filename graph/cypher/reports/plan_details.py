@@ -3,8 +3,6 @@
 A kind of node that ``_DETAILS`` does not list has no details, because its name says everything.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Any
 

@@ -5,8 +5,6 @@ the same indentation as the operator, and its other inputs are indented by one l
 this text, so it does without ``rich``, which needs no fewer lines and 0.25 ms for each row.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

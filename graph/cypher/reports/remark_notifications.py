@@ -5,8 +5,6 @@ A remark's position refers to the normalised text, in which parameters replace l
 the client's text is found by counting tokens, which is done only for an actual notification.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import lru_cache
 from typing import Final, NamedTuple

@@ -5,8 +5,6 @@ against the graph after the statement. That graph is the user's view, so a warni
 value.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, Final

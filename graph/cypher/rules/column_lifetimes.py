@@ -16,8 +16,6 @@ lifetime is empty, such as an anonymous relationship, or a path whose readers a 
 The compiler omits a ``Prune`` that has nothing to drop.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 

@@ -10,8 +10,6 @@ one statement have thousands of consecutive CREATE clauses. As separate steps, e
 the variables of all earlier ones, so the time would grow with the square of their number.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import groupby

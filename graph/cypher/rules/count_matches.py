@@ -28,8 +28,6 @@ fixed cost, so it is used even if few rows are expected.
     NodeByLabelScan u:User
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from itertools import count

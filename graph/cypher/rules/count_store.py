@@ -8,8 +8,6 @@
 The input must be a bare scan, and each aggregate a count that the store keeps.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from rayft.graph.cypher import plan as p

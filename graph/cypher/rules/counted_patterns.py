@@ -5,8 +5,6 @@ step that depends on a single node, such as an OPTIONAL MATCH or a path from tha
 separate plan for the node. The pattern ends at the first step that fits none of these cases.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from rayft.graph.cypher import plan as p

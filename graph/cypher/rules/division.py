@@ -18,8 +18,6 @@ Precondition: the plan only reads, and calls nothing that is random or has an ef
 may run again. This rewrite is not in ``RULES``, since only long-running statements use it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

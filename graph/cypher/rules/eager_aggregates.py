@@ -22,8 +22,6 @@ Without the rule, the time of ``MATCH (c:Customer)-[:LIVES_IN]->(t) OPTIONAL MAT
 the customers in a city.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from rayft.graph.cypher import plan as p

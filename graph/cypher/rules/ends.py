@@ -23,8 +23,6 @@ $id})-[:KNOWS]-()-[:KNOWS]-()-[:KNOWS]-()-[:KNOWS]-(b) RETURN count(DISTINCT b)`
 fast.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from rayft.graph.cypher import plan as p

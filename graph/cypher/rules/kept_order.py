@@ -17,8 +17,6 @@ a LIMIT, in a write, and in an aggregate such as ``collect``. It is not observab
 sort.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial

@@ -13,8 +13,6 @@ For 800,000 relationships, the rule makes ``MATCH (a:Account)-[s:SENT]->() RETUR
 count(DISTINCT s)`` over twenty times as fast.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from rayft.graph.cypher import plan as p

@@ -17,8 +17,6 @@ Without this rule, the first statement above builds a path to each node of a cha
 grows with the square of the length.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial, reduce
 

@@ -11,8 +11,6 @@ If an aggregate needs every value, as ``collect`` and ``stDev`` do, the parts on
 arguments.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

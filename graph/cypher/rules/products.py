@@ -1,7 +1,5 @@
 """Finds the Cartesian products of a plan that deserve a notification."""
 
-from __future__ import annotations
-
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.properties import below_run
 from rayft.graph.cypher.plan.walk import walk

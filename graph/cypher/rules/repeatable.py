@@ -9,8 +9,6 @@ Sums of floats depend on the order, too. Types are unknown here, so that case is
 time.
 """
 
-from __future__ import annotations
-
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.columns import bound_by
 from rayft.graph.cypher.algebra.properties import (

@@ -1,7 +1,5 @@
 """The order in which plan rewrites run."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING, NamedTuple
 

@@ -15,8 +15,6 @@ Later rules recognize the semi-join. Without it, the search for the end of a lon
 over sixty times as long.
 """
 
-from __future__ import annotations
-
 from rayft.graph.cypher.plan import Filter, Plan, RollUp, SemiApply
 from rayft.graph.cypher.syntax import Unary, Variable
 

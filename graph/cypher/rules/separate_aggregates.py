@@ -25,8 +25,6 @@ OPTIONAL MATCH (p)<-[:HAS_MEMBER]-(f) RETURN p.id, count(DISTINCT t.id), count(D
 six times as fast.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from math import prod
 

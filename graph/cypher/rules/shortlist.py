@@ -14,8 +14,6 @@ it lets those others pass whenever it lets that row pass. That holds for a lower
 and for tests of the vectors' lengths, which neo4j-graphrag and LangChain send.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from rayft.graph.cypher import plan as p

@@ -23,8 +23,6 @@ if they see the DISTINCT, aggregation or LIMIT that follows. So a stage goes on 
 within the limits below.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 

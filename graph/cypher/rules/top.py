@@ -43,8 +43,6 @@ Among 100,000 accounts, each of the last two rewrites makes a page with details,
 with OPTIONAL MATCH, over ten times as fast.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from itertools import takewhile

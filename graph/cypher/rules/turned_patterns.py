@@ -7,8 +7,6 @@ Also, a good share of the newly scanned entities must be expected to match, so t
 are found soon.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

@@ -12,8 +12,6 @@ Among 100,000 users, the rule makes the statement above ten times as fast if its
 error, and released statements may rely on that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from rayft.graph.cypher import plan as p

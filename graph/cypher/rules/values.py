@@ -14,8 +14,6 @@ Among 60,000 customers, this makes ``MATCH (c:Customer {email: $email}) RETURN c
 fast.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from rayft.graph.cypher.algebra.properties import below_run

@@ -6,8 +6,6 @@ can also be pushed into the ``CountMatches`` below, where it is called a *measur
 computes a partial result for each of its rows, and the aggregation combines them.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from rayft.graph.cypher import plan as p

@@ -5,8 +5,6 @@ itself, while its properties are gone. The store drops the relationship at once,
 keeps four arrays for each DELETE: ids, types, sources and targets.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import numpy as np

@@ -9,8 +9,6 @@ strings need one dictionary lookup in C per row.
 Used for GROUP BY (implicit in Cypher's projections), DISTINCT, UNION and aggregates over DISTINCT.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import pairwise, repeat
 from struct import Struct

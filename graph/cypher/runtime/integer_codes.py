@@ -6,8 +6,6 @@ table with open addressing. All rows of a chunk probe the table together, so no 
 row.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -5,8 +5,6 @@ procedure cannot be taken back. So a batch ends before such a call. Generated co
 that running row by row would make, so their results are kept for the run that replaces it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any, NamedTuple

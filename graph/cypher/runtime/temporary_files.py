@@ -3,8 +3,6 @@
 A statement tracks the size of its files, and closes the remaining ones when it ends.
 """
 
-from __future__ import annotations
-
 from typing import Protocol
 from weakref import WeakSet
 

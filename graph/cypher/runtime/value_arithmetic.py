@@ -7,8 +7,6 @@ The vectorised forms in ``arithmetic.py`` agree with these and fall back to them
 an error is possible, so that messages come from one place.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from decimal import Decimal

@@ -8,8 +8,6 @@ subtype of another.
 Sources: Neo4j's Cypher manual, "Types and their synonyms", "Type predicate expressions".
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any, Final
 

@@ -5,8 +5,6 @@ worker may always hand a part back undone, and then the statement's thread runs 
 a worker changes an answer, and errors arise only in that thread.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, Protocol
 

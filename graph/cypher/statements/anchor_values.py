@@ -4,8 +4,6 @@ An *anchor* is a node pattern with a property that must equal a value from the s
 parameters, as in ``(n {id: $id})``, or in ``(n {id: row.id})`` after ``UNWIND $rows AS row``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain
 from typing import Any

@@ -12,8 +12,6 @@ order is tried (``rules/repeatable.py``). With ``CYPHER runtime=parallel`` any r
 if that is slower.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Iterator
 from typing import NamedTuple
 

@@ -8,8 +8,6 @@ evaluated. An error makes the size unknown. The run itself raises that error lat
 the expression.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Mapping
 from random import Random

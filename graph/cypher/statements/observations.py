@@ -9,8 +9,6 @@ A selectivity may depend on the predicate's place in the plan. So a correction i
 new plan does more work than the old one did. Only hashes of the parameters are kept.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 

@@ -9,8 +9,6 @@ A generated function runs without this check. If its plan is far off, the functi
 of steps, and leaves the run to the operators.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from math import inf
 from typing import NamedTuple

@@ -4,8 +4,6 @@ The task holds the plan, since two processes may plan one statement differently.
 user's restrictions, so that all parts see the same graph even if a privilege has changed since.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import lru_cache
 from random import Random

@@ -1,7 +1,5 @@
 """Finds the parameter that holds the rows of a bulk write."""
 
-from __future__ import annotations
-
 from rayft.graph.cypher.statements.prepared import Prepared
 from rayft.graph.cypher.syntax.clauses import Unwind
 from rayft.graph.cypher.syntax.expressions import Parameter

@@ -1,7 +1,5 @@
 """Equivalent forms of conditions, shared by the planner and the expression compilers."""
 
-from __future__ import annotations
-
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.syntax.variables import free_variables
 

@@ -1,7 +1,5 @@
 """A cache of the field names of dataclasses, for code that walks trees and plans."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import fields, is_dataclass

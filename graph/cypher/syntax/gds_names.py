@@ -1,7 +1,5 @@
 """The names by which the parser, servers and gateways recognise calls of ``gds``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from difflib import get_close_matches
 

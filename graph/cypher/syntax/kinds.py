@@ -7,8 +7,6 @@ time. The analysis refuses only definite errors, so an expression that may have 
 gets the kind ``any``.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 ANY: Final = "any"

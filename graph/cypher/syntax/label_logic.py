@@ -5,8 +5,6 @@ it must have one (to scan their union), and the types that a relationship may ha
 those). The results are conservative: they never exclude an entity that matches.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from rayft.graph.cypher import syntax as s

@@ -1,7 +1,5 @@
 """Suggested replacements for unsupported functions and procedures of Memgraph, APOC and Kuzu."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -4,8 +4,6 @@ If such a command is a clause of a query, the caller passes its rows in a hidden
 (``parameter_of``), as a list of maps keyed by these columns. A missing key means null.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 SHOWN_COLUMNS: Final = {

@@ -6,8 +6,6 @@ variables (comprehensions, quantifiers, reduce) are bound within their bodies: `
 ``substitute`` respect that.
 """
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Callable, Iterator, Mapping
 

@@ -1,7 +1,5 @@
 """Finds and replaces the variables of any tree: an expression, a clause or a step of a plan."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace

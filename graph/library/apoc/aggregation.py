@@ -1,7 +1,5 @@
 """``apoc.agg``: aggregating functions. Each gets the arguments of all rows of a group at once."""
 
-from __future__ import annotations
-
 import math
 import statistics
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """``apoc.algo``: cheapest and simple paths, and the relationships within a set of nodes."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """``apoc.util`` and ``apoc.version``: utilities, validations that fail a query, and the version."""
 
-from __future__ import annotations
-
 import hashlib
 import zlib
 from collections.abc import Callable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """``apoc.convert`` and ``apoc.json``: conversions between value types, and to and from JSON."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import re

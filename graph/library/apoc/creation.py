@@ -1,7 +1,5 @@
 """``apoc.create``: creates entities with dynamic labels, types and property keys."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any

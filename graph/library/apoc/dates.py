@@ -1,7 +1,5 @@
 """``apoc.date`` (numbers of milliseconds and other units since 1970) and ``apoc.temporal``."""
 
-from __future__ import annotations
-
 import datetime as native
 from typing import Any, Final
 

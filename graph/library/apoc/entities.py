@@ -1,7 +1,5 @@
 """``apoc.node``, ``apoc.nodes``, ``apoc.rel``, ``apoc.any`` and ``apoc.label``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any

@@ -4,8 +4,6 @@ The text is returned to the client (``stream: true``). No file is written, becau
 run the statement.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from itertools import count, islice

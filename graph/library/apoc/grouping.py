@@ -1,7 +1,5 @@
 """``apoc.nodes.group``, ``collapse`` and ``cycles``: summaries of a graph, and its cycles."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from statistics import fmean

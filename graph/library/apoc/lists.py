@@ -3,8 +3,6 @@
 Results that are sets keep the order in which their elements first occur.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 import unicodedata

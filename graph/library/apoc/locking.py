@@ -5,8 +5,6 @@ on the newer state. So an explicit lock is implemented as a write that changes n
 atomic update as an ordinary write.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 from typing import Any

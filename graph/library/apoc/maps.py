@@ -1,7 +1,5 @@
 """``apoc.map``: functions of maps."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 

@@ -5,8 +5,6 @@ and property keys (a *kind*) has a lookup table, which caches the nodes found an
 Without an index, the table is filled once for all rows, by a scan of the rarest label.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """``apoc.meta`` and ``apoc.schema``: schema introspection for tools."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from itertools import chain

@@ -1,7 +1,5 @@
 """``apoc.number``, ``apoc.math`` and ``apoc.bitwise``."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """``apoc.path`` and ``apoc.neighbors``: path expansion, neighbourhoods, and functions of paths."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 

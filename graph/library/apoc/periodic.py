@@ -15,8 +15,6 @@ A summary procedure computes the call's result columns from that list. Batches r
 another, even if ``parallel`` is requested, and each is committed as a log entry.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeGuard

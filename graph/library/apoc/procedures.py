@@ -1,7 +1,5 @@
 """All procedures of APOC, and the one that lists them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """``apoc.refactor``: merging, copying and reshaping nodes and relationships."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The modules that declare functions. All procedures are in ``procedures``."""
 
-from __future__ import annotations
-
 from rayft.graph.library.apoc.aggregation import AGGREGATION
 from rayft.graph.library.apoc.checks import CHECKS
 from rayft.graph.library.apoc.conversions import CONVERSIONS

@@ -1,7 +1,5 @@
 """``apoc.cypher``, ``apoc.when``, ``apoc.case`` and ``apoc.do``: run Cypher given as a string."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 

@@ -4,8 +4,6 @@ langchain-neo4j asks for the indexes to learn how many values an indexed propert
 whether listing all of them is affordable.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

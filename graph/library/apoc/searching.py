@@ -1,7 +1,5 @@
 """``apoc.search``: finds nodes by a property value, across several labels and properties."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from typing import Any

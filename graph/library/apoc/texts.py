@@ -1,7 +1,5 @@
 """``apoc.text``: functions of strings. Positions count from 0, in Unicode characters."""
 
-from __future__ import annotations
-
 import base64
 import binascii
 import re

@@ -3,8 +3,6 @@
 The procedures are in ``library/triggers/``.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from rayft.graph.cypher.runtime.evaluation import Context

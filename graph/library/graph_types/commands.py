@@ -5,8 +5,6 @@ only the difference to the present constraints, so repeating a SET reads no data
 index. The storage checks that the constraints fit together (``schema_changes.py``).
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Iterator
 from dataclasses import replace

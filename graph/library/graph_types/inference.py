@@ -4,8 +4,6 @@ The result comes from the exact counts of ``graph_schema.py``, not from a sample
 existing constraints, because ALTER CURRENT GRAPH TYPE SET would otherwise drop them.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import replace

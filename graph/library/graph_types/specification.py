@@ -1,7 +1,5 @@
 """Formats constraints as a graph type, as Neo4j's SHOW CURRENT GRAPH TYPE does."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Container, Iterable, Sequence
 from typing import Final

@@ -4,8 +4,6 @@
 arguments in the same order.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from decimal import Decimal, localcontext

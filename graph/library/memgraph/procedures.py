@@ -5,8 +5,6 @@ arguments and columns have the same order. ``_STATEMENTS`` holds the procedures 
 in Cypher.
 """
 
-from __future__ import annotations
-
 import datetime
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """The schema introspection procedures of Memgraph's library."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any, Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """``text_search`` and ``vector_search``: Memgraph's names for searches in indexes."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Iterator

@@ -3,8 +3,6 @@
 Entities are returned as maps, because the query could not read a deleted entity from its graph.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import Any, Final

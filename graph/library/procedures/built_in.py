@@ -1,7 +1,5 @@
 """Basic procedures such as ``db.labels``, which clients and browsers call when they connect."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

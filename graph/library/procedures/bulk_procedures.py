@@ -9,8 +9,6 @@ argument, it first checks that no other client has created the same entities (``
 ``rayft.import.find`` maps a column of keys to node ids. Both columns are encoded as bytes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any, Final

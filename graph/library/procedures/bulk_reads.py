@@ -7,8 +7,6 @@ the columns in the encoding of write sets (``write_set_codec.py``).
 A hidden property reads as a missing one, so a refresh first asks ``rayft.import.unreadable``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import Any, Final

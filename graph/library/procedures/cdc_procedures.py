@@ -1,7 +1,5 @@
 """Change data capture: ``db.cdc.*`` as in Neo4j, and the procedures that a standby calls."""
 
-from __future__ import annotations
-
 import struct
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from collections.abc import Iterator

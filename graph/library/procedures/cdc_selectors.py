@@ -4,8 +4,6 @@ A selector is a map of conditions, all of which must hold. A change is returned 
 matches. Names and meanings are those of Neo4j.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 

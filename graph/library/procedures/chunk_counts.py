@@ -10,8 +10,6 @@ keep a reference to the node counts from which they were computed, and stay vali
 nodes changes its labels.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections import Counter
 from collections.abc import Hashable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """``dbms.components``, by which drivers and tools ask for the version and the edition."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from rayft.graph.cypher.runtime.procedure import Procedure

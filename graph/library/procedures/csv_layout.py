@@ -5,8 +5,6 @@ lines. The delimiter is suspect if most lines contain another delimiter equally 
 line looks like a title if it has fewer fields than the table below it.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from typing import Final

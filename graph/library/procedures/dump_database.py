@@ -1,7 +1,5 @@
 """DUMP DATABASE, as in Memgraph: statements that create the graph, its indexes and constraints."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any, Final
 

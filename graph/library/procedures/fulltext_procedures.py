@@ -1,7 +1,5 @@
 """Procedures that search full-text indexes: ``db.index.fulltext.*``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 from typing import Any

@@ -6,8 +6,6 @@ Both privileges and counters are per label, type and key, so the result for a re
 obtained by filtering the counters.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field

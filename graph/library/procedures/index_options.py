@@ -1,7 +1,5 @@
 """Validates the OPTIONS of vector and full-text indexes, with Neo4j's defaults and errors."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Final
 

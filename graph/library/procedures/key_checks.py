@@ -9,8 +9,6 @@ The check finds the new rows' keys in an index, or their ends in the adjacency l
 unknown entities only if that is less work. So an import into an empty label pays little.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Hashable, Iterator, Sequence
 from functools import cached_property

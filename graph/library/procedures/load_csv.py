@@ -8,8 +8,6 @@ With Neo4j's syntax, an empty field becomes null. With Memgraph's, it stays an e
 only a field that equals the NULLIF value becomes null.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple

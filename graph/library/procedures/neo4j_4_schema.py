@@ -5,8 +5,6 @@ for CONTAINS and ENDS WITH, is a text index. Both are listed with their old prov
 programs drop and build again what does not have the provider that they asked for.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 from typing import Any

@@ -5,8 +5,6 @@ fusion (Cormack, Clarke and Büttcher 2009). SEARCH calls hidden procedures of t
 need the same privilege (``parser/clauses/search.py``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from typing import Any, Final, NamedTuple

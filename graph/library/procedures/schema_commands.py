@@ -10,8 +10,6 @@ lenient as in Memgraph. Programs repeat them at every start, add constraints to 
 and drop indexes and constraints that do not exist.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Mapping
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """Procedures that describe the schema and the graph's contents, as in Neo4j and APOC."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from itertools import product
 from typing import Any

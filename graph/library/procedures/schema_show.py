@@ -8,8 +8,6 @@ Columns are those of Neo4j 5 and, for the INFO commands, of Memgraph. A column t
 not track, such as an index's last read, is null.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any

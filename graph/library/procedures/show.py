@@ -1,7 +1,5 @@
 """Rewrites a SHOW command to a procedure call with the command's YIELD, WHERE and RETURN."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from rayft.graph import gql

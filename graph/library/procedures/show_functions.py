@@ -1,7 +1,5 @@
 """The rows of SHOW FUNCTIONS, one for each signature of a function."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

@@ -4,8 +4,6 @@ A Neo4j setting is listed only if it also applies to Rayft. The procedures for N
 collection report that Rayft does not collect queries.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections import Counter

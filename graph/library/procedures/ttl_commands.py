@@ -1,7 +1,5 @@
 """Implements ENABLE, STOP, DISABLE and SHOW TTL, and the TTL statements of DUMP DATABASE."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from datetime import UTC

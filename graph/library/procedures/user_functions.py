@@ -6,8 +6,6 @@ checks that results are Cypher values. A scalar function is called once for each
 as volatile, so its calls are neither constant-folded nor shared.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from types import NoneType

@@ -4,8 +4,6 @@ Each function returns the elements of a list as one vector. UNWIND passes slices
 so no Python object is made for an event unless the trigger's query needs one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, Final
 

@@ -7,8 +7,6 @@ Consecutive updates of one label or property mostly have equally long bytes with
 Such a *run* is decoded as a matrix with a row for each event.
 """
 
-from __future__ import annotations
-
 import struct
 from itertools import pairwise
 from typing import Any, Final

@@ -12,8 +12,6 @@ data from bypassing triggers that way, a node that turns into a note counts as d
 that turns into an ordinary node counts as created.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from itertools import chain
 from typing import Any, Final

@@ -4,8 +4,6 @@ The parser turns Memgraph's statements into calls (``parser/triggers.py``). Both
 same definitions, in the write set of their transaction.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from typing import Any, Final

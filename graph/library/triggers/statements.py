@@ -5,8 +5,6 @@ subqueries. Parameters are, too. So each use of such a variable is rewritten as 
 engine then needs to know nothing of triggers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from functools import lru_cache
 from typing import Any, Final, NamedTuple

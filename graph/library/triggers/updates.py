@@ -5,8 +5,6 @@ transaction. The values are read and compared a page at a time, and become Pytho
 somebody iterates over the events.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import repeat
 from typing import Any, Final, NamedTuple

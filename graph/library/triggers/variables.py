@@ -8,8 +8,6 @@ A variable of few events is a Python list or map. One of many events has the sam
 (``columnar_variables.py``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import cache
 from typing import Any, Final, NamedTuple

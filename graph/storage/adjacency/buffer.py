@@ -11,8 +11,6 @@ A group's state after a batch is the same in all forks that have the batch. So t
 state, and readers, checkpoints and the next write compute it only once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, MutableMapping
 from typing import NamedTuple, final
 

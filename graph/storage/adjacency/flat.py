@@ -5,8 +5,6 @@ stale in the copy, and from then on reads marked nodes from their groups. The ma
 so forking copies nothing. A mark set by another fork only makes a read slower, never wrong.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ A *stretch* is the range of one node's entries in a run. Each run costs a few Nu
 the stretches, and a few more to fetch their entries. All other work is done once for all runs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from itertools import pairwise
 

@@ -9,8 +9,6 @@ A deleted relationship stays where it is, and readers ask the relationship table
 its dead entries, and is compacted when they are more than half of it.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterator
 

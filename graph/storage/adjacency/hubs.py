@@ -5,8 +5,6 @@ a copy. So a statement names its budget for the time in which it runs (``Charged
 storage charges each large copy before it makes it. Reads outside a statement are not charged.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextvars import ContextVar
 from typing import Final, Protocol

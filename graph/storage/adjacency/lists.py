@@ -8,8 +8,6 @@ A copy is made when reads without it have cost as much as making it. Like rentin
 rent equals the price, this costs at most about twice what the best schedule would.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
 from itertools import pairwise

@@ -10,8 +10,6 @@ reader applies them to a copy of the matrix. After more than ``CHANGES_MAX`` cha
 dropped.
 """
 
-from __future__ import annotations
-
 import threading
 from collections import Counter
 from collections.abc import Callable, Sequence

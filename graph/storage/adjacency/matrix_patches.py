@@ -5,8 +5,6 @@ relationships, ``MATCH (:Forum)-[:HAS_MEMBER]->(:Person)-[:LIKES]->(:Message) RE
 takes fifteen times as long.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 import numpy as np

@@ -5,8 +5,6 @@ An entry is a key, a relationship and a neighbour. The key has the node's place 
 offset of each node's first entry, as a CSR matrix does.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import pairwise
 from typing import Any, NamedTuple

@@ -4,8 +4,6 @@ A direction is "out", "in" or "both". With "both", a node's outgoing relationshi
 incoming ones, and a loop (a relationship from a node to itself) counts once, as outgoing.
 """
 
-from __future__ import annotations
-
 import weakref
 from collections.abc import Callable, MutableMapping
 from functools import partial

@@ -10,8 +10,6 @@ A *directory* is a block that lists other blocks::
 A leaf lists nothing. So the blocks of a root can be found without knowing what they hold.
 """
 
-from __future__ import annotations
-
 import hashlib
 import struct
 from abc import ABC, abstractmethod

@@ -1,7 +1,5 @@
 """Many byte strings in one buffer, which are cut, joined and framed without an object for each."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import accumulate
 

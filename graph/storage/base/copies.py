@@ -4,8 +4,6 @@ All graphs of a process share one limit. When it is reached, the oldest copies a
 that is using a dropped copy keeps its arrays alive until it has finished.
 """
 
-from __future__ import annotations
-
 import threading
 import weakref
 from typing import Protocol

@@ -1,7 +1,5 @@
 """Caches results computed from an immutable object for as long as that object lives."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import wraps
 from weakref import WeakKeyDictionary

@@ -6,8 +6,6 @@ server that applies a large transaction would miss heartbeats and lose its leade
 same ids takes 0.1 s and lets other threads run.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

@@ -5,8 +5,6 @@ a large dictionary share it, and each stores its own changes in an overlay. A fu
 into a new shared dictionary.
 """
 
-from __future__ import annotations
-
 from collections.abc import ItemsView, Iterator, MutableMapping, ValuesView
 from typing import Any
 

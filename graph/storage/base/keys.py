@@ -12,8 +12,6 @@ Never let ``neo4j.time`` compare, hash or print a value with a ``zoneinfo`` zone
 whether it was given one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Sequence
 from typing import Any
 

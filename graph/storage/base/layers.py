@@ -6,8 +6,6 @@ bounded size. Each key is in one of them; inserts go to the newest, and lookups 
 first. Bulk operations work in batches, between which other threads run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Hashable, Iterator, Sequence
 from itertools import islice
 

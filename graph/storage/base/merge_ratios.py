@@ -1,7 +1,5 @@
 """Says when a log-structured merge tree of keys merges a run with the newer one after it."""
 
-from __future__ import annotations
-
 # A run stays apart if it has this many times the entries of the newer one. A high ratio leaves few
 # runs to search, but an entry is written about that many times at each level.
 _SIZE_RATIO = 8  # drawn: 2..4

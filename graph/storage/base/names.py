@@ -6,8 +6,6 @@ share the old one are not disturbed. If there are many names, the new object sha
 and copies only the latest.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, MutableMapping, Sequence
 from itertools import chain
 from typing import Any

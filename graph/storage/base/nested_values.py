@@ -8,8 +8,6 @@ An index names the path ``address.city`` by one string, so that the log and snap
 form for it. Its keys are joined by ``_SEPARATOR``, because a key may contain a dot.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable, Sequence
 from typing import Any

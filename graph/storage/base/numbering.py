@@ -5,8 +5,6 @@ id would grow with the graph's age. Ids that lie close together get such an arra
 Others get a hash table with one id in each bucket, and a binary search resolves the collisions.
 """
 
-from __future__ import annotations
-
 import numpy as np
 import numpy.typing as npt
 

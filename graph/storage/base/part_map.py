@@ -5,8 +5,6 @@ would make a small write cost more the larger the graph is. So a large dictionar
 ``PartMap`` when it is forked, of which a write copies only the list of pages and one page.
 """
 
-from __future__ import annotations
-
 from collections.abc import ItemsView, Iterator, MutableMapping, ValuesView
 from itertools import chain
 from typing import Any

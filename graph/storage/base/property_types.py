@@ -5,8 +5,6 @@ order of the table below, and are joined by `` | ``. Lists are written as in Neo
 ``LIST<STRING NOT NULL>``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

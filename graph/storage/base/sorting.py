@@ -6,8 +6,6 @@ sort in which no call, and no container that is freed at once, has much more tha
 sorts runs of the input, cuts all runs at the same keys, and merges the pieces between two cuts.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Callable, Sequence
 from itertools import chain

@@ -9,8 +9,6 @@ An in-memory index is filled when its graph is opened. Other graphs may have use
 then, so ``may_fill_index`` is checked as well.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 

@@ -29,8 +29,6 @@ tag     value              contents
 ``zone_codec.py`` has the bytes of a zone.
 """
 
-from __future__ import annotations
-
 import struct
 from array import array
 from functools import lru_cache

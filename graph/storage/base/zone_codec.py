@@ -16,8 +16,6 @@ rules, or from those of ``reading_by``, and has that offset when it is encoded a
 and backups keep it as it was (``Verbatim``).
 """
 
-from __future__ import annotations
-
 import re
 import struct
 from collections.abc import Iterable, Iterator, Mapping

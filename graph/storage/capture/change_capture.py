@@ -8,8 +8,6 @@ The entities of a small transaction are read one by one. Both ways list the enti
 keys in the same order, on which the order of the labels and properties in the events depends.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace

@@ -4,8 +4,6 @@ The small graph of before-images is rebuilt, and the transaction is applied to i
 the two states of an entity, so it always matches the change that the servers applied.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

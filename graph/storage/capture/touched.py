@@ -5,8 +5,6 @@ and which of their labels and properties. ``Touched`` answers from the steps alo
 graph, so it also names entities whose values have stayed the same, or that no longer exist.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Any, Final, NamedTuple
 

@@ -14,8 +14,6 @@ of the database diverges from its source. So a position that another copy has is
 not mistaken for a position in this log.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ the client's metadata as text. Format 4 adds the addresses, and keeps maps and l
 Format 5 adds the user who has logged on, if that one impersonates another.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 

@@ -4,8 +4,6 @@ One byte for each id, not one bit: a gather is then a single NumPy ``take`` and 
 read. An absent chunk has no member, so a rare label costs nothing where it does not occur.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from itertools import accumulate
 from math import gcd

@@ -1,7 +1,5 @@
 """Maps chunk numbers, however far apart, to consecutive rows of a lookup table."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import numpy as np

@@ -37,8 +37,6 @@ assignment; two readers that build at once do the work twice and no harm. Code t
 call ``own`` immediately before it writes and must not gather in between.
 """
 
-from __future__ import annotations
-
 import mmap
 import threading
 from collections.abc import Hashable, Sequence

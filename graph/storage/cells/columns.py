@@ -3,8 +3,6 @@
 See ``cells/tagged_cells.py`` for the form of a cell.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from struct import Struct
 from typing import Any

@@ -9,8 +9,6 @@ stored pages, and all strings added since. So a heap with few strings has no run
 pages that are held in memory have runs in memory.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Sequence
 from typing import Any

@@ -18,8 +18,6 @@ Threads: appends to a heap take its lock, since roots in several threads may sha
 needs none: a value is in the array before its number is in any cell.
 """
 
-from __future__ import annotations
-
 import sys
 import threading
 from array import array

@@ -4,8 +4,6 @@ Each function returns None if its values are scattered or large, or have another
 knows. The caller then decodes them one by one, which also reports any damage.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from itertools import chain
 from operator import attrgetter

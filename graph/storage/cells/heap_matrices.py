@@ -5,8 +5,6 @@ from each of many pages. So it supplies a checksum for each list, and only those
 verified. After any mismatch, the whole page is verified as usual.
 """
 
-from __future__ import annotations
-
 from array import array
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator, Sequence

@@ -6,8 +6,6 @@ changes, and an erasure makes a new heap, so the cache needs no invalidation. It
 ``stored_values.DECODED``.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from itertools import pairwise

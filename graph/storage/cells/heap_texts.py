@@ -7,8 +7,6 @@ then converted by a kernel, or decoded, since their case may depend on their nei
 their length.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from itertools import repeat

@@ -5,8 +5,6 @@ the form of ``stored_values.py``. So no object is made for a value, all readers 
 serve them, and a checkpoint only copies them.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
 from itertools import pairwise

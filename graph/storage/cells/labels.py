@@ -1,7 +1,5 @@
 """The labels of all nodes (see ``tables.py``). A node that has a label has the cell ``True``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
 

@@ -4,8 +4,6 @@ That works for lists whose elements are all integers, floats, Booleans, short st
 one temporal type. Each function returns None for other lists, which are then handled one by one.
 """
 
-from __future__ import annotations
-
 import struct
 
 import numpy as np

@@ -10,8 +10,6 @@ adjacency groups of those entities use the same slots. Values are never translat
 relationship table, adjacency entries and indexes hold ids.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import pairwise

@@ -9,8 +9,6 @@ A position is a table entry plus the low bits of an id, so it always lies within
 position depends on data read from a block. An id without a chunk maps to a window of zeros.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import cache
 from itertools import pairwise

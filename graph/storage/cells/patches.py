@@ -8,8 +8,6 @@ The offsets are repeated as the characters of a string. ``str.find`` locates one
 bisection does, and needs no object for each cell as a dictionary would.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Sequence
 from functools import cache

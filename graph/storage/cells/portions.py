@@ -1,7 +1,5 @@
 """Splits a heap's values into batches (*portions*) of limited size, without decoding them."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterator
 from itertools import pairwise

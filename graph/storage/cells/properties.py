@@ -1,7 +1,5 @@
 """The properties of all nodes, or of all relationships (see ``tables.py``)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from heapq import merge
 from itertools import islice

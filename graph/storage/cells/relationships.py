@@ -1,7 +1,5 @@
 """The relationship table: type, source and target of every relationship, by id."""
 
-from __future__ import annotations
-
 import numpy as np
 import numpy.typing as npt
 

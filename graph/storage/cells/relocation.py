@@ -1,7 +1,5 @@
 """Moves cells to the slots that they have under another packing (``packing.py``)."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple

@@ -8,8 +8,6 @@ are cached as lists, ordered by id. A write marks its chunk in the name's list, 
 fetches that chunk again.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple

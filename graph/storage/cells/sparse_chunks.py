@@ -8,8 +8,6 @@ cells of one entity lie together and are found by bisection. A cell takes 13 byt
 same form, and folds those into new rows when they have become many.
 """
 
-from __future__ import annotations
-
 from array import array
 from bisect import bisect_left
 from collections.abc import Hashable

@@ -16,8 +16,6 @@ start afresh, which lets them follow the load at a bounded cost.
 One statement may add at most its ``CacheShare`` to the caches, so a single scan cannot fill them.
 """
 
-from __future__ import annotations
-
 import sys
 import threading
 from array import array

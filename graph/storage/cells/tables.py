@@ -13,8 +13,6 @@ The public methods of a table take ids, and translate them by its ``packing``. I
 its arrays and its sparse cells take slots, and chunk numbers and pieces refer to slots.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, MutableMapping, Sequence
 from itertools import pairwise
 from typing import Any, Self

@@ -6,8 +6,6 @@ column can hold any mixture of types. Nearly always it has just one, which a rea
 number of cells with each tag.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Callable, Iterator
 from struct import Struct

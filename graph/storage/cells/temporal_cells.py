@@ -6,8 +6,6 @@ values become the rows of a matrix of bytes, in which each field is a column. Su
 holds as objects, from their first read on.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from datetime import timezone, tzinfo
 from itertools import compress

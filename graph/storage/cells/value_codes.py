@@ -12,8 +12,6 @@ nodes, that makes the statement above over ten times as fast.
 Codes are local to one column in one process, so no result may depend on their order.
 """
 
-from __future__ import annotations
-
 import threading
 from typing import Any
 

@@ -9,8 +9,6 @@ Case is folded as in Lucene (``case_folding.py``). A query term that is not toke
 ``İst*``, is only *normalised*, by the analyzer's own rule.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Callable

@@ -15,8 +15,6 @@ There are two estimates of the cosine between a query and a coded vector:
 Codes are the columns of a matrix of 64-bit words, so that NumPy's loops run along many vectors.
 """
 
-from __future__ import annotations
-
 import hashlib
 from functools import cache, lru_cache
 from typing import Final

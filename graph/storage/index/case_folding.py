@@ -4,8 +4,6 @@ Lucene lowercases each character on its own. ``str.lower`` differs in two cases:
 two characters, and its result for ``Σ`` depends on the neighbouring characters.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from functools import cache

@@ -6,8 +6,6 @@ members, and a search would have to score every one of them. So each large and t
 centre of its own, also inside another cluster. Most segments have no such cluster, and one centre.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 import numpy as np

@@ -10,8 +10,6 @@ Many segments share one page of centroids::
 The checksums reveal when the data has drifted, and when an erasure concerns the centroids.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from typing import Final, NamedTuple

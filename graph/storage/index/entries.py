@@ -8,8 +8,6 @@ root: see ``ranges.py`` for range indexes and ``search_entries.py`` for search i
 index is complete (``wait``).
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Sequence
 from typing import Any

@@ -8,8 +8,6 @@ margin, may cross the 180th meridian, and spans all longitudes near a pole. The 
 a superset, and the caller rechecks each point.
 """
 
-from __future__ import annotations
-
 import math
 import struct
 from collections.abc import Sequence

@@ -5,8 +5,6 @@ lies between its first and last entry, and consecutive searches touch nearby mem
 CPU cache. So the cost of a lookup depends on its keys, not on the size of the index.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple

@@ -6,8 +6,6 @@ uses those entries again. Each builds its own at its next lookup (``IndexReads.e
 Entries that may be wrong have a ``Doubt``, and are compared with the graph at their first lookup.
 """
 
-from __future__ import annotations
-
 import operator
 import threading
 from collections.abc import Iterator

@@ -13,8 +13,6 @@ Single entries are found without NumPy, whose calls cost more and release the in
 bisecting a list of every 16th entry, and then searching the block of 16.
 """
 
-from __future__ import annotations
-
 import struct
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence

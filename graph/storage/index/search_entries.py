@@ -15,8 +15,6 @@ finished.
 Threads: roots that share a ``SearchEntries`` have the same keys, so any may refresh it for all.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from itertools import compress

@@ -14,8 +14,6 @@ A dictionary has a *fence* (a lower bound of the terms) for each of its pages, s
 page. The hashes of a page are sorted, and each has the number of its term in its low bits.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -10,8 +10,6 @@ properties. A key begins with a tag for the rank of its type in Cypher's total o
   begins with ``key``, and NumPy may pad keys with zeros.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Sequence
 from contextlib import suppress

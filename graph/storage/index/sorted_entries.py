@@ -10,8 +10,6 @@ New entries go to ``recent``, a short sorted list. When the list is full it beco
 entries, and so does the rewrite of a run of which half is dead.
 """
 
-from __future__ import annotations
-
 import heapq
 from bisect import bisect_left, insort
 from collections.abc import Iterable, Iterator, Sequence

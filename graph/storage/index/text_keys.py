@@ -4,8 +4,6 @@ The terms are sorted, which supports prefix search. A page concatenates its term
 so one search of its bytes finds substrings or suffixes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import Any

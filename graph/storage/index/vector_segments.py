@@ -20,8 +20,6 @@ Its rows are then sorted into inverted lists, and the body goes on::
     u16 the place of each row's id; u16 the row of each id; u16 where each list begins, and the end
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 

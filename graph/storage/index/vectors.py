@@ -13,8 +13,6 @@ another while those are current, and trains new ones otherwise. Old segments kee
 An index without ``vector.dimensions`` takes vectors of any length, in separate segments.
 """
 
-from __future__ import annotations
-
 import math
 import sys
 from array import array

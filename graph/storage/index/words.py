@@ -13,8 +13,6 @@ prefixed by its property's name. A query on one property searches all of them fi
 rechecks that property's texts.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace

@@ -9,8 +9,6 @@ several transactions add to a *draft*: an entry that no user owns or sees. The l
 attaches the draft's slices to the projection, which copies no bytes.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable, Iterator, Mapping
 from enum import IntEnum

@@ -9,8 +9,6 @@ An access whose rows are unknown is in order with no other. An access whose enti
 meets all others of its name. So whatever the log does not know is a conflict.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterator, Mapping
 from enum import Enum, auto

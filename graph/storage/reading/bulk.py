@@ -5,8 +5,6 @@ short path for a single row. An id that is not alive behaves as absent: no label
 properties, no neighbours. Nothing here changes the root.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -4,8 +4,6 @@ Each root has its own, exact entries for every index. An ``IndexInfo`` only desc
 entries are looked up in the root by the index's name.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial

@@ -5,8 +5,6 @@ that is typed with it cannot bypass a user's restrictions or an overlay's change
 documented in ``bulk.py``, ``indexes.py`` and ``single.py``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, Protocol, Self
 

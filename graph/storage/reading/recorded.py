@@ -4,8 +4,6 @@ The view offers only what the tables below describe. Any other attribute ends th
 method of ``Root`` makes a write slower until it is entered here, and never makes it wrong.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 

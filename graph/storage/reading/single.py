@@ -8,8 +8,6 @@ until its root is changed.
 ``Overlay`` offers the same methods for a root with uncommitted changes beside it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any

@@ -5,8 +5,6 @@ shared with other roots, and carries the epoch of the root that may modify it. A
 roots new epochs. Neither then owns any structure, so each copies a structure before writing to it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, MutableMapping
 from typing import Self
 

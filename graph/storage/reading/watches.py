@@ -5,8 +5,6 @@ about batches, ``AccessLog.conflicts_with``. It counts as a write of the watch's
 whichever clause, procedure or nested statement makes it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

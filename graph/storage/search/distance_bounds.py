@@ -5,8 +5,6 @@ fine one (``index/bit_codes.py``). For plain segments, both bounds are the exact
 down.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from itertools import accumulate, pairwise
 from math import inf

@@ -5,8 +5,6 @@ the parts are joined as Lucene joins them: a search in several properties sums t
 patterns and ranges score 1 for each property.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace

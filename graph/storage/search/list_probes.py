@@ -10,8 +10,6 @@ Vectors without clusters, outdated centroids and selective filters fail these te
 reads all lists, which costs time and not recall.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from itertools import pairwise
 from typing import Final

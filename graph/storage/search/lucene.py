@@ -12,8 +12,6 @@ affects no others: ``a OR b AND c`` requires b and c, and a is optional. Source:
 documentation of its classic query parser.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from dataclasses import dataclass, replace

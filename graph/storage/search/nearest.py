@@ -17,8 +17,6 @@ its worst hit only by a rounding error.
 A large index repeats these steps for more and more of its inverted lists (``list_probes.py``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from itertools import accumulate, chain, pairwise

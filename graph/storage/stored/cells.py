@@ -5,8 +5,6 @@ sparse chunk is stored as a block with its rows in their in-memory layout, plus 
 size and its edits. A rare key or label thus needs no block and no directory entry, only a counter.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Hashable
 from functools import partial

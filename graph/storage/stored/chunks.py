@@ -9,8 +9,6 @@ not stored.
 A *narrow* base of the relationship table has 16 bits for a type and 32 for an end: half the bytes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from functools import partial
 from typing import Any, NamedTuple

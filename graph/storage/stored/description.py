@@ -5,8 +5,6 @@ are blocks of their own, and only the last, partial page is stored in the top di
 checkpoint or a branch then stores the pages that it has changed, however many names the graph has.
 """
 
-from __future__ import annotations
-
 import json
 
 import numpy as np

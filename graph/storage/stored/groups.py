@@ -21,8 +21,6 @@ then merges a stored run only when the result is four times its size (size-tiere
 an entry is rewritten a logarithmic number of times. No merge exceeds ``_MERGED_MAX`` entries.
 """
 
-from __future__ import annotations
-
 import struct
 import weakref
 from collections.abc import Callable, Iterator

@@ -3,8 +3,6 @@
 Unlike the size of the contents (``writes/growth.py``), this includes the room of deleted entities.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from rayft.graph.storage.adjacency.groups import AdjacencyGroup

@@ -5,8 +5,6 @@ small last page is written again. New hashes become a run, which is merged with 
 not much larger.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 from itertools import chain

@@ -9,8 +9,6 @@ Where keys ascend, as serial numbers and times do, a longer run shares the full 
 before it. Only the later run is copied and written again.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from functools import partial

@@ -4,8 +4,6 @@ A pack is a block with its ids, as 64-bit integers. The nodes and the relationsh
 directory, which lists the first chunk, the last chunk and the size of each pack.
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 from rayft.graph.limits import ID_MAX

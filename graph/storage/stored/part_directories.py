@@ -12,8 +12,6 @@ Opened roots share equal directories and listings. The objects for parts are cre
 directories, and for the changed parts that it uses.
 """
 
-from __future__ import annotations
-
 import threading
 import weakref
 from collections.abc import Callable, Hashable, Iterable, Iterator, MutableMapping

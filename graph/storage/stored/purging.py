@@ -6,8 +6,6 @@ is found by scanning the cells. Only the affected blocks are rewritten, one at a
 blocks are read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from rayft.graph.storage.base.blocks import Steps, Store

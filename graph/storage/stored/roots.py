@@ -12,8 +12,6 @@ A large graph is written in *narrow* forms if the writer allows that: the relati
 those blocks, so the version of every root that lists one says so, whoever writes it.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable, Mapping
 from itertools import chain

@@ -10,8 +10,6 @@ and this one each treat the other's vector index as not stored, and rebuild it.
 All of this is derived data. An index whose directories cannot be read counts as not stored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Set
 from contextlib import suppress
 from functools import partial

@@ -1,7 +1,5 @@
 """Prefetches blocks of an opened root, which statements would otherwise load on first use."""
 
-from __future__ import annotations
-
 from rayft.graph.storage.base.blocks import Steps
 from rayft.graph.storage.reading.state import RootState
 from rayft.graph.storage.stored.cells import arrays_of

@@ -10,8 +10,6 @@ it drops its pieces, so that nobody can read, fork or store half a write set. A 
 survive such a failure applies the write set to a fork.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

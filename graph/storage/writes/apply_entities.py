@@ -4,8 +4,6 @@ The change has been validated, and its names are in the catalog. An entity that 
 by an earlier step of the same write set, and its change is skipped.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any
 

@@ -6,8 +6,6 @@ that has become rare (``cells/tables.py``), and a flat copy that later writes ha
 memory is freed once the older roots that share it are released.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any

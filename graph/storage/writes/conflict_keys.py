@@ -17,8 +17,6 @@ entities under uniqueness constraints. They only determine which transaction to 
 constraint check decides whether there is a violation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from typing import Any
 

@@ -12,8 +12,6 @@ Both checks depend only on the state after the write set (``outcome.py``). So al
 apply the same transactions in the same order, would reach the same decision.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import filterfalse
 from typing import Any

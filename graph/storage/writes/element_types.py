@@ -4,8 +4,6 @@ An element type has many constraints, so the data is read once for each label or
 operations of the write set.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 from typing import Final

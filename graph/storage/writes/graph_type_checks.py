@@ -8,8 +8,6 @@ Steps contain new states and no deltas, so the result is the same before and aft
 them. Stored entities are checked as the suspects of a write set without steps.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property

@@ -5,8 +5,6 @@ it overwrites a value: the old one stays until no reader needs it. Long columns 
 estimate takes microseconds.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable, Sequence
 from typing import Any

@@ -9,8 +9,6 @@ A range index that lacks an old entry is marked as wrong, and the write goes on.
 that index again at the end.
 """
 
-from __future__ import annotations
-
 import operator
 import threading
 import weakref

@@ -7,8 +7,6 @@ This halves the time of ``UNWIND $rows AS x MATCH (a:E {id: x.a}), (b:E {id: x.b
 (a)-[:$(x.type)]->(b)`` for batches of 1,000 rows in a graph with 3,000 types.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 from itertools import groupby

@@ -8,8 +8,6 @@ returned as lists. Those of many are returned as vectors, in batches between whi
 run.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Container, Iterable, Iterator, Sequence
 from itertools import compress, repeat

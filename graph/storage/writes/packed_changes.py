@@ -10,8 +10,6 @@ historical states. Clients and the change log have the encoding of ``write_set_c
 represent any write set.
 """
 
-from __future__ import annotations
-
 import struct
 from dataclasses import fields
 from operator import attrgetter

@@ -10,8 +10,6 @@ The same holds for the changes that a piece of a large statement has made in an 
 The counters of the regrouped steps leave out values that were overwritten.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, repeat

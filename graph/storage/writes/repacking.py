@@ -9,8 +9,6 @@ An entity may be created with an id in the range of a pack: by a long transactio
 of a branch. Its chunk is then taken out of the pack first.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Iterator
 from typing import NamedTuple

@@ -12,8 +12,6 @@ constraint of the same name, or another index on the same properties. The code t
 command is stricter (``procedures/schema_commands.py``).
 """
 
-from __future__ import annotations
-
 from collections.abc import MutableMapping
 
 import numpy as np

@@ -15,8 +15,6 @@ If one record in twenty has changed, ``UNWIND $rows AS x MERGE (c:Customer {id: 
 costs a leader and two followers less than a third of what it would otherwise.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any

@@ -9,8 +9,6 @@ entity is gone (``ConflictError``: retry) or a key is taken (``ConstraintError``
 Every server checks the references when it applies a write set. Only the leader checks the outcome.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import product
 from typing import Any

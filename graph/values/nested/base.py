@@ -4,8 +4,6 @@ Each is an OBJECT vector that stores its contents in child vectors, and builds P
 when ``data`` is read. So code that is unaware of these classes sees ordinary values.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, cast
 

@@ -1,7 +1,5 @@
 """Whole nodes or relationships of a result, as one vector for each field and each property."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from itertools import repeat
 from typing import Any

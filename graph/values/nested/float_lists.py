@@ -4,8 +4,6 @@ Imports and write sets carry this form, so that no number becomes a Python objec
 the store. Whoever reads ``data`` gets ordinary lists.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from struct import Struct
 from typing import Any, Final

@@ -4,8 +4,6 @@ These lists hold the nodes or relationships of paths. A traversal stores paths w
 and most of them are filtered out or only asked for their length, so they never need a full list.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from itertools import pairwise
 from typing import Any

@@ -4,8 +4,6 @@ Operations that copy elements return None if there are more than ``COPIED_ELEMEN
 then falls back to row-by-row evaluation, which accounts for each list and checks the deadline.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from itertools import chain
 from typing import Any

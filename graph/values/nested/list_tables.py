@@ -4,8 +4,6 @@
 ``ObjectLists`` has lists that are Python objects already: parameters and stored properties.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Callable, Iterator
 from itertools import chain, pairwise, repeat

@@ -5,8 +5,6 @@ the same number. So a collected list of a million nodes costs nothing more in ea
 rows.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Callable, Iterator, Sequence
 from itertools import accumulate

@@ -5,8 +5,6 @@ own kind, so ``[n.name, n.age]`` is still a column of dictionary-encoded strings
 integers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import pairwise
 from typing import Any, Self, TypeGuard

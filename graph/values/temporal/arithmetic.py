@@ -10,8 +10,6 @@ A fraction of a part carries into the next finer one, a month being 30.436875 da
 nanosecond is cut off.
 """
 
-from __future__ import annotations
-
 from fractions import Fraction
 from math import isfinite, isnan, trunc
 from typing import Any

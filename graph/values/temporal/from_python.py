@@ -1,7 +1,5 @@
 """Converts the values of Python's ``datetime`` module, and pandas' subclasses, to Cypher's."""
 
-from __future__ import annotations
-
 from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
 from zoneinfo import ZoneInfo
 

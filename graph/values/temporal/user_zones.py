@@ -3,8 +3,6 @@
 A stored value does not say which of the two it was written with, and functions expect either.
 """
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta, tzinfo
 from functools import lru_cache
 from typing import Any

@@ -17,8 +17,6 @@ Sources: openCypher CIP2015-08-06 (date and time); ISO 8601; Neo4j's Cypher manu
 values".
 """
 
-from __future__ import annotations
-
 import datetime as native
 from functools import lru_cache
 from typing import Any

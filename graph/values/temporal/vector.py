@@ -12,8 +12,6 @@ that makes its objects only when somebody reads ``data``. Code that knows the cl
 The row of a null is unspecified.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from datetime import tzinfo
 from enum import IntEnum

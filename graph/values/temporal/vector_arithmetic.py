@@ -5,8 +5,6 @@ also takes ``single``, the reference implementation for one row of objects. Rows
 saving transition use ``single``, so those rules exist in one place.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 from zoneinfo import ZoneInfo

@@ -3,8 +3,6 @@
 Days and months are counted from 1970. The results must equal those of the scalar functions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import cache
 

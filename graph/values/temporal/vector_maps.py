@@ -4,8 +4,6 @@ Each function returns None for unsupported keys, nulls, and invalid or extreme v
 then falls back to the scalar functions, which define the correct results.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

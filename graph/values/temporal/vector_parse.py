@@ -4,8 +4,6 @@ Texts of equal length become the rows of a byte matrix, in which each field has 
 Unusual forms and invalid texts are left to the scalar parser, which defines the correct results.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from typing import Any

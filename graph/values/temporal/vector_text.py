@@ -1,7 +1,5 @@
 """Writes the cells of a ``TemporalVector`` as ``temporal_text`` writes their objects."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from operator import add
 from typing import Any, NamedTuple

@@ -9,8 +9,6 @@ The Gregorian calendar repeats itself after 400 years, which are a whole number 
 calendar calculations use an equivalent date within Python's range of years.
 """
 
-from __future__ import annotations
-
 import datetime as native
 from functools import lru_cache
 from typing import Any

@@ -1,7 +1,5 @@
 """Vectorized UTC offsets of a named time zone, looked up once for each distinct day."""
 
-from __future__ import annotations
-
 import datetime as native
 from functools import lru_cache
 

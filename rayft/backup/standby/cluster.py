@@ -18,8 +18,6 @@ the default database, or the only chosen one, no longer follows the source. The 
 is reported to the standby cluster (``databases/standby_reports.py``).
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 from contextlib import nullcontext, suppress

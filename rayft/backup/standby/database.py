@@ -19,8 +19,6 @@ standby's leader. If the source's leader cannot supply the next transactions, a 
 needed (``CopyOutdated``). A restore is atomic, so the old copy stays until the new one is whole.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass

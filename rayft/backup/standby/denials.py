@@ -5,8 +5,6 @@ they could read data there that is hidden at the source. Denials are added as in
 (``auth/restored_access.py``), which is idempotent, and are never removed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from functools import partial
 from typing import Any, Final

@@ -6,8 +6,6 @@ need a confirmation code that is valid only for that situation: the source is a 
 that lacks the standby's data; or the standby has taken over, and has been written to since.
 """
 
-from __future__ import annotations
-
 import hashlib
 from functools import partial
 

@@ -5,8 +5,6 @@ usually lost. The lag is taken from the standby's last reports. If the source is
 is compared afterwards with the change log positions that the standby had reached.
 """
 
-from __future__ import annotations
-
 import time
 from contextlib import suppress
 from dataclasses import dataclass

@@ -8,8 +8,6 @@ Whatever cannot be carried, and was not left out by the user's choice, is a prob
 text names that choice.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass

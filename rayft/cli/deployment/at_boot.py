@@ -9,8 +9,6 @@ Cron runs the script of the last start (``last_start.py``), whose variables woul
 998 characters of a crontab line.
 """
 
-from __future__ import annotations
-
 import shlex
 import shutil
 import subprocess

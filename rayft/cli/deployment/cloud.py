@@ -10,8 +10,6 @@ Ray's launcher has no public API for its providers, so this is the one place tha
 API.
 """
 
-from __future__ import annotations
-
 import copy
 import time
 from collections.abc import Callable, Mapping

@@ -18,8 +18,6 @@ So after ``ray stop``, that host's daemon stops the other hosts (``hosts.py``). 
 ``rayft stop``, it leaves them running.
 """
 
-from __future__ import annotations
-
 import fcntl
 import json
 import os

@@ -6,8 +6,6 @@ are probed in parallel over ssh (``host_facts.py``). The output has a line for e
 each problem.
 """
 
-from __future__ import annotations
-
 import importlib.util
 import json
 import os

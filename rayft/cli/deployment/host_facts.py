@@ -5,8 +5,6 @@ version of Ray or Python runs a Ray of its own, and only gets a warning. So does
 clock: clocks decide nothing in Raft, but ``datetime()`` and the logs follow them.
 """
 
-from __future__ import annotations
-
 import json
 import shlex
 import sysconfig

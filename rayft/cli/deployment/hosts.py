@@ -15,8 +15,6 @@ files nor the commands have changed. A host that cannot be reached, or must not 
 (``daemon.py``) and has ``stop-workers`` run the same on the others.
 """
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import json

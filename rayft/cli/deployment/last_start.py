@@ -6,8 +6,6 @@ other programs. A link in the user's home leads to the directory, so that ``star
 find it from anywhere.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -4,8 +4,6 @@ The file is meant to be read, edited and kept, so it comes from a template with 
 checks that the repository's own ``cluster.yaml`` equals the output for three hosts.
 """
 
-from __future__ import annotations
-
 import shlex
 from pathlib import Path
 

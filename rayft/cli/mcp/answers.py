@@ -1,7 +1,5 @@
 """Turns results into texts that fit a language model's context: a line of JSON for each row."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Mapping, Sequence

@@ -3,8 +3,6 @@
 A branch that somebody has created ``AS OF`` the past is meant to be behind, and is left there.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """The command line of ``rayft mcp``."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

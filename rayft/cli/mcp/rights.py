@@ -1,7 +1,5 @@
 """Gives a handle the rights of an agent, which the database enforces (``auth/confinement.py``)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from rayft.actors.database.auth.confinement import Confinement

@@ -6,8 +6,6 @@ one, and the answer can name what the timeout has left out. The scores of indexe
 not comparable, so the two rankings are fused by reciprocal rank.
 """
 
-from __future__ import annotations
-
 import time
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Offers ``AgentTools`` through the package ``mcp``. The agent reads the tools' docstrings."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 from collections.abc import Callable

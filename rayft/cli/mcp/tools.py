@@ -5,8 +5,6 @@ so that no statement changes the state of a connection. Reads are sent in read a
 database refuses whatever would write.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping
 from contextlib import nullcontext

@@ -5,8 +5,6 @@ the changes that were counted. Whoever wrote to the branch has chosen its texts,
 theirs may move the cursor or hide another.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ They come from ``-c``, from ``-f``, from standard input, or from a person at a t
 status: 0 all was done; 1 a statement failed; 2 called wrongly; 3 unknown whether it was done.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 import sys

@@ -5,8 +5,6 @@ The text before the word selects the candidates: labels or types after ``:``, pr
 branches after ``BRANCH``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass

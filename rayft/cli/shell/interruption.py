@@ -6,8 +6,6 @@ another connection, and the driver receives that as the query's error. A second 
 for that.
 """
 
-from __future__ import annotations
-
 import signal
 import threading
 from collections.abc import Iterable, Iterator

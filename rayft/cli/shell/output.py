@@ -3,8 +3,6 @@
 Each format is a function that takes the column names and a stream of rows, and yields lines.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """The shell for a person at a terminal: editing, history, completion, colours."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterable
 from pathlib import Path

@@ -5,8 +5,6 @@ fails aborts the open transaction. Later statements are refused until ``:rollbac
 so no part of a transaction is ever done on its own.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping

@@ -3,8 +3,6 @@
 Exit status: 0 done; 1 not done; 2 called wrongly. A file or folder that is not complete is removed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path

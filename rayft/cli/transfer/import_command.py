@@ -4,8 +4,6 @@ Exit status: 0 everything was imported, or all but what ``--bad-tolerance`` allo
 refused, stopped early, or is incomplete; 2 called wrongly.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager

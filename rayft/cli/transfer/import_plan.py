@@ -1,7 +1,5 @@
 """Makes the plan of ``rayft import`` from its files, flags and the user's answers."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from pathlib import Path

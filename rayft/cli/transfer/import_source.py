@@ -5,8 +5,6 @@ server is asked, whatever the scheme: the routing table of a Neo4j in a containe
 ``localhost``, which may be another database.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager

@@ -4,8 +4,6 @@ Flags that both commands have pass unchanged. Of the others, some have another n
 are ignored: they tune Neo4j's store, or ask for what the import does anyway.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path

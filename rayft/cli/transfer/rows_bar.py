@@ -1,7 +1,5 @@
 """A progress bar for commands that move rows."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

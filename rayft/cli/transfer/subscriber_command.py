@@ -1,7 +1,5 @@
 """``rayft import --follow`` and ``--unfollow``: keeps the graph equal to tables of PostgreSQL."""
 
-from __future__ import annotations
-
 import math
 import signal
 import sys

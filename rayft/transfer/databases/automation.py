@@ -3,8 +3,6 @@
 Both would change the data in the target by themselves, so the user must set them up there.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from neo4j.exceptions import ClientError

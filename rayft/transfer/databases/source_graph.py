@@ -9,8 +9,6 @@ A block is a compressed sequence of MessagePack rows. Types that MessagePack lac
 extension values, in the engine's own encoding.
 """
 
-from __future__ import annotations
-
 import hashlib
 import struct
 import tempfile

@@ -5,8 +5,6 @@ which this module generates the statements. They are first tried on an empty in-
 has the target's schema, so the import knows before its first write which of them will fail.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 It is stored with the position. It has names, but no SQL, and does not decide what is read.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterator
 from typing import Final, Literal, NamedTuple

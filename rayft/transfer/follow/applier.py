@@ -1,7 +1,5 @@
 """Turns the net changes of some transactions into the ``Difference`` that a refresh would write."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The events that end a subscriber's session without ending the subscriber."""
 
-from __future__ import annotations
-
 
 class Interrupted(Exception):
     """A connection or a transaction was lost. The graph's position says where to go on."""

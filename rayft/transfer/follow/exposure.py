@@ -5,8 +5,6 @@ another one takes that name, a column becomes a relationship or the other way ro
 loses the property that it tests.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from rayft.transfer.follow.applied import AppliedTable

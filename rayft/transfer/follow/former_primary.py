@@ -4,8 +4,6 @@ That server is a standby now. Nothing advances its slot, so it keeps all log, an
 on the slot's name also keeps it from copying the new primary's slot.
 """
 
-from __future__ import annotations
-
 import math
 import threading
 import time

@@ -1,7 +1,5 @@
 """Reads which names a graph uses, and which its schema and its privileges hold fast."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Final

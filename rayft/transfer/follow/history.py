@@ -11,8 +11,6 @@ up to its own position. The last transaction of that replay must be the marked o
 the mark is the position of the new slot, which no transaction matches.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from rayft.transfer.follow.pgoutput import (

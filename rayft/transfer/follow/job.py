@@ -5,8 +5,6 @@ the slot cannot continue from there, and streams. Every failure ends the session
 recovers from all of them in the same way as from a kill.
 """
 
-from __future__ import annotations
-
 import shlex
 import threading
 import time

@@ -5,8 +5,6 @@ has its name now, because migrations often build a copy and then swap it in. So 
 kept beside its copy.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Sequence
 
 from rayft.transfer.follow.applied import AppliedMapping, AppliedTable

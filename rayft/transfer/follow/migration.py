@@ -5,8 +5,6 @@ no others. The steps here come before it. They rename whatever lives on under an
 it keeps what the graph has added, and remove whatever only the earlier mapping has written.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Container, Hashable, Iterator, Sequence
 from dataclasses import dataclass

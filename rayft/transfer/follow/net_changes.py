@@ -4,8 +4,6 @@ A row is traced by its replica identity, so a row whose key changes stays the sa
 ``REPLICA IDENTITY FULL``, several rows may be equal, and any of them stands for the others.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

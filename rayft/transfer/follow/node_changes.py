@@ -5,8 +5,6 @@ graph as it will be afterwards. New nodes have provisional ids, as in a refresh.
 all tables before the next one begins, so that the tables share its round trip.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace

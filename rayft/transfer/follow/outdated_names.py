@@ -6,8 +6,6 @@ stays ignored under a new name. A name that has never meant anything is left to 
 refuses it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final

@@ -5,8 +5,6 @@ the other, with all values as text. See "Logical Replication Message Formats" an
 Replication Protocol" in PostgreSQL's manual.
 """
 
-from __future__ import annotations
-
 from struct import Struct
 from typing import Final, NamedTuple
 

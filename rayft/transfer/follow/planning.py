@@ -5,8 +5,6 @@ guesses stay (``precedents.py``), and that nothing is refused which a migration 
 question gets its most cautious answer, and a table that cannot be followed is set aside.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace

@@ -5,8 +5,6 @@ still has the token of the subscriber's previous transaction. So the position is
 changes. A subscriber that another one has replaced, or whose graph was restored, can write nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass

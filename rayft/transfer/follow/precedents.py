@@ -3,8 +3,6 @@
 Nothing here has effects beyond the relations and mappings that it is given.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """``FollowProgress``: keeps a subscriber's status and lag, and tells the user what happens."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Iterable

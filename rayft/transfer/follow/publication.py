@@ -7,8 +7,6 @@ Each statement names one table. One with several would wait for a lock while it 
 could deadlock a migration.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ Most are found before anything is written. If the servers refuse the writes all 
 trigger may, the rows are written in ever smaller parts until the refused ones are found.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any, Final

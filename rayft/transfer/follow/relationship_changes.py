@@ -3,8 +3,6 @@
 A relationship stays if its row still refers to the same two nodes, even if their keys have changed.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import replace

@@ -5,8 +5,6 @@ a key passes from row to row. Its relationship then follows the key, or is set a
 has that key. Meanwhile a node has its foreign key as a property, as after a fresh import.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace

@@ -5,8 +5,6 @@ on the slot's name, because PostgreSQL reserves a slot only while it streams, an
 refresh.
 """
 
-from __future__ import annotations
-
 import hashlib
 import logging
 import math

@@ -3,8 +3,6 @@
 A report counts what is set aside, but does not name it, because names quote the source's keys.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import Final

@@ -1,7 +1,5 @@
 """``RowNames``: names a table's rows alike in a snapshot, in the stream and in the graph."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping, Sequence
 from typing import Any, Final

@@ -3,8 +3,6 @@
 The node or relationship of a row that is set aside stays as it was, with what the graph has added.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from decimal import Decimal
 

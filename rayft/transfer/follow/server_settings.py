@@ -4,8 +4,6 @@ Hosted services refuse ``ALTER SYSTEM`` and ``ALTER ROLE ... REPLICATION``. Thei
 of their manuals.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any, Final
 

@@ -3,8 +3,6 @@
 It continues from the graph's position if it can, refreshes the graph otherwise, and streams.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress

@@ -8,8 +8,6 @@ The changes of a batch count only once the graph has committed it. If that outco
 graph's position tells it later.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Names a subscriber's slot, removes it, and waits for a position."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 import time

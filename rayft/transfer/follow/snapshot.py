@@ -3,8 +3,6 @@
 The subclasses here step in when the tables are chosen, and before their rows are read.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager

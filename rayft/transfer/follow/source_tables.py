@@ -4,8 +4,6 @@ A mapped table may store its rows in several *members*: its partitions, or the t
 from it. The stream names the member.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple

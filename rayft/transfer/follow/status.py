@@ -1,7 +1,5 @@
 """A subscriber's status. A separate module keeps ``import rayft`` from loading the pipeline."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Literal
 

@@ -4,8 +4,6 @@ The mapping that is stored has the steps that are left, and is committed with th
 large migration can take several transactions, and goes on at the right step after a failure.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final

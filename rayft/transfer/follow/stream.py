@@ -1,7 +1,5 @@
 """``ChangeStream``: reads a slot's transactions, and commits them to the graph in batches."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Callable

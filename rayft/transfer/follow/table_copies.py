@@ -4,8 +4,6 @@ The catalog cannot tell that from a table that was renamed to make room for a ne
 are rotated. So a sample of the rows decides.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Any, Final
 

@@ -4,8 +4,6 @@ A refresh makes all that is mapped equal to the tables. So a new column ``score`
 the scores that the graph has added. It becomes ``public_score`` instead, and keeps that name.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Gathers the stream's messages into batches of whole transactions. This module has no effects."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

@@ -4,8 +4,6 @@ One value can cause that: a byte that its encoding does not have, or a virtual c
 by zero. The error names no row, so the whole table is set aside.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Final
 

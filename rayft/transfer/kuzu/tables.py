@@ -4,8 +4,6 @@ As with any Parquet file, a struct becomes a map, or is flattened into columns s
 ``address.city``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Any, Final
 

@@ -4,8 +4,6 @@ Kuzu does not quote strings inside a list, map or struct, so a comma in such a s
 separator. Only an export to Parquet preserves those values.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from functools import lru_cache, partial

@@ -1,7 +1,5 @@
 """Hashes the cells of a column by their texts as ids, so that 7, 7.0 and "7" are the same."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import chain
 from types import NoneType

@@ -4,8 +4,6 @@ The key itself shows what chance would give. If the *neighbours* of the values f
 for 17 or ``CB`` for ``CA``, then any similar value would have fitted, and the fit says nothing.
 """
 
-from __future__ import annotations
-
 import math
 import string
 from collections.abc import Iterable, Iterator, Sequence

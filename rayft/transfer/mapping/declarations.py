@@ -4,8 +4,6 @@
 written takes precedence over the catalog: the graph keeps its labels, types and properties.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator, Sequence
 from dataclasses import replace
 from functools import partial

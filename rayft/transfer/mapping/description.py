@@ -1,7 +1,5 @@
 """Describes a table's mapping for the user, with a preview of its first rows."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -4,8 +4,6 @@ No format has a reader of its own. What this module finds is offered with the fl
 changes no mapping by itself.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property

@@ -1,7 +1,5 @@
 """A table's mapping while it is being proposed, and how its key is chosen."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from typing import Final
 

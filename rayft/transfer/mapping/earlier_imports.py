@@ -9,8 +9,6 @@ without a key, relationships, and graphs of releases up to 0.7.0, the graph is s
 name that an import could have given the table.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple

@@ -14,8 +14,6 @@ targets that the values allow, and for which something speaks, are offered to th
 ``benchmarks/references.py`` measures the rule.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property

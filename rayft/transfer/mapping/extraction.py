@@ -5,8 +5,6 @@ with the same id have the same name (a functional dependency). Such nodes are on
 user, who can accept them with ``--extract``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

@@ -6,8 +6,6 @@ does not fit its column keeps its own type. A possible outlier is counted only i
 value has the same type.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Converts a table's rows to batches of nodes and relationships, according to its mapping."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from dataclasses import replace

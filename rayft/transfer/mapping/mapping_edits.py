@@ -4,8 +4,6 @@ The saved entries stay as they are. The new proposal contributes only the tables
 the source has gained, and whatever the command's flags state.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from copy import deepcopy
 from typing import Final

@@ -1,7 +1,5 @@
 """The fields of a mapping file, which ``mapping_file.py`` reads and writes."""
 
-from __future__ import annotations
-
 from typing import Final, Literal
 
 import msgspec

@@ -5,8 +5,6 @@ line, the tables are looked up in those by name. So one mapping can be reused fo
 the same tables.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -5,8 +5,6 @@ Flags, the headers of ``neo4j-admin``, the proposal and a mapping file all produ
 names them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 

@@ -5,8 +5,6 @@
 ``dbo.tblCustomer``.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Sequence

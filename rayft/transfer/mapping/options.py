@@ -1,7 +1,5 @@
 """The import's flags about tables, and the questions that the user answers with flags."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Callable, Sequence

@@ -4,8 +4,6 @@ The hashes show which columns are unique, and which columns contain the values o
 with ``neo4j-admin`` headers declares its types and keys, so it is not scanned for them.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Container, Iterator, Sequence

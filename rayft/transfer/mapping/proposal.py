@@ -8,8 +8,6 @@ which tables hold relationships. The user's choices are never overruled. If the 
 ambiguous, the proposal contains a question instead of a guess, and the user answers it with a flag.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace

@@ -3,8 +3,6 @@
 Both happen before any mapping is proposed or read, so the new tables are like all others.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial

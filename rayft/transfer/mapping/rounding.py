@@ -4,8 +4,6 @@ The type ``double`` of a mapping is mostly a guess from earlier rows. So it roun
 says ``round: true``, which a saved mapping has where a flag or a header has named the type.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 

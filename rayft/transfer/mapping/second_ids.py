@@ -5,8 +5,6 @@ the values of one fit the other, and both are named after the table. A join of t
 plausible graph in which every relationship is wrong.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

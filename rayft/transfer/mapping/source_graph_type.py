@@ -4,8 +4,6 @@ Unlike a graph type that is inferred from today's data, it allows each row that 
 it has the empty tables and columns, and only a column with NOT NULL is required.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from types import NoneType

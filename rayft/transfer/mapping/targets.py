@@ -1,7 +1,5 @@
 """The nodes that a column may refer to: those of the import's tables, and those of the graph."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property

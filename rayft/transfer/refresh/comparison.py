@@ -6,8 +6,6 @@ that of invoices alone. Nodes that references create are only added or updated: 
 label are not removed.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace

@@ -4,8 +4,6 @@ A constraint must hold in the final graph, and also after each intermediate writ
 finds the unique values that move from one entity to another (``Handovers``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterator, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """``Difference``: the changes that a refresh must make to the graph, and their counts."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ Values have the same 64-bit hash if they would be stored identically, whatever k
 them: 1 differs from 1.0, and NaN equals NaN. The hashes are seeded anew in each process.
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Iterable
 from operator import length_hint

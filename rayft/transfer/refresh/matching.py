@@ -4,8 +4,6 @@ First, each row claims a stored entity that is exactly equal to it, and only the
 stay in memory. After the last batch, those are paired with the unclaimed entities (``pairing.py``).
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Container, Hashable, Sequence
 from typing import NamedTuple

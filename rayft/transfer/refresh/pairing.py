@@ -4,8 +4,6 @@ A row changes the entity with its key, and a relationship must also have the sam
 several candidates, such as parallel relationships without a key, the most similar ones are paired.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Hashable, Iterator, Sequence
 from typing import Final

@@ -9,8 +9,6 @@ constraints and privileges now rely. So a property counts as a stand-in only if 
 the relationship lacks it. A subscriber needs no such evidence in a graph that it has filled itself.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 

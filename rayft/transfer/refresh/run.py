@@ -1,7 +1,5 @@
 """Runs a refresh: compares tables with the graph, applies the safety checks, and writes."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence

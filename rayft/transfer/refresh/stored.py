@@ -1,7 +1,5 @@
 """Reads the stored nodes of a label, or relationships of a type, in columnar pages."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final
 

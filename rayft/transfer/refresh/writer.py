@@ -8,8 +8,6 @@ change stream would see it. After an interruption, the next refresh simply finds
 difference.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import partial

@@ -4,8 +4,6 @@
 of an import may contain. Errors of libraries pass through ``reading``, which removes secrets.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -5,8 +5,6 @@ values. Arrow parses an ordinary batch at once (``packed``). Only a batch with a
 as ``infinity``, is converted cell by cell.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import re

@@ -4,8 +4,6 @@ An S3 folder is first mirrored as a tree of empty placeholder files. So the rule
 decide which files to import, and only those are downloaded.
 """
 
-from __future__ import annotations
-
 import mimetypes
 import shutil
 import tempfile

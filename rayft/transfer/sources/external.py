@@ -1,7 +1,5 @@
 """The sources of one import other than plain local files, and their temporary copies."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from dataclasses import replace

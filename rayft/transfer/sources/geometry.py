@@ -4,8 +4,6 @@ EWKB is the well-known binary form of OGC's Simple Feature Access, with flags fo
 in the high bits of each type. A point becomes a ``Point``, and another shape its well-known text.
 """
 
-from __future__ import annotations
-
 import math
 import struct
 from io import BytesIO

@@ -1,7 +1,5 @@
 """The current rows of Delta Lake and Iceberg tables, as deltalake and pyiceberg read them."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable
 from pathlib import Path

@@ -7,8 +7,6 @@ Names of tables are not part of a snapshot. So a copy first locks the definition
 only then reads the first row, with which the snapshot begins.
 """
 
-from __future__ import annotations
-
 import re
 import ssl
 from collections.abc import Iterator, Sequence

@@ -13,8 +13,6 @@ does if a table was altered or rewritten after the snapshot, to which such a tab
 ("Caveats" in the chapter on concurrency control of PostgreSQL's manual).
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager

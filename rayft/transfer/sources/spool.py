@@ -4,8 +4,6 @@ An import reads each table several times, and needs the same rows in the same or
 keeps the transaction on the source short, and a source that fails does so before the first write.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import tempfile

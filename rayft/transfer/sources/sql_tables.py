@@ -4,8 +4,6 @@
 catalog, from which ``mapping/declarations.py`` derives its mapping.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from decimal import Decimal

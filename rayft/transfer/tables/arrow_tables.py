@@ -5,8 +5,6 @@ Partition folders such as ``year=2024`` add a column. pandas' metadata is used t
 period columns.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager

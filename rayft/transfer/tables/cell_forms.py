@@ -3,8 +3,6 @@
 Arrow matches them with RE2, which has neither back references nor lookahead.
 """
 
-from __future__ import annotations
-
 import re
 from decimal import Decimal
 from typing import Final

@@ -4,8 +4,6 @@ An empty cell is ``None``, and an empty cell in quotes is an empty string, as in
 ``neo4j-admin database import``. Quotes also protect blanks, and text such as ``NULL`` (``Quoted``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial

@@ -5,8 +5,6 @@ role. Any other suffix is a property type. For columns without a declared type, 
 infers one.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from contextlib import suppress

@@ -11,8 +11,6 @@ There is only one parser, for RFC 4180. For the other dialects, characters that 
 misinterpret are replaced by Unicode noncharacters before parsing, and restored afterwards.
 """
 
-from __future__ import annotations
-
 import io
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Guesses the delimiter and the header of a CSV file from its first lines."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Sequence

@@ -6,8 +6,6 @@ a list, or text with the guard against formulas, the header gets a last column w
 others (``csv_types.py``). Only the last row settles that, so the rows first go to a temporary file.
 """
 
-from __future__ import annotations
-
 import re
 import tempfile
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

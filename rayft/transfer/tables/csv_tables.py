@@ -3,8 +3,6 @@
 A group of files has one header: the first line of its first file, or a file of its own.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

@@ -5,8 +5,6 @@ says that text has the guard against formulas. The types are given by name, so t
 after a spreadsheet has moved or deleted a column.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Final

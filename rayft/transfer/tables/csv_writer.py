@@ -5,8 +5,6 @@ so a file's columns are known only at the end, and its header is written to a se
 column has one type, so entities whose property types conflict go to different files.
 """
 
-from __future__ import annotations
-
 import re
 from collections import OrderedDict
 from collections.abc import Mapping, Sequence

@@ -3,8 +3,6 @@
 The import's user has not asked for this conversion, so a cell is refused instead of being rounded.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, fields, replace

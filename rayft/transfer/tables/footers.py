@@ -4,8 +4,6 @@ A word such as "Total" may also be a name. So it needs evidence: a number beside
 of its column, or its place below a column of ids.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Frames of pandas, polars and Arrow as tables. Their rows are numbered from 0."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 

@@ -4,8 +4,6 @@ Files of edges also have ``~from`` and ``~to``. The columns get the roles and ty
 ``neo4j-admin`` would have, and ``~id`` is kept as a property of that name.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import replace

@@ -4,8 +4,6 @@ Arrow guesses no type here. It gets those that Python's decoder has found in ear
 while each key has had plain values of one type, or lists of such values.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, filterfalse, islice

@@ -5,8 +5,6 @@ such as ``address.city``. A document is a list of rows, or an object whose membe
 one for each table. A document is read whole, JSON Lines line by line.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress

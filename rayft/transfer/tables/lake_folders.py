@@ -4,8 +4,6 @@ Their Parquet files also hold rows that were deleted, replaced or never committe
 metadata says which rows count, so these files must never be read as plain Parquet.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Converts the Python values that readers of typed formats return to property values."""
 
-from __future__ import annotations
-
 from decimal import Decimal
 from typing import Any, Final
 

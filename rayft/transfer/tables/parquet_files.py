@@ -5,8 +5,6 @@ Booleans and lists of them use Parquet's native types. Values such as dates and 
 as text, so that they round-trip exactly.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from io import BytesIO

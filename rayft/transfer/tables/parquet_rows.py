@@ -5,8 +5,6 @@ has one more property. So the rows first go to a temporary file, in batches that
 types. Then every batch is cast to the types that hold all rows (``frames/arrow_types.py``).
 """
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import Iterable, Sequence
 from pathlib import Path

@@ -8,8 +8,6 @@ have either the full range of years or nanosecond precision, so such a file is r
 microseconds and in nanoseconds.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator, Sequence
 from typing import Any, Final

@@ -5,8 +5,6 @@ value: the parts with a usual type are then in ``typed_value``, and the rest sta
 VariantEncoding.md and VariantShredding.md in Apache's repository parquet-format.
 """
 
-from __future__ import annotations
-
 import json
 import struct
 from collections.abc import Callable, Sequence

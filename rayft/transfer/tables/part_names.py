@@ -1,7 +1,5 @@
 """Recognizes the names that engines and warehouses give the files of one table."""
 
-from __future__ import annotations
-
 import os
 import re
 from pathlib import Path

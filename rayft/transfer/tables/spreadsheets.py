@@ -6,8 +6,6 @@ the machine of whoever opens an export. A leading apostrophe makes the spreadshe
 text.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The tables of an SQLite file, with the keys that it declares. The file is only read."""
 
-from __future__ import annotations
-
 import re
 import sqlite3
 from collections.abc import Iterator, Mapping

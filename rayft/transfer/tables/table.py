@@ -1,7 +1,5 @@
 """``Table``: the common interface of all readers of rows, whatever the file format."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass

@@ -7,8 +7,6 @@ If they give no hint, the guess is *open*: the user must decide.
 If the graph has the column's property already, its type there takes precedence (``result_as``).
 """
 
-from __future__ import annotations
-
 import datetime
 import re
 from collections.abc import Sequence

@@ -3,8 +3,6 @@
 A cell of text is like a quoted cell of a CSV file: a column of text keeps it as it is.
 """
 
-from __future__ import annotations
-
 import re
 import zipfile
 from collections import Counter

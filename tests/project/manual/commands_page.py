@@ -4,8 +4,6 @@ The page is made of click's objects and not of the text that ``--help`` prints, 
 of that text changes with click's version and with the terminal.
 """
 
-from __future__ import annotations
-
 import inspect
 import pkgutil
 import textwrap

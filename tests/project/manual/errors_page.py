@@ -1,7 +1,5 @@
 """The reference of error codes: all that ``bolt/status.py`` lists, with their meanings."""
 
-from __future__ import annotations
-
 import tomllib
 from pathlib import Path
 

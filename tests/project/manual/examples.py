@@ -5,8 +5,6 @@ anything. A comment ``<!-- example:KIND -->`` above a block says that it needs m
 The only change to a page's words is that its ports are replaced by free ones.
 """
 
-from __future__ import annotations
-
 import os
 import pty
 import re

@@ -1,7 +1,5 @@
 """The page that lists all functions and procedures, as a running database shows them."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterator

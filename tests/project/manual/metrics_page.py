@@ -1,7 +1,5 @@
 """The reference of metrics: all that ``base/metrics.py`` declares."""
 
-from __future__ import annotations
-
 from rayft.actors.base.metrics import declared_metrics
 from tests.project.manual.markdown import prose, table
 

@@ -1,7 +1,5 @@
 """Draws the chart of docs/performance.md from the first table of that page."""
 
-from __future__ import annotations
-
 import math
 import re
 from html import escape

@@ -1,7 +1,5 @@
 """The reference of the package ``rayft``, from the signatures and docstrings of its names."""
 
-from __future__ import annotations
-
 import dataclasses
 import inspect
 import re

@@ -4,8 +4,6 @@ To spare hundreds of process starts, Python, Cypher and plain ``rayft`` commands
 process. ``WAYS`` says how each kind of block is run, and ``ELSEWHERE`` which other test runs it.
 """
 
-from __future__ import annotations
-
 import importlib
 import io
 import json

@@ -1,7 +1,5 @@
 """Generates the reference pages of the manual from the code: ``make reference``."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

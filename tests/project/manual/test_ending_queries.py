@@ -1,7 +1,5 @@
 """What the manual says will end a running statement does end it."""
 
-from __future__ import annotations
-
 import re
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The table of differences in the guide for Kuzu's users, against both databases."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

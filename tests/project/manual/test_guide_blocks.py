@@ -1,7 +1,5 @@
 """Each guide begins with code, and some test runs each of its blocks."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 

@@ -3,8 +3,6 @@
 The guides share one cluster. A database in this process stands in for a second one at port 7690.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import sys

@@ -1,7 +1,5 @@
 """The guides to a web service, LangChain, MCP, GDS and KubeRay work as they are written."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

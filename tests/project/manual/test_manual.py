@@ -3,8 +3,6 @@
 That covers links between pages, and the names of files in pages, docstrings, comments and messages.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from functools import cache

@@ -1,7 +1,5 @@
 """The manual explains each operator that EXPLAIN can show, and no other."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import fields
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The generated pages of the manual say what the code says today."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

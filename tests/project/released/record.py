@@ -11,8 +11,6 @@ value, packed chunks, and embeddings in the log.
 python tests/project/released/record.py tests/project/released/COMMIT
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import shutil

@@ -5,8 +5,6 @@ To record what a release writes, run this file with its package installed::
     python tests/project/released/samples.py > tests/project/released/COMMIT/pickles.json
 """
 
-from __future__ import annotations
-
 import base64
 import json
 from typing import Any

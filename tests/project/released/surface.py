@@ -5,8 +5,6 @@ To record a release, install its wheel in an environment of its own, and run the
     python -P tests/project/released/surface.py > tests/project/released/COMMIT/surface.json
 """
 
-from __future__ import annotations
-
 import ast
 import contextlib
 import importlib

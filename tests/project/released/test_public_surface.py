@@ -3,8 +3,6 @@
 ``COMMIT/surface.json`` was recorded from that release's wheel by ``surface.py``. Never change it.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

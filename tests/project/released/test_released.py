@@ -4,8 +4,6 @@
 version of that commit. The last release also has pickles (``samples.py``). Never change them.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import pickle

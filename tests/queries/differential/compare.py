@@ -4,8 +4,6 @@ The plain way has ``optimizer=off``, no indexes, and the thresholds of productio
 write the two graphs must be alike, and its write set must give what its execution gave, to the bit.
 """
 
-from __future__ import annotations
-
 import traceback
 from collections import Counter, defaultdict
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Random patterns with aggregates, whose matches may be counted instead of listed."""
 
-from __future__ import annotations
-
 from random import Random
 
 

@@ -1,7 +1,5 @@
 """Workers for tests, which run the parts of a read in any order and in any place, or lose them."""
 
-from __future__ import annotations
-
 from random import Random
 
 from msgspec import structs

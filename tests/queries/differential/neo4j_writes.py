@@ -6,8 +6,6 @@ without its ids, or ``error``. To record it again, start an empty Neo4j without 
     python -m tests.queries.differential.neo4j_writes bolt://127.0.0.1:7687
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from functools import cache

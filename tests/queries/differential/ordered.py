@@ -4,8 +4,6 @@ Each returns nothing but its sort values, so its rows and their order are certai
 rows tie.
 """
 
-from __future__ import annotations
-
 from random import Random
 
 __all__ = ["SORTED", "ordered_read"]

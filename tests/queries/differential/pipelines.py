@@ -4,8 +4,6 @@ Each variable has a name of its own, such as ``a_17``. Without the numbers the s
 same, but its variables shadow one another, and a rewrite can confuse them.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, replace

@@ -5,8 +5,6 @@ number ``i``. ``@`` stands for a read. Each write changes what some of the reads
 rows, so the graph shows whether a read was computed before the clause, or when its row came.
 """
 
-from __future__ import annotations
-
 GRAPH = (
     "CREATE (:N {id: 1, v: 1})-[:R {v: 1}]->(:N {id: 2, v: 1})"
     "-[:R {v: 1}]->(:N {id: 3, v: 1})-[:R {v: 1}]->(:N {id: 4, v: 1})"

@@ -6,8 +6,6 @@ nodes. What would make the answer a matter of luck is left out: LIMIT stands onl
 of all columns, and of a collected list only what any order of it gives is used.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from random import Random
 

@@ -5,8 +5,6 @@ numbers, nulls, a string, and integers that overflow. Floats are tenths, whose s
 order, and often lie beside a bound. Only totals over many paths may be rounded differently.
 """
 
-from __future__ import annotations
-
 from itertools import islice, repeat
 
 from rayft.graph.authorization.privileges import privileges, restrictions_of

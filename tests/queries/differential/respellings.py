@@ -3,8 +3,6 @@
 Nothing here uses the binder, since that is what ``test_equal_plans.py`` checks.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import fields, is_dataclass, replace
 from functools import cache

@@ -9,8 +9,6 @@ A write must be refused exactly if the administrator's write set has a step that
 make. If it is allowed, it must leave the whole graph, hidden data included, as that write set does.
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 import sys

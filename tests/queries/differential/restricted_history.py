@@ -6,8 +6,6 @@ transaction's own writes, a view's reads must equal those of a copy without the 
 reads are made directly and twice, so that they meet the hidden sets unknown, half found and known.
 """
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 from collections.abc import Iterator

@@ -4,8 +4,6 @@ Counts, searches, exports and lists of names are forms as in ``shapes.py``. Call
 made from their signatures, so a procedure that is added to the engine is tried without more ado.
 """
 
-from __future__ import annotations
-
 import re
 from random import Random
 

@@ -3,8 +3,6 @@
 Each node has a unique number ``i``, and each relationship a unique number ``j``.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from itertools import islice, repeat
 from math import inf, nan

@@ -4,8 +4,6 @@
 form in which every ``<name>`` is replaced by a random one of the texts that have this name.
 """
 
-from __future__ import annotations
-
 import re
 from random import Random
 

@@ -1,7 +1,5 @@
 """The scripts reach the methods that they are written for, and a wrong method is noticed."""
 
-from __future__ import annotations
-
 from collections import Counter
 from random import Random
 

@@ -1,7 +1,5 @@
 """Random reads give the same answer in one piece and in parts, also for restricted users."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from random import Random

@@ -1,7 +1,5 @@
 """Names, comments, the order of commutative operands and the place of NOT do not change a plan."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from importlib import import_module
 from pathlib import Path

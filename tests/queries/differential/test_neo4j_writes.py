@@ -1,7 +1,5 @@
 """A write leaves the graph that Neo4j leaves, except for the listed differences."""
 
-from __future__ import annotations
-
 from functools import cache
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A few graphs with random privileges; ``make restricted`` tries as many as you like."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Each decision by which a view takes a shortcut is broken once, and a history must notice it."""
 
-from __future__ import annotations
-
 import inspect
 import textwrap
 

@@ -1,7 +1,5 @@
 """A few histories of ``restricted_history.py``; ``make restricted`` tries as many as you like."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

@@ -1,7 +1,5 @@
 """Every way to write, with every way to read, has the outcome of running row by row."""
 
-from __future__ import annotations
-
 from itertools import product
 from typing import get_args
 

@@ -8,8 +8,6 @@ reads what another one writes.
     python -m tests.queries.differential.writes [--part 1/4]
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

@@ -1,7 +1,5 @@
 """Run the engine under drawn settings. A failure prints the fewest settings that cause it."""
 
-from __future__ import annotations
-
 import argparse
 import gc
 import os

@@ -3,8 +3,6 @@
 Settings are a dictionary of what differs from production: thresholds, and the ``CHOICES``.
 """
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 from dataclasses import replace
 from random import Random

@@ -1,7 +1,5 @@
 """One seed of each quick workload, and the means of drawing. ``make drawn`` runs many seeds."""
 
-from __future__ import annotations
-
 import ast
 import subprocess
 import sys

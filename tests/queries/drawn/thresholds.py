@@ -9,8 +9,6 @@ the greater of the two. A change also reaches the modules that import the thresh
 constants of modules that are computed from it. It does not reach a default argument.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from functools import cache

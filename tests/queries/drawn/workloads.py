@@ -4,8 +4,6 @@ A workload takes a seed, settings, and optionally the one case to run. It return
 has checked, or raises ``Difference``.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

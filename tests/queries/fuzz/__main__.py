@@ -3,8 +3,6 @@
 Each kind of finding is printed once, with the shortest text that showed it; last come the numbers.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time

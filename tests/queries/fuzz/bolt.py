@@ -15,8 +15,6 @@ Each kind is printed once, with the seed of the shortest conversation that showe
 --count 1`` repeats it.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import sys

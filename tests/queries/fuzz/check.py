@@ -4,8 +4,6 @@ What is wrong with the text alone must be a ``CypherError`` that shows the place
 short time and little memory; one that goes on long after its time was up counts as hanging.
 """
 
-from __future__ import annotations
-
 import signal
 import time
 import traceback

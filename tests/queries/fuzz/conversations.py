@@ -7,8 +7,6 @@ changed, lost and put in, and by headers that promise more than comes; the chunk
 Around all that there may be a WebSocket, whose frames are spoiled in the same way.
 """
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Ways to spoil a query: tokens lost, doubled, exchanged; ends cut off; noise; deep nesting."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from random import Random

@@ -1,7 +1,5 @@
 """Queries to spoil: good ones that together use the whole language, and calls made at random."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from random import Random
 

@@ -4,8 +4,6 @@ The neighbourhood of an ordinary node is the same at every size. Hubs grow with 
 sells every product, everybody follows user 0, and there are always five countries.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

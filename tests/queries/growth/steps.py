@@ -4,8 +4,6 @@ A loop over the structures of a graph shows in the lines, and a copy of a table 
 memory. Neither depends on the machine or its load, so tests may assert both.
 """
 
-from __future__ import annotations
-
 import gc
 import sys
 import tracemalloc

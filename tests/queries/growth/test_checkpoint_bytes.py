@@ -1,7 +1,5 @@
 """Counts the bytes that checkpoints write and move while a graph or a projection grows."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import numpy as np

@@ -5,8 +5,6 @@ nodes, and their work must hardly grow with the graph. Those in ``whole_graph.cy
 the graph does, and no faster. A failure shows the plan.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

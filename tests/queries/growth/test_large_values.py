@@ -1,7 +1,5 @@
 """Work over a whole stored graph holds a bounded part of its values, however large they are."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from functools import partial
 from random import Random

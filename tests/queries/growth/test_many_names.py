@@ -5,8 +5,6 @@ people are the same in both, and lie in the same chunks as the rest. What concer
 cost the same in both graphs. What concerns the whole graph may pay a little for each name, once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from io import StringIO

@@ -1,7 +1,5 @@
 """Methods for paths give the numbers that a listing gives, and never do much more work."""
 
-from __future__ import annotations
-
 from functools import cache
 from itertools import count
 from random import Random

@@ -1,7 +1,5 @@
 """The work for paths follows their answer: beside a hub, along a chain, and under a selector."""
 
-from __future__ import annotations
-
 from functools import cache
 from random import Random
 

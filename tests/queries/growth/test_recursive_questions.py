@@ -1,7 +1,5 @@
 """Recursive questions on graphs with far too many paths to list, in their usual spellings."""
 
-from __future__ import annotations
-
 from functools import cache
 from itertools import count
 from unittest.mock import patch

@@ -4,8 +4,6 @@ The same number of changes goes to a graph and to one four times as large. The s
 write stays alive, as it does for a branch, for the past and for an open transaction.
 """
 
-from __future__ import annotations
-
 import gc
 import tracemalloc
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """A question has the same answer and about the same work, however it is written."""
 
-from __future__ import annotations
-
 from functools import cache
 from math import inf
 from random import Random

@@ -4,8 +4,6 @@ A cell is an element of an array or list that goes into a method of the root or 
 The count does not depend on the machine or its load, so tests may assert it.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager

@@ -7,8 +7,6 @@ JVM with -XX:-OmitStackTraceInFastThrow: without it, Neo4j leaves divisions by 0
 some thousands. Exit status 1: there are differences that ``differences.tsv`` does not explain.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

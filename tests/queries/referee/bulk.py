@@ -4,8 +4,6 @@ Neo4j takes some 30 ms of processor time for a text that it has not seen, and 1 
 row of values: the subquery runs in a transaction for each row, which gives its value or its error.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace

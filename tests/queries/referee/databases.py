@@ -3,8 +3,6 @@
 What a statement writes is taken back, so that all of them see the same graph.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import signal

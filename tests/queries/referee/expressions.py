@@ -4,8 +4,6 @@ A function is given by the kinds of its arguments. Now and then an argument is o
 null, for those answers count as well.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from random import Random

@@ -1,7 +1,5 @@
 """Neo4j's answers in a file, so that the next run with the same statements need not ask again."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from dataclasses import asdict

@@ -4,8 +4,6 @@ What counts here is which rows and variables each part gets, so expressions are 
 columns are integers. The graph is that of ``statements``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 

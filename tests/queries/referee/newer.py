@@ -4,8 +4,6 @@ The graph is that of ``statements``. Left out is what Neo4j 2026.08 does not kno
 its like, comprehensions that give a map, and the sum of two maps.
 """
 
-from __future__ import annotations
-
 import re
 from random import Random
 

@@ -1,7 +1,5 @@
 """Random patterns over a small graph with loops, parallel relationships and nodes without any."""
 
-from __future__ import annotations
-
 from random import Random
 
 __all__ = ["GRAPH", "statement"]

@@ -5,8 +5,6 @@ nobody's promise is only counted, searched and summed up, LIMIT comes behind a t
 updates do not depend on the order of rows.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from random import Random

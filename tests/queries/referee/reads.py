@@ -3,8 +3,6 @@
 Each has places for values. A read is an expression, an update a query for ``x``.
 """
 
-from __future__ import annotations
-
 import re
 from random import Random
 

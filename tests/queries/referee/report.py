@@ -1,7 +1,5 @@
 """The differences of one run: counted where they are meant, shown where they are not."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter, defaultdict
 

@@ -15,8 +15,6 @@ What Neo4j refuses for lack of the Enterprise Edition is not sent to Rayft, so t
 equal. Exit status 1: there are differences that ``differences.tsv`` does not explain.
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 import sys

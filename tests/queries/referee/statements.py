@@ -1,7 +1,5 @@
 """Random queries and updates over a small graph of people, cities and films."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 

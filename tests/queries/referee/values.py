@@ -1,7 +1,5 @@
 """Values of the engine and of the driver as text: equal if type and content are."""
 
-from __future__ import annotations
-
 import re
 from datetime import timedelta, timezone, tzinfo
 from math import isclose

@@ -1,7 +1,5 @@
 """What two answers differ in, and whether that is meant."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from functools import partial

@@ -4,8 +4,6 @@ It must not start to fail, fail in another way, change its rows or the graph tha
 three times the CPU time. ``explained.txt`` lists the exceptions, each under its reason.
 """
 
-from __future__ import annotations
-
 import hashlib
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path

@@ -6,8 +6,6 @@ has no good payment, and a person whose ``code`` is no number is ``banned``. The
 relationship to an order without items has the ``weight`` 0, and an ``open`` that is no boolean.
 """
 
-from __future__ import annotations
-
 from random import Random
 
 from tests.queries.regression.versions import Statement

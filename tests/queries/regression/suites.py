@@ -1,7 +1,5 @@
 """The statements that are compared with a release. Most of them come from other tests."""
 
-from __future__ import annotations
-
 import json
 import pickle
 import subprocess

@@ -19,8 +19,6 @@ Prints every failure, counts by category, what was skipped and why, and last ``N
 The exit status is 1 if any failed.
 """
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 from collections.abc import Iterator

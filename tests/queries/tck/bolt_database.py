@@ -9,8 +9,6 @@ All scenarios share the one database, so each begins by emptying it: what no sta
 since the last look is known to be empty and is not looked at again.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Mapping

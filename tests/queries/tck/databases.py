@@ -4,8 +4,6 @@
 ``bolt_database.py`` is a cluster behind the official driver.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Reading .feature files: scenarios with their steps, outlines filled in."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Runs one scenario on a database."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The TCK's scenarios about clauses, by generated functions. ``make tck`` runs all."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.queries.tck.__main__ import FOLDER, main

@@ -1,7 +1,5 @@
 """The TCK's runner over folders of one's own: where graphs are found, and how it sums up."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

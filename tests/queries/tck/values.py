@@ -5,8 +5,6 @@ and what the engine gives become nested tuples that tell 1, 1.0 and true apart a
 depend on the order of map keys and labels.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from typing import Any

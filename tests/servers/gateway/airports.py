@@ -4,8 +4,6 @@ It has 3,500 airports and about 50,000 routes, and its largest hubs have about 3
 values are those that strain a page: long names, other scripts, texts of digits, and embeddings.
 """
 
-from __future__ import annotations
-
 import random
 from itertools import accumulate
 from typing import Any

@@ -1,7 +1,5 @@
 """A headless Chromium for tests of the page: the one that is installed; none is downloaded."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """A certificate authority, and gateways, for the tests beside this file."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -5,8 +5,6 @@ wait       no answer
 others     one row: 1
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from concurrent.futures import Future

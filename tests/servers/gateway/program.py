@@ -4,8 +4,6 @@ The settings are fields of ``BoltSettings``, and two more: ``servers="real"`` st
 servers instead, and ``administrator=[name, password]`` switches users on.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -3,8 +3,6 @@
 They are those of ``tests/unit/actors/little_cluster.py``, on the true clock.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Starting and asking a gateway in a process of its own; see ``program.py``."""
 
-from __future__ import annotations
-
 import json
 import multiprocessing.util
 import os

@@ -7,8 +7,6 @@ Each scene is taken in both themes and at three widths, on real servers. The run
 broken across lines, or if the page is wider than its window. For the rest, look at the pictures.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import tempfile

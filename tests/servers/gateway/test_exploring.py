@@ -1,7 +1,5 @@
 """An analyst explores a graph in a real browser, without writing Cypher."""
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 ``SCREENSHOTS`` may name a folder, which then gets a picture of each step in both themes.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from typing import Any

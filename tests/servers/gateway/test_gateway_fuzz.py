@@ -2,8 +2,6 @@
 sockets.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import ssl

@@ -1,7 +1,5 @@
 """How Python handles get into a gateway without a password, and what they alone may ask."""
 
-from __future__ import annotations
-
 import stat
 import tempfile
 from collections.abc import Iterator

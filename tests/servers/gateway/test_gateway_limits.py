@@ -1,7 +1,5 @@
 """Clients that want too much, or nothing: they are bounded, and the others do not notice."""
 
-from __future__ import annotations
-
 import resource
 import socket
 import threading

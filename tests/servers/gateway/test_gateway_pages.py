@@ -1,7 +1,5 @@
 """What the Bolt port answers to ordinary requests of HTTP."""
 
-from __future__ import annotations
-
 import json
 import re
 import socket

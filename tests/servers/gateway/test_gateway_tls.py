@@ -1,7 +1,5 @@
 """Encrypted connections, with the official driver: who is served, and with which certificate."""
 
-from __future__ import annotations
-
 import json
 import socket
 import ssl

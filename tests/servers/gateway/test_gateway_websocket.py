@@ -1,7 +1,5 @@
 """Bolt in the frames of a WebSocket."""
 
-from __future__ import annotations
-
 import json
 import os
 import socket

@@ -1,7 +1,5 @@
 """What a gateway tells Python handles about its certificate, and whom they send its secret."""
 
-from __future__ import annotations
-
 import os
 import pickle
 import shlex

@@ -3,8 +3,6 @@
 Its cells run in a real kernel, and a real browser shows what they have put out.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The page for browsers, in a headless Chromium, on a real gateway and three real servers."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Two users take turns at one browser. Nothing of a login outlives it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The page's view of the past, in a headless Chromium: states, their changes, and reverts."""
 
-from __future__ import annotations
-
 import pytest
 
 import rayft

@@ -1,7 +1,5 @@
 """What the page shows and saves is so: of scripts, corrections, files, branches and servers."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Neo4j's HTTP Query API, as programs without a driver use it, on three real servers."""
 
-from __future__ import annotations
-
 import json
 import urllib.error
 import urllib.request

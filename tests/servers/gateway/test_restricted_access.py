@@ -1,7 +1,5 @@
 """Privileges on labels, types and keys, through the official driver and three real servers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any

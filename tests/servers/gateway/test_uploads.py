@@ -1,7 +1,5 @@
 """The import of the web page has its user's rights, and limits."""
 
-from __future__ import annotations
-
 import http.client
 import json
 from base64 import b64encode

@@ -1,7 +1,5 @@
 """Bolt as bytes, for clients that do what no driver does."""
 
-from __future__ import annotations
-
 import socket
 from typing import Any
 

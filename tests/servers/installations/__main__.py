@@ -1,7 +1,5 @@
 """Runs a seeded history on three servers with different installations (``make installations``)."""
 
-from __future__ import annotations
-
 import argparse
 from contextlib import closing
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Three servers in processes of different installations, with real files and a simulated clock."""
 
-from __future__ import annotations
-
 import os
 import pickle
 import subprocess

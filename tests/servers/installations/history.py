@@ -1,7 +1,5 @@
 """A seeded history with every type of value and every kind of index."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

@@ -3,8 +3,6 @@
 It runs under any installation, and under release 0.9.0. Only built-in types are exchanged.
 """
 
-from __future__ import annotations
-
 import pickle
 import platform
 import sys

@@ -7,8 +7,6 @@ two backups, their directories after two upgraded followers have died (``died``)
 which MERGE has made a duplicate (``duplicate``), and the rules for Vancouver in both versions.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 import sys

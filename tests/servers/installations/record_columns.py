@@ -7,8 +7,6 @@ migrated it (``migrated``). The values of :Early lie in the checkpoint, those of
 log, and those of :Gone only in the past and the captured changes. A trigger has yet to copy those.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

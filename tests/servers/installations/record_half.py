@@ -6,8 +6,6 @@ Each begins as ``columns`` of ``old_columns.tar.xz``, under the old rules for Va
 comes amid the first graph, or after it. The entries so far lie in the log or in a checkpoint.
 """
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import sys

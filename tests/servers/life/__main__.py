@@ -1,7 +1,5 @@
 """Lives many lives: ``python -m tests.servers.life --seeds 100``."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 import traceback

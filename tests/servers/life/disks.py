@@ -1,7 +1,5 @@
 """What happens to the disks of servers in one process: bits flip, and space runs out."""
 
-from __future__ import annotations
-
 from random import Random
 
 from little_cluster import Server

@@ -1,7 +1,5 @@
 """One life: the cluster, its model, and the tables of steps and checks."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable, Iterable
 from contextlib import ExitStack

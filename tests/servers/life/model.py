@@ -1,7 +1,5 @@
 """What a cluster should hold, in plain values. ``copy.deepcopy`` keeps a moment of it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import NamedTuple
 

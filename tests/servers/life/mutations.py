@@ -4,8 +4,6 @@
 without it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Lives a life: draws its steps, and runs all checks after each."""
 
-from __future__ import annotations
-
 import importlib
 import pkgutil
 from collections import Counter

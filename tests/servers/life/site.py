@@ -1,7 +1,5 @@
 """One cluster as its operator and its users reach it: real servers and gateways in this process."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

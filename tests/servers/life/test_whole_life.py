@@ -1,7 +1,5 @@
 """A few lives. ``make life`` has many."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.servers.life.life import STEPS

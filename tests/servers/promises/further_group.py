@@ -1,7 +1,5 @@
 """A second group beside an opened database: one more real server behind the same gateway."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import ExitStack
 from pathlib import Path

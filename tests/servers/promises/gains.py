@@ -4,8 +4,6 @@
 process, in µs for a statement. Client, gateway, server and reader are all in it.
 """
 
-from __future__ import annotations
-
 import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor

@@ -4,8 +4,6 @@ It is what ``rayft.open`` starts, with its threads, files and Bolt port. The rea
 too, but it has threads in place of a process, and calls in place of sockets.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress

@@ -1,7 +1,5 @@
 """Each promise holds on each way, and no longer does once its field is taken out of the context."""
 
-from __future__ import annotations
-
 import ast
 import re
 import time

@@ -1,7 +1,5 @@
 """Each promise holds on each way in a database of a further group, also if it has moved there."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.servers.promises.further_group import GROUP

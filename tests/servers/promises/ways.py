@@ -4,8 +4,6 @@ A way replaces only the choices that depend on time and load. It sends its state
 does, and counts the calls of a function that shows that the way was taken.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager

@@ -3,8 +3,6 @@
 The last line is ``N passed, M failed``; the exit status is 1 if a seed failed.
 """
 
-from __future__ import annotations
-
 import argparse
 import multiprocessing
 import sys

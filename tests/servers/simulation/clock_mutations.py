@@ -1,7 +1,5 @@
 """Known bugs in which a wall clock decides, for the table in ``mutations.py``."""
 
-from __future__ import annotations
-
 from pytest import MonkeyPatch as Patch
 
 from rayft.actors.database.past.past import Past

@@ -11,8 +11,6 @@ or it fails. After a failed sync the data that it should have written is clean i
 never reach the disk, whatever later syncs say (PostgreSQL's lesson of 2018).
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Known bugs that show only when servers are slow or hung; see ``mutations.py``."""
 
-from __future__ import annotations
-
 import pytest
 
 from rayft.actors.database.health import leadership, verdict

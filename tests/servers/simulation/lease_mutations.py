@@ -1,7 +1,5 @@
 """Known bugs of a read lease that follows the round trip, for the table in ``mutations.py``."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from pytest import MonkeyPatch as Patch

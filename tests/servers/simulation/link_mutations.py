@@ -1,7 +1,5 @@
 """Known bugs that show only on long, thin or faulty links; see ``mutations.py``."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import pytest

@@ -1,7 +1,5 @@
 """Known bugs of locks and read refreshing, for the table in ``mutations.py``."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from pytest import MonkeyPatch as Patch

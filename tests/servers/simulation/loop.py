@@ -4,8 +4,6 @@ Callbacks run in the order in which they were asked for, timers by the scheduler
 descriptor, thread or clock in it. All gateways and clients share one loop.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from asyncio import events

@@ -14,8 +14,6 @@ knows of them. What only the chance of real processes could show (the order of a
 differ between the lives of servers, as it would there.
 """
 
-from __future__ import annotations
-
 import argparse
 import multiprocessing
 import sys

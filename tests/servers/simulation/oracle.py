@@ -5,8 +5,6 @@ Lists tell more: whatever was read of one was a beginning of what it is now, and
 what had been read or appended before.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Known bugs of reads that do not pass their server, for ``mutations.py``."""
 
-from __future__ import annotations
-
 from math import inf
 from typing import Any
 

@@ -4,8 +4,6 @@ Each entry has the seed that showed it and the test that holds the fix. Seeds ar
 others, but what a seed does depends on everything that is drawn, so it is the test that lasts.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 __all__ = ["FOUND", "Found"]

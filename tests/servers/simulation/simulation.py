@@ -11,8 +11,6 @@
 ``run_seed`` is the whole interface: it returns a ``Result`` and never raises for what it finds.
 """
 
-from __future__ import annotations
-
 import logging
 import traceback
 from collections.abc import Callable

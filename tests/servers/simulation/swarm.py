@@ -4,8 +4,6 @@ Each run has a *personality*: few kinds of faults, drawn anew, so that rare comb
 together (swarm testing; FoundationDB and TigerBeetle do the same). All of it is one printed value.
 """
 
-from __future__ import annotations
-
 from dataclasses import asdict, dataclass, replace
 from random import Random
 

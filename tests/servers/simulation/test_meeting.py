@@ -1,7 +1,5 @@
 """Transactions of several statements wait, move and deadlock while leaders change."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

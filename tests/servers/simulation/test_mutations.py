@@ -1,7 +1,5 @@
 """The simulator finds known bugs: those here in a few seeds, all by ``make mutations``."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.servers.simulation import mutations

@@ -1,7 +1,5 @@
 """The simulated disk, clock and event loop keep their word, and no more than that."""
 
-from __future__ import annotations
-
 import asyncio
 import pickle
 from collections import Counter

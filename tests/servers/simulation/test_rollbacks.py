@@ -3,8 +3,6 @@
 All other runs test the opposite: they fail if a crash, a power cut or damage retires a server.
 """
 
-from __future__ import annotations
-
 from copy import deepcopy
 from dataclasses import replace
 from random import Random

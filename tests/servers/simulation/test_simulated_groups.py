@@ -1,7 +1,5 @@
 """Moves and revocations hold, whichever side fails at whichever step."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.servers.simulation.groups.run import SEEDS, run_with_groups

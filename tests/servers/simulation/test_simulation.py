@@ -1,7 +1,5 @@
 """The product over simulated hosts: some seeds, and what the simulator itself promises."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

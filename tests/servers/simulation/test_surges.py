@@ -1,7 +1,5 @@
 """Goodput holds in a surge and no tenant starves; without admission control, neither is so."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from math import inf
 

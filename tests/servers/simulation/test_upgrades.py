@@ -4,8 +4,6 @@ A server of the older version writes and reads nothing but what that version did
 log entries, its snapshots. It would break off at anything newer, and so fail the run.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from random import Random
 

@@ -5,8 +5,6 @@ transactions over lists, a set, and merges under a uniqueness constraint. What w
 is one more operation of each history. A checker that cannot decide is no pass.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any

@@ -6,8 +6,6 @@ fast or slow, stand still, or jump forward, but never back, as a monotonic clock
 the last events for a person and a digest of all of them for the test of determinism.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections import Counter, deque
 from collections.abc import Callable

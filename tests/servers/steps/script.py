@@ -9,8 +9,6 @@ In the output, each line that is not indented is a wake-up of a thread, with its
 leads, and the gateway is its own.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from functools import partial

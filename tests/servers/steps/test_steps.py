@@ -4,8 +4,6 @@ REWRITE=1 in the environment writes what they take now. Read the difference befo
 each new message, fork, sync or wake-up costs every request.
 """
 
-from __future__ import annotations
-
 import difflib
 import os
 from pathlib import Path

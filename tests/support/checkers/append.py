@@ -35,8 +35,6 @@ promise                        real-time edges     cycles allowed
 =============================  ==================  ==========================
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import pairwise
 from typing import Any

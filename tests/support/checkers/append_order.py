@@ -8,8 +8,6 @@ A transaction's *external* read of a key is what its first read says of others' 
 less what it had appended itself by then. Later reads must be that list and its own appends.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field

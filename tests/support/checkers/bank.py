@@ -22,8 +22,6 @@ the explanation is a check on top, and what it might have found shows in the fin
 unless it was a stale read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any

@@ -14,8 +14,6 @@ over pairs of a node and "came by RW". Such closed walks are exactly the cycles 
 isolation forbids (Fekete et al. 2005; Cerone and Gotsman 2016: (WW + WR) ; RW? has no cycle).
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
 

@@ -18,8 +18,6 @@ A history is kept as JSON, an operation a line (``to_json``, ``from_json``); lis
 tuples, so values that are to survive the way are made of tuples, strings, numbers, booleans, None.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

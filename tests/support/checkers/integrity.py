@@ -15,8 +15,6 @@ Nothing is changed. It costs a few NumPy calls for each label, type and key, and
 index entry and for a sample of some ``SINGLES_MAX`` nodes and relationships.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable
 from functools import partial

@@ -11,8 +11,6 @@ must be about one moment, so ``run`` is that of one transaction, or nothing writ
 Everything is read into memory of the client: for graphs of tests.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any

@@ -16,8 +16,6 @@ must be what was written, by a write that did not fail and was not asked for lat
 read has seen, by every read that is asked for after its answer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Any
 

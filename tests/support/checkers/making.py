@@ -1,7 +1,5 @@
 """Histories by hand, for the tests of the checkers: ``ok(1, "write", ("x", 5), at=(3, 7))``."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from tests.support.checkers.history import Operation, Outcome

@@ -32,8 +32,6 @@ What keeps the set small:
 Histories in which each value is written once are the cheap ones, and the ones that show most.
 """
 
-from __future__ import annotations
-
 import math
 from collections import defaultdict
 from collections.abc import Iterator, Sequence

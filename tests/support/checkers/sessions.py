@@ -20,8 +20,6 @@ A read must show no less than it knows, and only versions that were written, not
 and not later.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence

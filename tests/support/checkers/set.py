@@ -20,8 +20,6 @@ Without a read (not a local one) that was asked for after every add and remove w
 proves that the last additions were kept, so there is no verdict.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass

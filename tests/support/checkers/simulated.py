@@ -11,8 +11,6 @@ anyhow, do it twice. What depends on the kind of store (stale reads, lost confli
 to the store that a test hands in.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from copy import deepcopy
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The list-append checker: every anomaly by hand, every order by force, stores with faults."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import permutations
 from random import Random

@@ -1,7 +1,5 @@
 """The bank checker: by hand, against every choice of transfers, and with a bank that errs."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import product
 from random import Random

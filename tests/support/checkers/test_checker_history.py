@@ -1,7 +1,5 @@
 """Histories: outcomes, order, the form on disk, verdicts."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.checkers.history import (

@@ -1,7 +1,5 @@
 """Integrity: whole graphs pass, and each thing that can be broken by hand is found."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from random import Random
 from typing import Any

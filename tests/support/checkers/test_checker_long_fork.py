@@ -1,7 +1,5 @@
 """The long-fork checker: by hand, and with replicas that apply in different orders."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The register checker against histories by hand, a naive search, and a store with faults."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import permutations

@@ -1,7 +1,5 @@
 """The session checker: by hand, and with replicas that lag behind."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

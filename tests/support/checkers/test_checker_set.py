@@ -1,7 +1,5 @@
 """The set checker: by hand, and with a store that loses, repeats and resurrects."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The upsert checker: by hand, and with a store that merges badly."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

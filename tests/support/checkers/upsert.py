@@ -18,8 +18,6 @@ before. Without a read of all, and not a local one, that began after the last up
 there is no verdict.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field

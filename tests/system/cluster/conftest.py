@@ -1,7 +1,5 @@
 """A place and a running cluster for the tests beside this file; all of it is gone afterwards."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

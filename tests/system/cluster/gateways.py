@@ -1,7 +1,5 @@
 """Finds the processes of a server's gateway, by its log."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A cluster on this machine with further groups."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any

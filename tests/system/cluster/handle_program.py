@@ -7,8 +7,6 @@ function named ``check_...`` is one test; for each a line of JSON is printed, wi
 what went wrong or null. ``test_handle.py`` reads the lines.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -5,8 +5,6 @@ The environment's other packages are those of the tests' own, which it finds by 
 checkout is not seen.
 """
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import sys

@@ -10,8 +10,6 @@ variables are taken out of the environment, and its directory is the place.
 Everything here that waits has a deadline, and says what it waited for when that passes.
 """
 
-from __future__ import annotations
-
 import fcntl
 import json
 import os

@@ -6,8 +6,6 @@ It runs in a process of its own, so that Ray never lives inside the process of t
 line is ``ok`` if all went as it should.
 """
 
-from __future__ import annotations
-
 import queue
 import sys
 import time

@@ -1,7 +1,5 @@
 """The background server of ``rayft.open(background=True)``."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import os

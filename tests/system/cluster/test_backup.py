@@ -4,8 +4,6 @@ A backup names the digest of its graph. So "the same graph" is tested by making 
 server afterwards and comparing what they say of themselves.
 """
 
-from __future__ import annotations
-
 import random
 import signal
 import sys

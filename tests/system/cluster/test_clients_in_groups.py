@@ -1,7 +1,5 @@
 """Real gateways of several processes serve a further group over HTTP and to the handle."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import pickle

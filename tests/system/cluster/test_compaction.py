@@ -1,7 +1,5 @@
 """A log compacted after every 50 entries, and what depends on it: followers and restarts."""
 
-from __future__ import annotations
-
 import hashlib
 import random
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Real Datasets of Ray Data are imported, refreshed and written, with the right counts."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Damage, erasure and a full disk, with real processes and files."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

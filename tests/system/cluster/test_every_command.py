@@ -1,7 +1,5 @@
 """Each subcommand does its job once."""
 
-from __future__ import annotations
-
 import json
 import signal
 import sys

@@ -3,8 +3,6 @@
 ``actors/DESIGN.md`` lists those actions. Each of them leaves a line in a log.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """Two databases in processes of their own: the second one follows the first, and takes over."""
 
-from __future__ import annotations
-
 import sys
 import threading
 from typing import Any

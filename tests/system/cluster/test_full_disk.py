@@ -1,7 +1,5 @@
 """A command that finds its disk full says so in a line, without a traceback."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -1,7 +1,5 @@
 """A real gateway whose first process passes connections to another."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal

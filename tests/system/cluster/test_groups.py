@@ -1,7 +1,5 @@
 """Further groups as real actors: their start, their restart, and their end."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import sys

@@ -1,7 +1,5 @@
 """The Python handle with an embedded database; what is tried stands in ``handle_program.py``."""
 
-from __future__ import annotations
-
 import ast
 import json
 import sys

@@ -1,7 +1,5 @@
 """Every way of installing Rayft gives the same package, also where a release was before."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import zipfile

@@ -1,7 +1,5 @@
 """Hosts with IPv6 addresses, made of one network namespace that has two of them."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Models learn from the graph: on Ray while the leader is killed, and by PyTorch Geometric."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

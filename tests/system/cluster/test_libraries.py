@@ -5,8 +5,6 @@ names its directory, with packages for Python, Node and Java. ``make slow`` make
 small fakes.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

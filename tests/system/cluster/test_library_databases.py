@@ -4,8 +4,6 @@ They run as in ``test_libraries.py``. cognee wants an older driver than the othe
 has an environment of its own, in the folder ``cognee`` of theirs.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

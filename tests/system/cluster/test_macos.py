@@ -1,7 +1,5 @@
 """Three servers work where Python lacks what only Linux has (``tests/support/macos``)."""
 
-from __future__ import annotations
-
 import sys
 from random import Random
 

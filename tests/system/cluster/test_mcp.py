@@ -1,7 +1,5 @@
 """``rayft mcp``, with the client of the package ``mcp``."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sys

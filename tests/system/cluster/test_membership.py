@@ -5,8 +5,6 @@ of its own, as on several machines. In both, threads write all the time, through
 that stay, and at the end every acknowledged write must be there once, on every server.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

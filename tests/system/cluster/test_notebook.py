@@ -1,7 +1,5 @@
 """``rayft.open`` in a real Jupyter kernel: cells that run again, the stop button, and a restart."""
 
-from __future__ import annotations
-
 import re
 import threading
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Each server by a command of its own, as on three machines, with a Ray node of its own."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

@@ -1,7 +1,5 @@
 """Programs that use ``rayft.open``, each in a process of its own. None of them starts Ray."""
 
-from __future__ import annotations
-
 import random
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The page, the commands and the data directory of a real cluster with two groups."""
 
-from __future__ import annotations
-
 import json
 import shutil
 

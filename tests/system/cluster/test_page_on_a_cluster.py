@@ -1,7 +1,5 @@
 """The page for browsers, on servers with processes of their own."""
 
-from __future__ import annotations
-
 import pytest
 from running import Cluster, eventually, frozen
 

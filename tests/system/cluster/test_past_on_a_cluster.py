@@ -1,7 +1,5 @@
 """The past of a database on real servers, through the official driver, while servers are lost."""
 
-from __future__ import annotations
-
 import neo4j
 import pytest
 from running import SERVERS, Cluster, eventually, values

@@ -5,8 +5,6 @@ so one Ray process reads a clock that is ahead; and it counts the health checks 
 has missed, so they are made a thousand times as frequent.
 """
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import sys

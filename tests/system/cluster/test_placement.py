@@ -1,7 +1,5 @@
 """An actor that is pinned to a node starts, although another node does not answer."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

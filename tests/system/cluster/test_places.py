@@ -1,7 +1,5 @@
 """Places of tests: what a killed test leaves on the disk goes when the next one begins."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Rayft on a Ray without any patch, as on a version of Ray that it does not know."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

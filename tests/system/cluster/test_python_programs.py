@@ -5,8 +5,6 @@ checkout, and has a deadline. One running database serves most of them, on a hos
 own Ray runs.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

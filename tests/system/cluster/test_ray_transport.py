@@ -1,7 +1,5 @@
 """With ``--transport=ray``, all messages and ticks are calls of Ray actors."""
 
-from __future__ import annotations
-
 import psutil
 import pytest
 from neo4j import Bookmarks

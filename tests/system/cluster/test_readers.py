@@ -1,7 +1,5 @@
 """Real reader actors, through the official driver."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

@@ -4,8 +4,6 @@ Only the system's programs are on the search path, and no environment is prepare
 installs from a package index, and takes port 7687.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import signal

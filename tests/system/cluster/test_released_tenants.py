@@ -1,7 +1,5 @@
 """A server on a release's directory answers as the release did, also in branches and the past."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """No restart stops a server that would not come back, or the last one that can search."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Vectors and texts on three servers: each finds what exact search finds, whatever was killed."""
 
-from __future__ import annotations
-
 import runpy
 import sys
 from typing import Any

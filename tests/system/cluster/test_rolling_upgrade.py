@@ -3,8 +3,6 @@
 The released version comes from the repository's own history.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import threading

@@ -5,8 +5,6 @@ longer than a routing table lasts, with its gateway and all else that its comman
 one that follows, then the leader.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import time

@@ -1,7 +1,5 @@
 """What must hold when things go wrong, on real processes: divergence, disks, recovery."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Processes that share a directory by ``rayft.open(shared=True)``, and commands that take one."""
 
-from __future__ import annotations
-
 import http.client
 import itertools
 import os

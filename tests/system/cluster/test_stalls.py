@@ -1,7 +1,5 @@
 """Statements that hold the interpreter of a real server, or end its process."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Encryption, a browser, and results larger than anybody should hold, with a whole cluster."""
 
-from __future__ import annotations
-
 import functools
 import http.server
 import os

@@ -1,7 +1,5 @@
 """docs/tutorial.md works as it is written, and prints what it shows."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

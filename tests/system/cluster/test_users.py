@@ -1,7 +1,5 @@
 """Users on a real cluster: through failovers, snapshots and restarts, and a lost password."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """From one line of Python to three servers with the same data, and back."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

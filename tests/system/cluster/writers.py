@@ -1,7 +1,5 @@
 """Clients that write while servers fail, and a check of the graph against what they were told."""
 
-from __future__ import annotations
-
 import itertools
 import threading
 from collections import Counter

@@ -9,8 +9,6 @@ starts a database of three servers, and ends it; or uses, and empties, the one o
 ``--table`` writes the table of all scenarios and drivers into ``bolt/README.md``.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 from collections import Counter

@@ -6,8 +6,6 @@ there is installed into ``~/.cache/rayft/drivers`` (or RAYFT_DRIVERS), with the 
 program and its settings; where that is impossible the column is skipped, and says what to do.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import re

@@ -3,8 +3,6 @@
 Clients must log on, and may encrypt their connections, so that one database does for all scenarios.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

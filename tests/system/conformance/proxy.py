@@ -10,8 +10,6 @@ addresses. So there is a proxy before each server, on a port with as many digits
 are replaced on their way back. Nothing else of the stream changes, not even its length.
 """
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Mapping

@@ -17,8 +17,6 @@ Errors of the database are named by their code, those of a driver by their class
 "Exception", which all official drivers but Go's share: ``ServiceUnavailable``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any

@@ -4,8 +4,6 @@ Arguments that are None are left out of the call. What is expected goes by name,
 what they saw: ``rows``, ``keys``, ``counters``, ``type``, ``error``, ``attempts``, ...
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

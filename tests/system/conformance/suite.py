@@ -4,8 +4,6 @@ Every scenario finds an empty database. A runner that does not answer in time is
 its scenario, and the next one gets a new runner.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 import queue

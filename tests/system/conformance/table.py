@@ -1,7 +1,5 @@
 """The table of scenarios and drivers in ``bolt/README.md``, between two marks."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 

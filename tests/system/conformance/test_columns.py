@@ -1,7 +1,5 @@
 """How drivers are had, without any of them."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

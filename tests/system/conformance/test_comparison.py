@@ -1,7 +1,5 @@
 """The comparison sees what differs: else no scenario could fail."""
 
-from __future__ import annotations
-
 import math
 from typing import Any
 

@@ -5,8 +5,6 @@ five here, each column other ones; ``make conformance`` has them play all.
 CI runs the drivers for Python, JavaScript and Java, and ``make slow`` runs the others.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

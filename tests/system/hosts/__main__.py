@@ -8,8 +8,6 @@ Prints a Markdown table, a row for each fault as it ends; the exit status is 1 i
 Faults share a database for as long as they need the same hosts and none has findings.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import logging

@@ -5,8 +5,6 @@ Since no service runs on the hosts but ``sshd``, their ``crontab`` is a file, an
 cron does with it when a host starts.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Container

@@ -4,8 +4,6 @@ Each host starts its command when it is switched on, and again if that ends with
 service manager of a real host does (``Restart=on-failure``). Nobody else helps a host to come back.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -5,8 +5,6 @@ stand-in. The checkout has the tests' own packages. The last release runs under 
 with an older Ray, and its packages are installed once in ``build/upkeep``.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -6,8 +6,6 @@ Prints a Markdown table of median milliseconds. The client is the official drive
 ``neo4j://``. It runs on one of the servers' hosts, and has that host's address in its URL.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import time

@@ -7,8 +7,6 @@ the official driver's routing. So while a host is away the writers at the other 
 how long the cluster took no writes, and the routing ones that applications find their way.
 """
 
-from __future__ import annotations
-
 import itertools
 import random
 import threading

@@ -11,8 +11,6 @@ that waits for it dies, and that one when the tests do. Mounts are made in names
 long as these processes. Network namespaces have names; the next rig removes what is left of them.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil

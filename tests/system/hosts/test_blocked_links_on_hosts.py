@@ -1,7 +1,5 @@
 """Links that pass only some messages, with both transports. ``trials.py`` has the faults."""
 
-from __future__ import annotations
-
 import json
 import os
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Certificates between hosts really expire, and a real directory is put back to a copy."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

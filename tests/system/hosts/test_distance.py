@@ -1,7 +1,5 @@
 """A database whose hosts are far apart: a large write, and histories with hot keys."""
 
-from __future__ import annotations
-
 import os
 import threading
 from collections import Counter

@@ -1,7 +1,5 @@
 """Hosts with ``--replace_if_empty`` lose their data, and sometimes get it back."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from contextlib import contextmanager, suppress

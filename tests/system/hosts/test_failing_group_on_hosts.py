@@ -4,8 +4,6 @@ Group 1 runs on the hosts 1 to 3. Groups 0 and 2 run on host 1 alone, so that th
 other two hosts concern only group 1.
 """
 
-from __future__ import annotations
-
 import io
 import json
 import os

@@ -1,7 +1,5 @@
 """Copies, restored snapshots and failing followers beside servers that work, on real hosts."""
 
-from __future__ import annotations
-
 import json
 import shutil
 

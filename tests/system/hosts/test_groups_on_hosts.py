@@ -1,7 +1,5 @@
 """Two groups on six hosts. Each stores only its own data, and survives its leader's power cut."""
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Iterator

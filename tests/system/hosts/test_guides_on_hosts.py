@@ -3,8 +3,6 @@
 The hosts reach no package index, so pip finds its packages in a folder there.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

@@ -1,7 +1,5 @@
 """The first server's host, which is also Ray's head, is destroyed for good: nobody is needed."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Real hosts get certificates with unusable keys, and change from addresses to names."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Hosts have names, and the addresses behind them change, as in Kubernetes."""
 
-from __future__ import annotations
-
 import json
 import shutil
 

@@ -1,7 +1,5 @@
 """One long statement on three hosts, with and without readers. One host loses power midway."""
 
-from __future__ import annotations
-
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 

@@ -1,7 +1,5 @@
 """``ray up cluster.yaml`` gives a database on every host, and what may be wrong is said."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """What Kubernetes would hear from hosts with two groups, whose disks fill up or are lost."""
 
-from __future__ import annotations
-
 from contextlib import closing, suppress
 from http.client import HTTPConnection
 

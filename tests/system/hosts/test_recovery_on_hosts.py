@@ -1,7 +1,5 @@
 """A recovery beside the old cluster, and entries that servers cannot apply, on real hosts."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """The rig does what it says: each fault is felt on the hosts, and gone afterwards."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

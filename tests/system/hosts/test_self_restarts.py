@@ -1,7 +1,5 @@
 """The false alarms of hosts that restart by themselves: a working majority stays as it is."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from datetime import UTC, datetime

@@ -3,8 +3,6 @@
 All of them, for as long as they are meant to last: ``python -m tests.system.hosts --all``.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 ``test_ray_up.py`` has the part that CI runs.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from tests.system.cluster.running import eventually

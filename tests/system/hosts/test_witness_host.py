@@ -4,8 +4,6 @@ The first host is destroyed for good just when the second one returns, which lac
 meanwhile.
 """
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Two zones with a host each, and a far one: routing, ``status``, and the loss of a zone."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

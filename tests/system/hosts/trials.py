@@ -6,8 +6,6 @@ twice, each fault cost one election at most, and no server was restarted that th
 not end: a partition that heals must not kill anybody.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace

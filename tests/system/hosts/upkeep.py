@@ -3,8 +3,6 @@
 Only the blocks in which the reader describes a cluster are replaced, by this cluster's values.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import platform

@@ -1,7 +1,5 @@
 """A Kubernetes cluster with running pods, as its operator sees it."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import pty

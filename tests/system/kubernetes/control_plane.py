@@ -1,7 +1,5 @@
 """Kubernetes' own etcd, API server, controllers and scheduler, on the loopback address."""
 
-from __future__ import annotations
-
 import json
 import os
 import secrets

@@ -5,8 +5,6 @@ Services come from their EndpointSlices, and lead straight to the pods, so no cl
 No NetworkPolicy is enforced. A pod reaches the other pods and the tests, and nothing else.
 """
 
-from __future__ import annotations
-
 import itertools
 import subprocess
 import threading

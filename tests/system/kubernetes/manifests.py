@@ -1,7 +1,5 @@
 """Generates the plain manifests in ``examples/`` from the chart: ``make manifests``."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The life of one pod on its node: volumes, containers, probes, restarts, and its reports."""
 
-from __future__ import annotations
-
 import base64
 import subprocess
 import threading

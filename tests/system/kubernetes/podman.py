@@ -5,8 +5,6 @@ conda-forge's build of that Python, and with Rayft's dependencies. It stays in t
 change.
 """
 
-from __future__ import annotations
-
 import platform
 import re
 import shlex

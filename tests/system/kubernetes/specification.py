@@ -1,7 +1,5 @@
 """What a pod's specification means for Podman. A field that is not carried out here is refused."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Callable, Mapping

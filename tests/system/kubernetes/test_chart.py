@@ -1,7 +1,5 @@
 """What Helm makes of the chart, and whether a real API server takes that."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

@@ -4,8 +4,6 @@ CI runs the first test, and ``make kubernetes`` all of them. Each step prints th
 the client's writes.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import ssl

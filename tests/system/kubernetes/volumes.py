@@ -1,7 +1,5 @@
 """A pod's volumes as folders, with the links, owners and modes that a kubelet gives them."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import tempfile

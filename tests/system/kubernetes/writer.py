@@ -1,7 +1,5 @@
 """A client that writes all the time through Neo4j's driver, and knows what was acknowledged."""
 
-from __future__ import annotations
-
 import itertools
 import threading
 import time

@@ -11,8 +11,6 @@ says which and why. Each nemesis keeps its cluster over its workloads; a pair th
 one on a cluster. A seed repeats what clients and faults choose, not how threads and processes meet.
 """
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import logging

@@ -13,8 +13,6 @@ longest pause and the memory every few minutes. On a machine that has other work
 ``--churn-nodes-per-second`` and ``--small-rest-seconds`` reduce the load.
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 import sys

@@ -18,8 +18,6 @@ that of a *control* cluster, which has no churn and does the same work at the sa
 sixth of the samples is compared with the second sixth.
 """
 
-from __future__ import annotations
-
 import argparse
 import logging
 import os

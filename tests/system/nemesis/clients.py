@@ -23,8 +23,6 @@ seen UNKNOWN goes on under a new number, as its operation may still be under way
 and the three ways to do something (autocommit, explicit and managed transactions).
 """
 
-from __future__ import annotations
-
 import itertools
 import random
 import threading

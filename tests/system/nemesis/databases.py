@@ -10,8 +10,6 @@ id of its database, which is new after each CREATE. Then:
 * nobody may see an id again once a later DROP or REPLACE of it has been acknowledged.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence

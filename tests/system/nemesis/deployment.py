@@ -9,8 +9,6 @@ count of what it killed; a server or gateway that ends otherwise is a finding, a
 of a log that says that something went wrong inside.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

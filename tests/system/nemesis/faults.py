@@ -19,8 +19,6 @@ gateways          SIGSTOP a further process of a gateway and its first one in tu
 ================  ==================================================================================
 """
 
-from __future__ import annotations
-
 import random
 from abc import ABC, abstractmethod
 from collections.abc import Collection

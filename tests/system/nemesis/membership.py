@@ -7,8 +7,6 @@ leader) or have an unknown outcome; then what ``SHOW SERVERS`` says decides, and
 again.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from typing import Any, ClassVar

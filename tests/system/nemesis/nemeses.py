@@ -1,7 +1,5 @@
 """All kinds of faults, by name, in the order in which they run."""
 
-from __future__ import annotations
-
 from .faults import (
     Gateways,
     IsolateLeader,

@@ -15,8 +15,6 @@ No device of the machine itself gets an address; a local route stands in for it.
 other tests run at the same time, aborts its requests whenever the machine's addresses change.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import random

@@ -8,8 +8,6 @@ nobody caused. A pair passes if there is no finding, no checker is undecided, an
 often enough. The history of one that fails is kept, with the servers' logs.
 """
 
-from __future__ import annotations
-
 import hashlib
 import threading
 import time

@@ -12,8 +12,6 @@ to fill.) Prints a table row for each pair, and last ``N passed, M failed``: the
 for the bounds.
 """
 
-from __future__ import annotations
-
 import argparse
 import logging
 import random

@@ -1,7 +1,5 @@
 """The bad neighbours at a small size. ``make bad-neighbours`` has the full size, and times."""
 
-from __future__ import annotations
-
 from math import inf
 
 import pytest

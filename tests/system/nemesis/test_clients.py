@@ -1,7 +1,5 @@
 """What a client may believe: the outcome that is recorded for each way in which things go wrong."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from typing import Any

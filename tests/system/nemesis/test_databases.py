@@ -1,7 +1,5 @@
 """The check of short-lived databases finds each thing that it looks for."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """What counts as trouble in what a cluster's processes have said."""
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Iterator

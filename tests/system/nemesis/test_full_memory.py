@@ -1,7 +1,5 @@
 """Three servers are filled with what mapped files cannot take: projected graphs, and ballast."""
 
-from __future__ import annotations
-
 import sys
 import time
 import urllib.error

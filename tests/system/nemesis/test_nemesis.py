@@ -3,8 +3,6 @@
 All of them, and for longer: ``make nemesis``.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 from pathlib import Path

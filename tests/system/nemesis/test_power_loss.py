@@ -5,8 +5,6 @@ So a copy of that file, made while the processes are stopped, is the disk after 
 drive's own cache may lose or reorder is not simulated.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import shutil

@@ -1,7 +1,5 @@
 """What counts as growth."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from tests.system.nemesis.soak import SAMPLES_MIN, Sample, growth

@@ -1,7 +1,5 @@
 """The bad wire, with pipes in place of devices; and, as root, on hosts of their own."""
 
-from __future__ import annotations
-
 import os
 import socket
 import subprocess

@@ -18,8 +18,6 @@ Commands come as JSON lines on the standard input, each answered by a line ``ok`
 The process ends with its standard input, and its devices with it.
 """
 
-from __future__ import annotations
-
 import ctypes
 import fcntl
 import heapq

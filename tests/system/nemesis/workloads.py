@@ -23,8 +23,6 @@ upsert     MERGE under a uniqueness constraint       upsert
 ``databases.py`` runs some of these side by side, each in a database of its own.
 """
 
-from __future__ import annotations
-
 import itertools
 import random
 import threading

@@ -5,8 +5,6 @@ here" and open what is left. It follows ``disk.Disk``; renames and removals are 
 ``FileDisk`` makes them.
 """
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any
 

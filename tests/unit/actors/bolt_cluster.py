@@ -5,8 +5,6 @@ listening socket for each server. Everything runs in one thread of its own; test
 client does, and act on servers through ``do``.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import threading

@@ -1,7 +1,5 @@
 """A ``BoltCluster`` with further groups on the same hosts, behind the same gateways."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

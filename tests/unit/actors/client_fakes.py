@@ -1,7 +1,5 @@
 """A client that speaks Bolt to a session byte by byte."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

@@ -7,8 +7,6 @@ and sweeps. A server whose ``fail`` is called is gone, its reason is in ``ended`
 its next life on the same disk.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Sequence
 from dataclasses import replace

@@ -5,8 +5,6 @@ its proposals be committed (or lost), and feeds the log to all; it may put anoth
 or restore one from another one's snapshot.
 """
 
-from __future__ import annotations
-
 import time
 from collections import deque
 from dataclasses import fields

@@ -1,7 +1,5 @@
 """A poller with a thread of its own, for tests of channels that have no server loop."""
 
-from __future__ import annotations
-
 import threading
 from functools import cache
 

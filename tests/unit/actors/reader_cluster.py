@@ -3,8 +3,6 @@
 A reader's socket, lane and query threads are queues. A test can stall each of them.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Callable, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """A router among pretended servers, in a loop whose clock runs as fast as its tasks."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Any

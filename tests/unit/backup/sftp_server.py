@@ -1,7 +1,5 @@
 """An SFTP server on the loopback interface that serves one directory, with a password."""
 
-from __future__ import annotations
-
 import os
 import socket
 import threading

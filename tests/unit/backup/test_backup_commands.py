@@ -1,7 +1,5 @@
 """``backup``, ``restore`` and ``export`` as users call them, on a real server in this process."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Backups of several databases, by the commands and the handle, on real servers in this process."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from contextlib import nullcontext

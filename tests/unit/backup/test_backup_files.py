@@ -1,7 +1,5 @@
 """Backup files at the client: whole or not at all, and checked before anything is sent."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Backups on a schedule: when they are made, which are kept, and where they lie."""
 
-from __future__ import annotations
-
 import socket
 import sys
 import urllib.request

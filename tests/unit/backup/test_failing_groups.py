@@ -1,7 +1,5 @@
 """One group hangs, fills up or is lost, and the recipes of docs/guides/groups.md bring it back."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Backups that share their blocks in a folder: crashes, others at work, pruning, and damage."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """The order of backups that have no rank, and of those whose rank contradicts the log."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

@@ -1,7 +1,5 @@
 """The archived log and restores to a moment, with real state machines and files."""
 
-from __future__ import annotations
-
 import os
 import threading
 import time

@@ -1,7 +1,5 @@
 """Backups on an SFTP server and in S3, both served on the loopback interface by this process."""
 
-from __future__ import annotations
-
 import os
 import stat
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """What ``--keep`` deletes, in random histories of clusters and jobs that share one folder."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta

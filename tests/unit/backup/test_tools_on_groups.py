@@ -1,7 +1,5 @@
 """Backups, the standby, erasure, status and health in a cluster of three groups."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Denials, users and branches come back with the data, on real servers with logins."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """``backup`` and ``restore`` as users call them, while the clocks of server and tool are wrong."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Callable, Iterator

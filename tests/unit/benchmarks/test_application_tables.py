@@ -1,7 +1,5 @@
 """The comparison with a peer that ``benchmarks/application.py`` prints."""
 
-from __future__ import annotations
-
 import importlib
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The benchmark client against a server of a few lines, byte by byte; and its arithmetic."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import math

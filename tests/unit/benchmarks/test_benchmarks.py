@@ -3,8 +3,6 @@
 Those that start servers or need some are not tried here.
 """
 
-from __future__ import annotations
-
 import re
 import runpy
 import sys

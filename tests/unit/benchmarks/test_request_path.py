@@ -1,7 +1,5 @@
 """The benchmark of a request's way uses inner parts of gateway and server, and must follow them."""
 
-from __future__ import annotations
-
 import asyncio
 import runpy
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Strategies and small tools shared by the tests of this folder."""
 
-from __future__ import annotations
-
 import math
 from datetime import UTC, timedelta, timezone
 from typing import Any

@@ -1,7 +1,5 @@
 """A connection from its first byte to its last."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -4,8 +4,6 @@ The server runs no Cypher. It knows ``ECHO`` (one row: the values of the paramet
 (the numbers below ``$n``), ``GRAPH`` (a node, a relationship, a path) and ``FAIL`` (``$code``).
 """
 
-from __future__ import annotations
-
 import itertools
 import socket
 import threading

@@ -1,7 +1,5 @@
 """Chunks and the handshake."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

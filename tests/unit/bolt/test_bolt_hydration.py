@@ -1,7 +1,5 @@
 """Values as structures: the specification's examples, every dialect there and back, refusals."""
 
-from __future__ import annotations
-
 from datetime import UTC, timedelta, timezone
 from typing import Any
 from zoneinfo import ZoneInfo

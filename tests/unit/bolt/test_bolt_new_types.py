@@ -1,7 +1,5 @@
 """Vectors and UUIDs: to clients that know them, and to those that do not."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

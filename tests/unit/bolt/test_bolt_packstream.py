@@ -1,7 +1,5 @@
 """PackStream: the specification's examples, round trips, and bytes nobody should send."""
 
-from __future__ import annotations
-
 import enum
 import random
 import tracemalloc

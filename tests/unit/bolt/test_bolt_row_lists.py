@@ -1,7 +1,5 @@
 """Long lists of rows are decoded in bulk, with the values and errors of the plain reader."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from random import Random
 

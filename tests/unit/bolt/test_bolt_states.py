@@ -1,7 +1,5 @@
 """The table of states, pair by pair."""
 
-from __future__ import annotations
-
 import pytest
 from bolt_values import (
     BEGIN,

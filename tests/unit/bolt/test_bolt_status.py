@@ -1,7 +1,5 @@
 """Status codes against what the official driver makes of them."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

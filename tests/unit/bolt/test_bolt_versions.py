@@ -1,7 +1,5 @@
 """What each version of Bolt looks like on the wire: the table of differences, row by row."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

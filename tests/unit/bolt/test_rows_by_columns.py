@@ -1,7 +1,5 @@
 """Rows by columns: what a client reads is what a RECORD would have said."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

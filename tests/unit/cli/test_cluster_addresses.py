@@ -1,7 +1,5 @@
 """All commands and the handle name a cluster, and log on, in one way."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator
 from pathlib import Path

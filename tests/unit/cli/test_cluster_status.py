@@ -1,7 +1,5 @@
 """``rayft status``: what a cluster can still lose, and which server may be stopped."""
 
-from __future__ import annotations
-
 import json
 import time
 from itertools import count

@@ -1,7 +1,5 @@
 """No output takes the place of a database, or of something that it was not asked to replace."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Jobs as an operator sees them: real servers, the commands, and the metrics."""
 
-from __future__ import annotations
-
 import json
 import re
 import threading

@@ -1,7 +1,5 @@
 """What ``rayft`` says before anything is started."""
 
-from __future__ import annotations
-
 import json
 import pkgutil
 import socket

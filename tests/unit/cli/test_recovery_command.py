@@ -1,7 +1,5 @@
 """A lost majority: a cluster of one from what one server has left, and never by accident."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """``rayft recover`` refuses beside a working majority, and records what it has recovered from."""
 
-from __future__ import annotations
-
 import os
 import socket
 from contextlib import ExitStack, closing

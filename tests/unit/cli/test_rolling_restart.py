@@ -1,7 +1,5 @@
 """Rolling restarts: the order, what they wait for, and when they leave everything alone."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from itertools import product

@@ -1,7 +1,5 @@
 """What all subcommands have in common."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

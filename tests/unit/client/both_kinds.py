@@ -1,7 +1,5 @@
 """The two kinds of databases that a handle can have: a cluster, and one of ``rayft.open``."""
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager

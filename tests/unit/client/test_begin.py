@@ -1,7 +1,5 @@
 """No statement between ``db.query("BEGIN")`` and its end commits by itself."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from concurrent.futures import ThreadPoolExecutor

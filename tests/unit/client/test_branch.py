@@ -1,7 +1,5 @@
 """Branches as users meet them: the handle, the fixtures, the shell, the commands, the example."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import pickle

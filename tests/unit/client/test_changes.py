@@ -1,7 +1,5 @@
 """Changes for a program, on real servers and gateways in one process."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 

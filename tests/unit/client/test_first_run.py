@@ -1,7 +1,5 @@
 """What a tool meets when it uses the handle for the first time."""
 
-from __future__ import annotations
-
 from importlib import metadata
 
 import pytest

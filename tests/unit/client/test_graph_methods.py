@@ -1,7 +1,5 @@
 """A handle's schema, scripts, export, and branches that exist already."""
 
-from __future__ import annotations
-
 import asyncio
 import dataclasses
 import json

@@ -1,7 +1,5 @@
 """The Python handle on real servers and gateways in one process, without Ray."""
 
-from __future__ import annotations
-
 import asyncio
 import pickle
 import socket

@@ -1,7 +1,5 @@
 """Ctrl-C and cancellation end a statement before the exception leaves the handle."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 import threading

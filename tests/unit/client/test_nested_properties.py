@@ -1,7 +1,5 @@
 """The option nestedProperties, and nested values on their ways through a whole database."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from datetime import date

@@ -1,7 +1,5 @@
 """Parameters of the types that Python programs have, as they arrive at a server."""
 
-from __future__ import annotations
-
 import datetime as native
 import decimal
 from collections import OrderedDict, namedtuple

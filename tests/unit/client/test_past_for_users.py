@@ -1,7 +1,5 @@
 """The past as users meet it: the official driver, the manual, the handle and the commands."""
 
-from __future__ import annotations
-
 import pickle
 from collections.abc import Iterator
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """What ``import rayft`` gives: names, errors that can be pickled, methods for ``await``."""
 
-from __future__ import annotations
-
 import dataclasses
 import inspect
 import pickle

@@ -4,8 +4,6 @@ Several read one state of the graph, each a part; and each row is written once, 
 again.
 """
 
-from __future__ import annotations
-
 import pickle
 import sys
 from collections.abc import Iterator

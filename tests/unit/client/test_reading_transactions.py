@@ -1,7 +1,5 @@
 """A transaction that only reads takes no log entry, unless its program has given it an id."""
 
-from __future__ import annotations
-
 import rayft
 
 

@@ -1,7 +1,5 @@
 """``?policy=`` in an address, for the official driver and the handle."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import neo4j

@@ -1,7 +1,5 @@
 """Threads and tasks that share a handle neither meet in one transaction nor starve each other."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """The parser of the package catalogue, the questions put to the graph, and the loader's retry."""
 
-from __future__ import annotations
-
 import itertools
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The parts of the examples for people with data that need no database and no model."""
 
-from __future__ import annotations
-
 import runpy
 import sys
 from collections import Counter

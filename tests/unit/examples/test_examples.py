@@ -1,7 +1,5 @@
 """Examples that something else reads: systemd, Ray, Docker, Kubernetes."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

@@ -1,7 +1,5 @@
 """The dashboard and the alert rules of ``examples/`` ask for metrics that gateways have."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

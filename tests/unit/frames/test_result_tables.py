@@ -1,7 +1,5 @@
 """Results as tables and graphs, on real servers and gateways in one process."""
 
-from __future__ import annotations
-
 import datetime
 import sys
 from collections.abc import Iterator

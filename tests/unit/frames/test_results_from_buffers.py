@@ -1,7 +1,5 @@
 """Stored texts and lists reach a frame in buffers, as the values that records have."""
 
-from __future__ import annotations
-
 from dataclasses import fields
 from itertools import combinations_with_replacement
 

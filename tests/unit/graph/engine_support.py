@@ -1,7 +1,5 @@
 """A graph that tests can query, and the options they vary."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from functools import lru_cache

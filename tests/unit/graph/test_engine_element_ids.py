@@ -1,7 +1,5 @@
 """Element ids: their form on the way out, and both forms on the way in."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

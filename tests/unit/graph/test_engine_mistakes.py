@@ -1,7 +1,5 @@
 """The usual mistakes: code, GQLSTATUS and cause are those that Neo4j 2026.08 answers."""
 
-from __future__ import annotations
-
 import time
 from random import Random
 

@@ -1,7 +1,5 @@
 """Notifications: what a statement that ran could have been better at, and where in the text."""
 
-from __future__ import annotations
-
 import pytest
 from msgspec.structs import replace
 

@@ -1,7 +1,5 @@
 """A graph in this process, in place of a cluster that an import writes to."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from pathlib import Path
 from random import Random

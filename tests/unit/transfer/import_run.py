@@ -1,7 +1,5 @@
 """``rayft import`` as a user runs it, with a graph in this process in place of a cluster."""
 
-from __future__ import annotations
-
 import shlex
 from contextlib import nullcontext
 from pathlib import Path

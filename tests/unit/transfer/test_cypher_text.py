@@ -1,7 +1,5 @@
 """Values as text: literals make the same value again, and nothing controls a terminal."""
 
-from __future__ import annotations
-
 import math
 from random import Random
 from uuid import UUID

@@ -1,7 +1,5 @@
 """Dates stay integers from the text of a file to a table of Arrow, with the values of objects."""
 
-from __future__ import annotations
-
 from datetime import UTC, date, datetime
 from unittest.mock import patch
 

@@ -1,7 +1,5 @@
 """An export writes the same from columns in buffers as from the objects of their values."""
 
-from __future__ import annotations
-
 import re
 from itertools import pairwise
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """Files as sources of nodes and relationships, and a graph that comes back from every form."""
 
-from __future__ import annotations
-
 import csv
 import gzip
 import math

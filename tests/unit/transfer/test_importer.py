@@ -1,7 +1,5 @@
 """An import that is cut off at any moment, and started again, has each row in the graph once."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """An import costs what its rows hold, however many labels, types and keys they have among them."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from unittest.mock import patch

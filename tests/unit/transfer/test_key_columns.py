@@ -1,7 +1,5 @@
 """Columns that stay columns: cells of frames, ids of files, and keys that the graph looks up."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """An import leaves a row out only if the user has said so, or if the input is a repetition."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.unit.transfer.import_run import Command, command

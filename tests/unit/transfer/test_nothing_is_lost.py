@@ -1,7 +1,5 @@
 """Each cell that is not empty can be found in the graph, or is counted in the report."""
 
-from __future__ import annotations
-
 import re
 import sqlite3
 from contextlib import closing

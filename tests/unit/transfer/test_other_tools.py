@@ -1,7 +1,5 @@
 """Files as databases, data frames and spreadsheets write them, and schemas as people have them."""
 
-from __future__ import annotations
-
 import datetime
 import sqlite3
 import zipfile

@@ -1,7 +1,5 @@
 """All types of values and all kinds of names, out to files of each form and in again, twice."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from io import StringIO
 from pathlib import Path

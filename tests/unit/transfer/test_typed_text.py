@@ -1,7 +1,5 @@
 """Text as people write values, and the values that it has."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

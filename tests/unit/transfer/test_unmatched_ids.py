@@ -1,7 +1,5 @@
 """Ids that find no node: the import says so before it writes, and its advice helps."""
 
-from __future__ import annotations
-
 import re
 import sqlite3
 from contextlib import closing

@@ -8,8 +8,6 @@ and its certificate is verified.
 The whole file is first saved to a temporary file, so no connection stays open while the query runs.
 """
 
-from __future__ import annotations
-
 import tempfile
 import threading
 from collections.abc import Callable, Collection, Iterator

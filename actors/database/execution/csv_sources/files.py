@@ -6,8 +6,6 @@ result must be a regular file inside the resolved folder. A file whose name ends
 ``.zip`` is unpacked as it is read, and so is a download that begins like such a file.
 """
 
-from __future__ import annotations
-
 import gzip
 import io
 import os

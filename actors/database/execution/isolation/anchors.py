@@ -9,8 +9,6 @@ node is that near to such a node, in the old state or in the new one. These are 
 The analysis is conservative: it may report an unaffected statement, but never misses one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from itertools import count
 from typing import Any, NamedTuple

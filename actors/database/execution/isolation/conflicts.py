@@ -5,8 +5,6 @@ transaction is looked up in one dictionary, however many transactions were commi
 When bulk writes bring too many keys, the oldest are *folded* into one byte for each id.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import deque
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """A growing set of conflict keys (``graph/storage/writes/conflict_keys.py``), of any size."""
 
-from __future__ import annotations
-
 import numpy as np
 
 from rayft.graph.storage.base.distinct import among, distinct

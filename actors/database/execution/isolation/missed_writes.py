@@ -9,8 +9,6 @@ The database drops the kept writes if anything else happens to its head. That in
 and checkpoints, whose effect an older fork would undo.
 """
 
-from __future__ import annotations
-
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_fork import WriteFork
 from rayft.graph.storage.write_set import WriteSet

@@ -5,8 +5,6 @@ builds it anew each time. A long one keeps it, and adds only its own new writes 
 committed meanwhile. So the cost of a statement does not grow with the transaction's length.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from itertools import takewhile
 

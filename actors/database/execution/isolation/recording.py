@@ -20,8 +20,6 @@ A serializable transaction must always be able to run again. At the snapshot lev
 that cannot be replayed (see ``obstacle``) keeps its original snapshot instead.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from math import inf
 from random import Random

@@ -29,8 +29,6 @@ client sees anything that is not committed:
 * If they are undone, the transaction fails.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from enum import Enum, auto

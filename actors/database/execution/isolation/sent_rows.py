@@ -1,7 +1,5 @@
 """Records the rows sent to a client, to compare them with a replay of the statement."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from hashlib import blake2b
 from itertools import chain

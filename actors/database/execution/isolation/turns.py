@@ -9,8 +9,6 @@ cause no deadlock. They only save work, so nobody waits for a transaction that p
 statement's turns. They also end by themselves, and begin again at the next repetition.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from math import inf

@@ -5,8 +5,6 @@ cluster that it hears of, unless that is foreign to the host. It leaves that onl
 was recovered from it, or when it gets a log.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from contextlib import suppress
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Passes the announcements of the gateway's own cluster on to its routers, and drops the others."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable
 from functools import partial
 from typing import Any

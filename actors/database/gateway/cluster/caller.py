@@ -1,7 +1,5 @@
 """Requests to servers as coroutines, for the gateway's code that runs in tasks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A gateway's record of a client connection, and of the user who is logged on there."""
 
-from __future__ import annotations
-
 from asyncio import WriteTransport
 from collections.abc import Iterable
 from typing import Any

@@ -7,8 +7,6 @@ Drivers then name that database for the rest of their session. So an answer is c
 returns (``commands/context.py``). Afterwards no gateway tells a driver the old home database.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from typing import Final
 

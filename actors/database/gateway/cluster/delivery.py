@@ -17,8 +17,6 @@ A request has one deadline. Time spent waiting for a leader reduces the time tha
 execution. A server answers or refuses, and never passes a request on.
 """
 
-from __future__ import annotations
-
 from math import ceil, inf
 from typing import Any
 

@@ -5,8 +5,6 @@ the gateway asks each such server for a sign of life. A busy server may answer l
 table that leaves out a late one therefore has a short lifetime.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 

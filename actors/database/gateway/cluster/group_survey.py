@@ -1,7 +1,5 @@
 """Status queries to groups. Their timeouts are short, so a failing group delays no statement."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable
 from contextlib import suppress

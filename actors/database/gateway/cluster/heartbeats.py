@@ -7,8 +7,6 @@ A reply carries the version of the server's catalog, and the gateway fetches a n
 thus learns of a move or a dropped group from any server that knows of it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from dataclasses import dataclass

@@ -11,8 +11,6 @@ group has no leader, the gateway asks a single server where the database is. Tha
 majority, so a group that has lost its majority does not block the databases of other groups.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable, Hashable
 from typing import TYPE_CHECKING, Final

@@ -5,8 +5,6 @@ stages, and continues from there. So a gateway may die at any step, and several 
 one move.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from contextlib import suppress

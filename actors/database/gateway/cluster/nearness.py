@@ -5,8 +5,6 @@ The distances are the round trips between a group's members that its leader anno
 counts as near.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from math import isclose

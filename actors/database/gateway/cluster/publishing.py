@@ -4,8 +4,6 @@ Each step may be repeated, and any number of gateways may perform the same step 
 (``groups/DESIGN.md``).
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import suppress

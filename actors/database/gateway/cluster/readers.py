@@ -6,8 +6,6 @@ readers, starting from the other end of the list. Each gateway process starts wi
 reader.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Protocol
 

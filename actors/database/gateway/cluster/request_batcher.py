@@ -5,8 +5,6 @@ load. Requests are not held back to fill a batch, because the server would then 
 gateway and its clients work.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator
 

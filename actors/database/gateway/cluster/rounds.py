@@ -1,7 +1,5 @@
 """Aligns a gateway's periodic tasks, so that one wake-up of its event loop serves them all."""
 
-from __future__ import annotations
-
 import asyncio
 
 from rayft.actors.base.clock import next_round

@@ -8,8 +8,6 @@ A gateway has one router for each group. Each passes on the steps, notices and i
 are for another group, so most code needs only the first one.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from collections.abc import Callable

@@ -16,8 +16,6 @@ that the driver does not depend solely on the server in its URL:
 With a database's name in the request, all four ask the routers that they know.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 

@@ -5,8 +5,6 @@ The gateway always opens the connection, so it listens only for clients. The ser
 the router as soon as they arrive.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import ssl

@@ -4,8 +4,6 @@ Code without I/O is written as generators. A generator yields a step, and whoeve
 with the step's result, or throws the step's error into it. ``Router`` performs the two steps here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from typing import Any
 

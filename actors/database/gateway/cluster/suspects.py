@@ -9,8 +9,6 @@ A statement is identified by its text and parameters, so a driver's own retry co
 cleared when a server has answered it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from math import inf
 

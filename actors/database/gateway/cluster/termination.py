@@ -6,8 +6,6 @@ the statement. A reader commits nothing, so the gateway itself fails a request t
 however busy that reader is.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from rayft.actors.database.gateway.cluster import error_texts

@@ -4,8 +4,6 @@ The view is built from introductions and from what servers announce. Nothing is 
 path of a query.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass

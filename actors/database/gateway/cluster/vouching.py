@@ -10,8 +10,6 @@ Nobody vouches for a server that is dead or stopped, or for longer than ``STALL_
 the host is cut off or loses power, the gateway's messages are lost like the server's own.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Protocol

@@ -3,8 +3,6 @@
 The gateway only resolves parameters. The leader validates and applies each change.
 """
 
-from __future__ import annotations
-
 import asyncio
 from math import ceil
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Collects the Bolt clients of all gateways, for commands that list them."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any, NamedTuple
 

@@ -5,8 +5,6 @@ from the gateway that remembers furthest back, so it outlives the crash of any o
 exchange the ages of events, because the clocks of their hosts may differ.
 """
 
-from __future__ import annotations
-
 import asyncio
 from datetime import UTC, datetime, timedelta
 from typing import Any

@@ -4,8 +4,6 @@ Administrators see and end all connections, and other users their own. A gateway
 a second is left out.
 """
 
-from __future__ import annotations
-
 import asyncio
 from datetime import UTC, datetime
 from typing import Any, Final

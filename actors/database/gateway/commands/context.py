@@ -1,7 +1,5 @@
 """The context that is passed to the function that executes a command."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass
 from functools import cached_property, partial

@@ -1,7 +1,5 @@
 """Memgraph's commands that choose and show the database of a connection."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from rayft.actors.database.gateway.commands.context import CommandContext

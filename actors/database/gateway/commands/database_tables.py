@@ -4,8 +4,6 @@ A gateway stores no list of databases, and asks a server for each of these comma
 also expect a database ``system``, which has no graph.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress

@@ -4,8 +4,6 @@ The gateway resolves parameters and checks options. The leader validates and app
 (``databases/changes.py``).
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Callable
 from typing import Any, Final

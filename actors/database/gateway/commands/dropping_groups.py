@@ -1,7 +1,5 @@
 """DROP GROUP: removes an empty group once its log is archived. FORCE abandons a lost group."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from typing import Any, Final

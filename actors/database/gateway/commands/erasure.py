@@ -9,8 +9,6 @@ of its target. A database that moves meanwhile may carry old blocks into a group
 is reported.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Executes a gateway command: checks that it is allowed, calls its handler, builds the reply."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from functools import partial

@@ -1,7 +1,5 @@
 """CREATE GROUP and SHOW GROUPS, and the extra steps that other commands need with groups."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """The procedures that list, forget and report jobs (``jobs/DESIGN.md``)."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from typing import Any

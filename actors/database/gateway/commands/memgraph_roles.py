@@ -1,7 +1,5 @@
 """Memgraph's commands that show roles and privileges, with its columns."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from rayft.actors.database.auth.memgraph_privileges import NO_DEFAULT_DATABASE, is_access

@@ -1,7 +1,5 @@
 """Commands that move databases between groups. They queue the moves and wait for completion."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from itertools import islice

@@ -5,8 +5,6 @@ parameters or literals as its arguments, is made directly. Any other statement w
 run by an engine without a graph, whose procedures call back into the event loop.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping, Sequence

@@ -4,8 +4,6 @@ A server reports a job with the transaction that runs it, so users see the jobs 
 that SHOW TRANSACTIONS shows them. A job that has ended is not kept.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from typing import Any
 

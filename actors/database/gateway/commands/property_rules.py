@@ -3,8 +3,6 @@
 It also warns of a condition whose property the graph lacks.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from itertools import islice, product

@@ -4,8 +4,6 @@ All servers are asked at once. SHOW leaves out a server that is silent for a sec
 release keeps no totals.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Commands that show roles and privileges, as rows or as the commands that would make them."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass

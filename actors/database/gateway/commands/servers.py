@@ -1,7 +1,5 @@
 """Commands about servers: membership, leadership, and each server's own status."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any, Final, get_args
 

@@ -1,7 +1,5 @@
 """Applies YIELD, WHERE and RETURN to the rows of a command, and describes its plan."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable, Coroutine, Iterable

@@ -5,8 +5,6 @@ track their clients. All are queried concurrently, and any that does not answer 
 left out.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from itertools import chain

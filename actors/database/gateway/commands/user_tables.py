@@ -1,7 +1,5 @@
 """Commands that show users."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 

@@ -4,8 +4,6 @@ Passwords are hashed here, so no server ever sees one. When a command returns, e
 up knows of the change, so a client may log on anywhere at once.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from typing import Any, Final

@@ -14,8 +14,6 @@ IPv6 addresses are counted by their first 64 bits, since one host can use all of
 Each connection takes a file descriptor, so the limit of open files bounds both numbers.
 """
 
-from __future__ import annotations
-
 import ipaddress
 from collections import Counter
 from collections.abc import Callable

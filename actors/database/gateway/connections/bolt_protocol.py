@@ -5,8 +5,6 @@ a server is sent in the event loop iteration after the client's bytes arrive (``
 the result is written while the server's reply is read. Only logins and commands run in a task.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable

@@ -9,8 +9,6 @@ A cohort is small, so that the loop soon reads its sockets again. Further connec
 backlog, from which admission control chooses the next ones (``admission/``).
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable

@@ -10,8 +10,6 @@ the loop. The newest go first, so that a single client need not wait for a whole
 connected just before it. The oldest one is always among them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import ssl

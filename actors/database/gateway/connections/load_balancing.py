@@ -15,8 +15,6 @@ socket attached. When the connection ends, the sibling sends the number back.
 A sibling opens a separate connection for each question that it asks the first process.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import itertools

@@ -10,8 +10,6 @@ names are shown only to a client that may use them.
 ``base/metrics.py`` declares the metrics, and ``scrape.py`` computes their series.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Iterable, Mapping

@@ -23,8 +23,6 @@ and of its predecessor, except a group that fails as a whole. ``?group=N`` asks 
 group, which is ready only if it has a leader.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

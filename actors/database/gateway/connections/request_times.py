@@ -1,7 +1,5 @@
 """Counts the latencies of a gateway's Bolt requests, which ``metrics.py`` shows."""
 
-from __future__ import annotations
-
 import time
 from bisect import bisect_left
 

@@ -5,8 +5,6 @@ and ``rayft_group``. Alerts use ``rayft_group``, because a target label of Prome
 ``group`` displaces our ``group``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Any, NamedTuple

@@ -4,8 +4,6 @@ A gateway passes queries on to other servers, so it stays ready for clients whil
 dead or frozen. A supervisor that is about to stop another host must know about the server itself.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Any

@@ -5,8 +5,6 @@ forbids inline scripts. Browsers ask each time whether a file has changed, becau
 not fit those of a newer version.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import cache
 from importlib import resources

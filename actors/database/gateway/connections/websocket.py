@@ -10,8 +10,6 @@ only if its origin is this machine, or a site that the operator has allowed. Oth
 a user visits could query a local database that has no authentication (RFC 6455 section 10.2).
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import re

@@ -7,8 +7,6 @@ counters, notifications, a plan, bookmarks, errors. In JSON Lines each line is a
 Source: https://neo4j.com/docs/query-api/current/.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Mapping, Sequence

@@ -5,8 +5,6 @@ implemented once. ``BoltClient`` acts as the session's transport. An unread resu
 session, as a full socket would.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import AsyncIterator, Mapping

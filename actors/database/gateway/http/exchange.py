@@ -6,8 +6,6 @@ then reads the body and streams the response. The ``h11`` library handles the wi
 client disconnects before the response is complete, the handler is cancelled.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping

@@ -4,8 +4,6 @@ A transaction has an unguessable id, and only the user who began it can use it, 
 a time. As in Neo4j, it is rolled back after an idle timeout.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from dataclasses import dataclass

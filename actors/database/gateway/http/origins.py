@@ -9,8 +9,6 @@ while a user views the owner's page ("DNS rebinding"). The address must then be 
 can own: an IP address, ``localhost``, or a name that the operator has listed.
 """
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Sequence
 

@@ -11,8 +11,6 @@ sites to read it.
 Source: https://neo4j.com/docs/query-api/current/.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import re

@@ -1,7 +1,5 @@
 """Parses and validates the body of a request to the Query API."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass, field
 from typing import Any, NoReturn

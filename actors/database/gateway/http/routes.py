@@ -1,7 +1,5 @@
 """Gives each HTTP request on the Bolt port to the Query API, to a WebSocket, or to the pages."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 

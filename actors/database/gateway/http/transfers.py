@@ -7,8 +7,6 @@ exporter gets the rows from the page, and reads no database. Each process ends w
 nothing is kept between requests.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

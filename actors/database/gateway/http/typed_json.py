@@ -6,8 +6,6 @@ information is lost. It is used for both results and parameters.
 Source: https://neo4j.com/docs/query-api/current/typed-json/.
 """
 
-from __future__ import annotations
-
 import re
 from base64 import b64decode
 from collections.abc import Callable

@@ -12,8 +12,6 @@ Programs log on many times a second, and repeat forbidden requests. The first su
 at once, and the number of repetitions after a minute.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping
 from pathlib import Path

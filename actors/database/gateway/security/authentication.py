@@ -25,8 +25,6 @@ address from which the user has logged on before, logins are delayed instead of 
 (``_KnownAddress``).
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import hmac

@@ -13,8 +13,6 @@ Where logins are not required, the Bolt port admits the same accounts as the Uni
 exist, a login that a client offers is checked all the same, and gets the rights of its user.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hmac
 import secrets

@@ -5,8 +5,6 @@ their keys. Concurrent logins share one fetch, and fetches are rate-limited, so 
 flood the issuer. While the issuer is down, its last keys stay valid for a day.
 """
 
-from __future__ import annotations
-
 import asyncio
 import io
 import json

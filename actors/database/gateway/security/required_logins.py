@@ -4,8 +4,6 @@ It is not in the replicated state, because a gateway must know it before any ser
 its log, and also in a cluster without a leader.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from rayft.actors.database.storage.disk import sync_directory

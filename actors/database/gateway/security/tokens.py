@@ -6,8 +6,6 @@ in the replicated state, but the roles are, so their privileges may change while
 on.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import time

@@ -5,8 +5,6 @@ that USE DATABASE has chosen for the connection, else in the user's home databas
 its request has an empty name, and the server decides.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import partial
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """A session's output to its runner: ``SessionEffects``, and the steps that need the event loop."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Any
 

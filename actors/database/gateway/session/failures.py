@@ -9,8 +9,6 @@ code instead. ``General.ForbiddenOnReadOnlyDatabase`` is never needed here, beca
 forwards writes to the leader.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from rayft._lazy_modules import with_restart_advice

@@ -20,8 +20,6 @@ limit on staleness alone means "bookmark". The isolation level (by default ``--i
 matters for explicit transactions that write; all others are serializable.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from rayft.actors.base import limits

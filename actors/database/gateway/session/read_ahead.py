@@ -9,8 +9,6 @@ Rows in columns cost so little that even the hand-over between the threads of on
 Their replies grow while both the query and the client are quick.
 """
 
-from __future__ import annotations
-
 from typing import ClassVar
 from weakref import WeakSet
 

@@ -14,8 +14,6 @@ A RUN and a pipelined PULL travel to the server as one request. BEGIN is answere
 with the transaction's first statement. ``databases.py`` says in which database that runs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator
 from functools import lru_cache, partial
 from typing import Any

@@ -1,7 +1,5 @@
 """Encodes replies for statements that the gateway answers itself, and edits encoded replies."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -11,8 +11,6 @@ A ``StatementResult`` refers to a cursor, so a slow client uses memory only in t
 gateway buffers rows only for a long result that comes from another host (``read_ahead.py``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from math import ceil, inf
 

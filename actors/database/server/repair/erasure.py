@@ -7,8 +7,6 @@ are emptied, and the log is truncated. Each part of the state reports whether it
 deleted values (``execution/state_parts.py``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import closing, suppress
 from functools import partial

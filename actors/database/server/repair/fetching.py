@@ -1,7 +1,5 @@
 """Fetches single blocks, or the blocks of whole databases, from another server."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Long work of the state machine's thread, written as generators that yield when they must wait."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator
 from concurrent.futures import Future
 from typing import Any

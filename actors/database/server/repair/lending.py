@@ -1,7 +1,5 @@
 """Serves blocks and checkpoints to other servers that are repairing their files."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """Finds the databases to which the blocks of a checkpoint belong."""
 
-from __future__ import annotations
-
 from collections.abc import Set
 from functools import cache
 

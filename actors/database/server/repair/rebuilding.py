@@ -6,8 +6,6 @@ applies the entries as every replica does, so merges, resets and time-travel his
 here. When it has reached the server's applied index, its databases take the place of the server's.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager

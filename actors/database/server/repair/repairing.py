@@ -1,7 +1,5 @@
 """Repairs a server's damaged blocks while it serves. ``DESIGN.md`` explains the four strategies."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from contextlib import ExitStack, suppress
 from functools import partial

@@ -5,8 +5,6 @@ half of it is dead. Here a checkpoint cuts the whole log, and further ones move 
 of the files. They may use the *reserve*: the space that is left when other writes are refused.
 """
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """Connects repair, the freeing of disk space and erasure to a server's state machine."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 
 from rayft.actors.base.confinement import MACHINE, confined_to

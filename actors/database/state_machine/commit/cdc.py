@@ -10,8 +10,6 @@ same change log with the same identifiers. The standby's newest identifier thus 
 progress, and is written atomically with the changes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 

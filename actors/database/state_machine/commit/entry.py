@@ -1,7 +1,5 @@
 """A log entry of transactions that the leader is building, with the replies due at its commit."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from itertools import starmap

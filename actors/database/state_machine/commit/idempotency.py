@@ -5,8 +5,6 @@ construction. So each key is decided here, once, in log order, and followers onl
 outcome.
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 from rayft.actors.database.execution.context import RequestContext

@@ -3,8 +3,6 @@
 This module changes no shared graph.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial

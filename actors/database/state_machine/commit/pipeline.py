@@ -15,8 +15,6 @@ followers apply them. Any other write brings a fork to which it is already appli
 here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import chain
 

@@ -8,8 +8,6 @@ A small write runs in the state machine's thread under an ``InlineTrial``, and a
 thread. They differ only in their ``Supervision``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 

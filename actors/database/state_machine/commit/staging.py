@@ -13,8 +13,6 @@ new leader discards them. No snapshot is taken while there are any, so every rep
 the transaction has applied all of its parts.
 """
 
-from __future__ import annotations
-
 from math import inf
 
 from rayft.actors.base import limits

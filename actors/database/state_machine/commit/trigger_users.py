@@ -5,8 +5,6 @@ both cases the runs of AFTER COMMIT triggers wait, and the writes go on. A run o
 waits only for a user who may yet arrive, because it holds up the runs of all other users.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from rayft.actors.database.auth.users import NOBODY

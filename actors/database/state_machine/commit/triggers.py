@@ -16,8 +16,6 @@ The constraints' requirements on an entity are checked after the triggers, which
 ``runs.py`` calls both methods, under an ``InlineTrial`` or in the thread of a long write.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Describes the changes that a request would make, without applying them to any shared state."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from msgspec import Struct

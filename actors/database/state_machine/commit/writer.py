@@ -16,8 +16,6 @@ write set is large, the writes queued meanwhile go first, in an entry of their o
 several megabytes is proposed in parts, with other writes between them (``staging.py``).
 """
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence

@@ -8,8 +8,6 @@ itself. One log entry holds the merge's write sets and resets the branch.
 An update is the same merge, but its entry applies the write sets to the branch, after the reset.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial

@@ -1,7 +1,5 @@
 """What every server does for the log entries of branches and of past states."""
 
-from __future__ import annotations
-
 from itertools import repeat
 from typing import TYPE_CHECKING
 

@@ -5,8 +5,6 @@ leader logs how much time has passed (``past/stopwatch.py``), which also ends a 
 from that and from its own measurements which states to discard.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial

@@ -5,8 +5,6 @@ replay, and a request for a later state can begin from an earlier one. After a s
 moment is first resolved to a bookmark, in the same way.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from functools import partial

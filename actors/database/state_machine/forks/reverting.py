@@ -5,8 +5,6 @@ It is computed in a query thread, and checked and repeated as any merge is (``br
 enters the log as an ordinary transaction, which names no past state.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial

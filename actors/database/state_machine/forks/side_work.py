@@ -1,7 +1,5 @@
 """Runs a request's background work that is not a statement, such as a merge, within limits."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import count
 from typing import Final

@@ -4,8 +4,6 @@ They come through the log, and checkpoints store them, as with a restore. Unlike
 they outlast a change of leader, because the source may by then have given the database up.
 """
 
-from __future__ import annotations
-
 from msgspec import msgpack
 
 from rayft.actors.database.moves.manifest import MoveManifest

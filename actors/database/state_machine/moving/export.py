@@ -5,8 +5,6 @@ rounds lacked. The round of the frozen state ends with a block that lists the to
 graph and has the manifest. Nothing here knows what a block holds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from itertools import islice

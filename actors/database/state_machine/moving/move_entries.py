@@ -1,7 +1,5 @@
 """What every server does for the log entries that take a move to its next stage."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from msgspec import structs

@@ -4,8 +4,6 @@ Steps wait in the queue of commands. So each is decided from the committed state
 earlier command has proposed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from itertools import islice

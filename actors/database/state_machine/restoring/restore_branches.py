@@ -4,8 +4,6 @@ Their blocks come in the parent's upload, each only once. The log entry that rep
 graph also creates them, so no write to the parent can take an id that one of them has used.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from msgspec import structs

@@ -1,7 +1,5 @@
 """What every server does for the log entry that ends a restore."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING
 

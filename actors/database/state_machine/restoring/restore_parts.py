@@ -9,8 +9,6 @@ An old log may have an *image* instead: a backup file of one graph. It stays in 
 restore ends, and no snapshot is taken meanwhile.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """The steps of a restore that concern no graph: ACCESS, and a standby's DENIALS and STATUS."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import lru_cache, partial
 

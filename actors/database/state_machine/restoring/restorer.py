@@ -19,8 +19,6 @@ Outcomes, the cluster's id and its members are not part of a graph and stay as t
 explicit transaction that was open before conflicts afterwards.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING

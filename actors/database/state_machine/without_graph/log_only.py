@@ -5,8 +5,6 @@ refuses all requests of clients. It cannot write snapshots of its own either, so
 the leader, piece by piece, beside Raft's messages (``peer_messages.py``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

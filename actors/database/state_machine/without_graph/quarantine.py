@@ -22,8 +22,6 @@ repeats, and that all followers fail at, so giving up would take the majority. T
 all cases after the first ``CASES_KEPT`` share one record and one folder, which has the latest.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from typing import NoReturn

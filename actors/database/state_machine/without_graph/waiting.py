@@ -6,8 +6,6 @@ apply the entry, a corrected version or ``rayft recover`` can still open those o
 no end: a server that runs can tell ``rayft status`` about the entry.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from rayft.actors.base.errors import Restart

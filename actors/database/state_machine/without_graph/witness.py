@@ -8,8 +8,6 @@ and then truncates its log as any server does. It never loads the snapshot.
 It leads only to bring another server up to date (``raft/handover.py``), and serves no clients then.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from rayft.actors.base.logs import log

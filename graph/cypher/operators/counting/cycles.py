@@ -7,8 +7,6 @@ generic join (Ngo, Ré, Rudra 2013, "Skew strikes back"). Rows are processed in 
 memory does not depend on the number of matches.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import reduce
 from typing import Any, NamedTuple

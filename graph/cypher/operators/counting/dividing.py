@@ -6,8 +6,6 @@ output before the last piece is done, so that the operator can still fall back t
 matches if a later piece fails.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 

@@ -9,8 +9,6 @@
 This is variable elimination as in Abo Khamis, Ngo, Rudra 2016, "FAQ: questions asked frequently".
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from functools import reduce
 from math import prod

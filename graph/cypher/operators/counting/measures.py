@@ -6,8 +6,6 @@ node with the value to the grouping node. That requires a single term without a 
 relationship is treated as a node between its ends.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

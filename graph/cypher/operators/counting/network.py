@@ -3,8 +3,6 @@
 Its *count* is the sum, over all assignments of nodes to variables, of the product of all factors.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from rayft.graph.cypher.operators.counting.factors import Pairs, Weights

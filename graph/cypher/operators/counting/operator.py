@@ -10,8 +10,6 @@ need only a few matches, or if there is too little memory even to count it in pi
 may not be part of any match.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any

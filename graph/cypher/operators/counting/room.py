@@ -1,7 +1,5 @@
 """Memory accounting and deadline checks for ``CountMatches``, within the statement's budget."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

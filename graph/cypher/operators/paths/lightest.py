@@ -7,8 +7,6 @@ Searches add floats, which round integers from 2**53 on. The paths with such tot
 and their totals are added up and compared again as integers.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from itertools import pairwise

@@ -19,8 +19,6 @@ search for each trail up to the lower bound, and no search costs more than the t
 Each search takes dozens of NumPy calls, though, so trails that turn out to be few are enumerated.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -11,8 +11,6 @@ is a shortest path. If more paths are wanted, the plan runs on just the relation
 that length, and then of slightly longer ones.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterator
 from dataclasses import replace
 

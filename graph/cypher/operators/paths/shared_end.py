@@ -1,7 +1,5 @@
 """Tests reachability for many node pairs with a common end, by one search that chunks share."""
 
-from __future__ import annotations
-
 from typing import cast
 
 import numpy as np

@@ -6,8 +6,6 @@ searches; this module chooses among them and converts their results to columns. 
 searches for all rows of a chunk at once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from itertools import chain, compress, islice

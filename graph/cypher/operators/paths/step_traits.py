@@ -1,7 +1,5 @@
 """Decides whether the test or weight of a step may be evaluated ahead of a search, and cached."""
 
-from __future__ import annotations
-
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.functions.registry import known_names
 from rayft.graph.cypher.plan import EDGE, FROM, STEP

@@ -4,8 +4,6 @@ A trail uses no relationship twice (openCypher 9: relationship uniqueness). ``bl
 enumeration. Where only the ends of the trails matter, ``reach.py`` finds them instead.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 import numpy as np

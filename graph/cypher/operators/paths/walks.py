@@ -1,7 +1,5 @@
 """Converts the paths that searches find into columns of paths, nodes and relationships."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 

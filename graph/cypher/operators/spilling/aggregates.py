@@ -5,8 +5,6 @@ passes its values through ``DistinctRows``. The values of ``collect`` and the pe
 ``Sorter``, and become lists for a few groups at a time. One group's list must fit in memory.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 
 from rayft.graph.cypher.functions.aggregates import DistinctAggregate

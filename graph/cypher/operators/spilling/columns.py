@@ -7,8 +7,6 @@ strings, time zones, large values that many rows share, and the few values that 
 serialized, such as virtual nodes.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from itertools import islice
 from operator import length_hint

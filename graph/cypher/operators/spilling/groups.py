@@ -9,8 +9,6 @@ Below a LIMIT, DISTINCT processes its deferred rows whenever their number has do
 need not read the whole input.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 import numpy as np

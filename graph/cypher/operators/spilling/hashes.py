@@ -4,8 +4,6 @@ Equivalent values (``semantics.group_key``) have one hash, whatever form their c
 result depends on a hash, so it need not be the same in another process.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

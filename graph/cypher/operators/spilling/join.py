@@ -5,8 +5,6 @@ table, which is probed by the left rows in the same range of hashes. A final sor
 of the left rows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, repeat
 

@@ -7,8 +7,6 @@ runs: each step sorts and outputs the buffered rows that are sure to come before
 Without sort keys, the rows come back as they were added.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Iterator
 from itertools import repeat

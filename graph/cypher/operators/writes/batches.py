@@ -5,8 +5,6 @@ records what it reads, and its writes are recorded too (``storage/reading/access
 first conflict or error, all that it has done is taken back.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace

@@ -7,8 +7,6 @@ Otherwise the rows are first tried as a batch (``batches.py``), and then as gene
 (``generated_rows.py``). ``DESIGN.md`` says why that gives the same outcome.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import nullcontext
 

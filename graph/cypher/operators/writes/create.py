@@ -1,7 +1,5 @@
 """The CREATE operator, and the description of what CREATE and MERGE make for a row."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from msgspec import Struct

@@ -1,7 +1,5 @@
 """DELETE and DETACH DELETE of nodes, relationships and paths."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import numpy as np

@@ -4,8 +4,6 @@ The operators take a hundred microseconds for a single row. So a generated funct
 in pieces (``codegen/pieces.py``). If it abandons a small piece, the operators run that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 

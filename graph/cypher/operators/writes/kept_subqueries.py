@@ -5,8 +5,6 @@ run of its operators, these compute it under a ``Watch``, and later rows take th
 rows keep changing its input, such attempts become ever rarer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterator, Sequence
 from copy import copy
 from dataclasses import replace

@@ -7,8 +7,6 @@ bound nodes. So a batch looks up all rows, creates what is missing once for each
 the other rows of that key match it. The log of the batch shows whether anything else interferes.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Hashable, Iterable, Iterator
 from contextlib import contextmanager

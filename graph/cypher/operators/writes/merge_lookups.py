@@ -1,7 +1,5 @@
 """Finds the matches of a MERGE for many rows: nodes by key, and relationships by their ends."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from itertools import chain
 from operator import eq

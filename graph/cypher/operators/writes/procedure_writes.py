@@ -5,8 +5,6 @@ into single operations of a write set, which is applied before the graph is next
 thousand rows that each create a node leave one operation in the log.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 

@@ -5,8 +5,6 @@ That is applied to the transaction's graph at once, so that later clauses see it
 appended to the statement's combined write set, which is replicated.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace

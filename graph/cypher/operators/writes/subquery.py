@@ -1,7 +1,5 @@
 """CALL { } and FOREACH with an inner plan that writes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from rayft.graph.cypher.operators.apply import sorted_by

@@ -6,8 +6,6 @@ other reads go to the graph, and into the batch's log. So each row sees what the
 have written to its own entity, and the log finds any other dependency.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from itertools import pairwise

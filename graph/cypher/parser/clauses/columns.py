@@ -4,8 +4,6 @@ The names follow from the text alone. The exception is a procedure with ``YIELD 
 only the analysis knows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 

@@ -12,8 +12,6 @@ PERIODIC COMMIT commits after the given number of rows of the first clause, as
 ``CALL (*) { ... } IN TRANSACTIONS OF 1000 ROWS`` does.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from rayft.graph.cypher import syntax as s

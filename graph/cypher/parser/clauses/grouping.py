@@ -9,8 +9,6 @@ Cypher implicitly groups by the columns that do not aggregate. In the usual case
 exactly those columns, and no WITH is needed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple

@@ -10,8 +10,6 @@ Hints do not affect the plan, because the planner chooses indexes by its own row
 names a missing index causes a notification (``remarks.py``).
 """
 
-from __future__ import annotations
-
 from rayft.graph.cypher.parser.base import TokenCursor
 from rayft.graph.cypher.syntax import IndexHint
 

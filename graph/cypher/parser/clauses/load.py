@@ -10,8 +10,6 @@
 columns on, until one aggregates. Where the columns are not in scope, both functions return null.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 

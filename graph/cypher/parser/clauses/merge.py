@@ -16,8 +16,6 @@ properties, and variables for the nodes. Any other call runs the procedure itsel
 merge.node and merge.relationship are treated in the same way.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from rayft.graph.cypher import syntax as s

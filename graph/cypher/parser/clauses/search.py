@@ -27,8 +27,6 @@ The same procedure handles PLAIN TEXT and searches of several indexes. Its argum
 (index, form, query, analyzer), the values of SKIP and LIMIT, and the ids.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple

@@ -14,8 +14,6 @@ Each part of a UNION after NEXT gets all input rows; a branch of WHEN runs for o
 The predicates of WHEN are evaluated before any branch runs, so no branch sees what another one did.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final

@@ -4,8 +4,6 @@ The engine has one graph, and refuses a clause that names another database than 
 gateway must know the database to route a statement, so it asks the parser to collect these clauses.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from rayft.graph.cypher.parser.lexer import ANY_NAMES

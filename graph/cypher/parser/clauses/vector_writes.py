@@ -9,8 +9,6 @@ The rewritten calls process all rows at once, and behave like SET. The older pro
 ``db.create.setVectorProperty`` yields the node, so ``WITH *, node AS name`` follows its SET.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from rayft.graph.cypher import syntax as s

@@ -24,8 +24,6 @@
 A position is a timestamp or a bookmark, as a string or a parameter, or the number of a bookmark.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from rayft.graph.cypher.parser.commands.reader import CommandReader, Form

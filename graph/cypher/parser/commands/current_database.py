@@ -6,8 +6,6 @@
     SHOW CURRENT DATABASE
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from rayft.graph.cypher.parser.commands.reader import Form

@@ -25,8 +25,6 @@ A change of a database may end with ``WAIT [n [SECONDS]]`` or ``NOWAIT``.
 ``actors/database/statements/restore_statements.py`` has the parameters of BACKUP and RESTORE.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from msgspec import structs

@@ -4,8 +4,6 @@ A command that requests behaviour which Rayft always has is accepted, and does n
 commands are refused with advice on what to use instead, rather than with a generic syntax error.
 """
 
-from __future__ import annotations
-
 from typing import Final, NoReturn
 
 from rayft.graph.cypher.parser.commands.reader import CommandReader, Form, UnquotedError

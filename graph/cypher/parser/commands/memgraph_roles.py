@@ -15,8 +15,6 @@
 ``actors/database/auth/memgraph_privileges.py``.
 """
 
-from __future__ import annotations
-
 from typing import Final, NoReturn
 
 from msgspec import structs

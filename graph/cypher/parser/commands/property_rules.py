@@ -10,8 +10,6 @@
              | [NOT] any(x IN list WHERE x IN n.key)
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final, NoReturn
 

@@ -13,8 +13,6 @@ parameters. ``memgraph_roles.py`` has Memgraph's forms, and ``property_rules.py`
 privileges (``FOR pattern``).
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from msgspec import structs

@@ -21,8 +21,6 @@ Memgraph's spellings stand on the right. The number at the end of an instance's 
 id. Its address is ``coordinator_server`` of the configuration, or else ``management_server``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

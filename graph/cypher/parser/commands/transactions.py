@@ -11,8 +11,6 @@ SHOW and TERMINATE may follow one another if each has YIELD, and see what the ea
 ``SHOW TRANSACTIONS YIELD transactionId AS t WHERE ... TERMINATE TRANSACTIONS t YIELD message``.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from rayft.graph.cypher.parser.commands.reader import CommandReader, Form

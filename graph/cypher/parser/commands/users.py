@@ -24,8 +24,6 @@ Names and passwords may be parameters. All these forms are secret: no error quot
 ``roles.py`` has the forms about roles and privileges.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from typing import Final

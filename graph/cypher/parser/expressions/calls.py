@@ -1,7 +1,5 @@
 """Parses function calls, including those with special argument syntax, such as ``trim``."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from rayft.graph.cypher.parser.clauses.load import PLACE_FUNCTIONS, place_in_file

@@ -1,7 +1,5 @@
 """Parses CASE expressions, with or without a subject."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from rayft.graph.cypher.parser.expressions.operators import balanced

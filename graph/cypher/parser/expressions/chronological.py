@@ -6,8 +6,6 @@
     a IS [NOT] AFTER b               a IS [NOT] SAME REPRESENTATION b
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:

@@ -11,8 +11,6 @@ Two of Memgraph's aggregating functions are rewritten to ``collect``::
     project(path), project(nodes, edges)         the nodes and relationships of all, each once
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

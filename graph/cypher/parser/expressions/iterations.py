@@ -1,7 +1,5 @@
 """Expressions that bind a variable to each item of a list, or to each match of a pattern."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from rayft.graph.cypher.syntax import (

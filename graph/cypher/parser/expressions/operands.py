@@ -5,8 +5,6 @@ token. The other is keyed by the names of calls with special syntax, such as
 ``any(x IN list WHERE ...)``.
 """
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from collections.abc import Callable
 from types import MethodType

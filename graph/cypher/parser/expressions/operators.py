@@ -12,8 +12,6 @@ becomes a balanced tree: a filter of ten thousand alternatives is legal, and sha
 not associative (``1 + 2 + 'a'``), so a long sum is one node with many operands.
 """
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from typing import Any, Final
 

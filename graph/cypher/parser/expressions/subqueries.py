@@ -1,7 +1,5 @@
 """Parses the expressions EXISTS, COUNT, COLLECT and ``shortestPath``."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from rayft.graph.cypher import syntax as s

@@ -9,8 +9,6 @@ filter.
 labels of ``n:$(names)`` and ``name IN labels(n)`` are resolved at run time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Set
 from dataclasses import replace
 from functools import partial

@@ -4,8 +4,6 @@ Each comparison is examined in both directions. Lookups by id or index, ordered 
 filters of plain scans all use this module.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence, Set
 from dataclasses import replace
 from functools import reduce

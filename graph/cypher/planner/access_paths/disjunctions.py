@@ -5,8 +5,6 @@ the optional filter ``$id IS NULL OR n.id = $id``, is a *guard*: the access path
 without the OR runs only if the guard is true. The OR itself stays as a filter.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence, Set
 from dataclasses import replace
 

@@ -6,8 +6,6 @@ is ``n.a = $x OR n.b = $x``; and ``n.id = coalesce($id, n.id)`` implies
 ``$id IS NULL OR n.id = $id``.
 """
 
-from __future__ import annotations
-
 from functools import partial, reduce
 
 from rayft.graph.cypher import syntax as s

@@ -5,8 +5,6 @@
 wide range on such a property as if all of it were read.
 """
 
-from __future__ import annotations
-
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.columns import member_of
 from rayft.graph.cypher.binder.clauses import BoundQuery

@@ -6,8 +6,6 @@ users, and ``rules/memoize.py`` runs the subquery once for each distinct age.
 Otherwise the time of that expression for all users would grow with the square of their number.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from rayft.graph.cypher import syntax as s

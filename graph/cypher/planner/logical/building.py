@@ -4,8 +4,6 @@ A projection becomes several operators, in the order of openCypher 9, section "W
 aggregate, DISTINCT, ORDER BY, SKIP and LIMIT, then WHERE.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 
 from rayft.graph.cypher import syntax as s

@@ -8,8 +8,6 @@ Among 100,000 accounts, the split makes ``MATCH (a:Account)-[:SENT*1..3]->(b) RE
 forty times as fast.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from rayft.graph.cypher import syntax as s

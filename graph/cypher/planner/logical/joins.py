@@ -4,8 +4,6 @@ The solver can then begin anywhere in the whole pattern. A rewrite may cause an 
 evaluated for different rows, so it applies only if no row can make that expression fail.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Applies the logical rewrites in their order. None of them needs an estimate."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from rayft.graph.cypher.algebra.types import Types

@@ -11,8 +11,6 @@ The pass goes from the last operator to the first. An expression that can fail f
 so that its error is not lost.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from rayft.graph.cypher import syntax as s

@@ -14,8 +14,6 @@ A predicate that can raise an error stays in place if moving it would expose it 
 The join then gets a copy, ``TRY predicate``, which keeps the rows for which an error occurs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import NamedTuple

@@ -5,8 +5,6 @@ uniqueness, upper bounds, and predicates that span several steps. So if it accep
 two nodes, the pattern has no path, and no path is shorter than its shortest walk.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from rayft.graph.cypher import syntax as s

@@ -5,8 +5,6 @@ As a predicate, this needs every path. As a mode, it ends a path at the first re
 methods of ``rules/paths/`` apply.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from rayft.graph.cypher import syntax as s

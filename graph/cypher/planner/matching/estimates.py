@@ -1,7 +1,5 @@
 """Cardinality estimates for the steps of a pattern."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from math import prod
 

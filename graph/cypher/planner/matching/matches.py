@@ -5,8 +5,6 @@ relationship uniqueness applies to each clause separately. If the clauses were p
 the first two would produce all pairs before the third tests them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Set
 
 from rayft.graph.cypher.algebra.effects import asserts, is_random

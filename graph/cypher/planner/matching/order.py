@@ -5,8 +5,6 @@ So Dijkstra's algorithm searches the orders, where the cost of an order is the s
 its steps produce. A relationship between two bound nodes is always expanded at once.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Set
 

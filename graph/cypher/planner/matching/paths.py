@@ -6,8 +6,6 @@ with the predicates that read only them. That does not change the selection, whi
 pair of ends. The other predicates are tested afterwards.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from math import inf
 

@@ -12,8 +12,6 @@ A component that does not depend on the input rows is planned separately. It is 
 join if an equality links it to a bound variable, and otherwise by a Cartesian product.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Set
 from dataclasses import replace

@@ -19,8 +19,6 @@ twice. An assertion fails even if a later clause would drop the row. A filter be
 with a repetition uses the remainder, too, so that its columns can be dropped early.
 """
 
-from __future__ import annotations
-
 from collections import ChainMap
 from collections.abc import Callable, Iterable
 from copy import copy

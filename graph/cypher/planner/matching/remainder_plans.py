@@ -5,8 +5,6 @@ match any node, and omits predicates on missing values. That can only add matche
 wrongly suppressed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

@@ -8,8 +8,6 @@ the remainder has a match. If not, no result depends on the failed value, and th
 The remainder is planned only after an error (``remainder_plans.py``), and no rule looks into it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from copy import copy
 from dataclasses import replace

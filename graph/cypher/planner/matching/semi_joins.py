@@ -8,8 +8,6 @@ still runs as a filter.
 An OR of such predicates becomes the union of the access paths of its branches.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from operator import itemgetter
 

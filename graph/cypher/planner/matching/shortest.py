@@ -6,8 +6,6 @@ pattern into ``SHORTEST 1 (p = (a)-[*]->(b) WHERE ...)``. The plain search is th
 because its path often passes and listing the others is expensive.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from rayft.graph.cypher import syntax as s

@@ -16,8 +16,6 @@ of consecutive pairs if the path is a single repeated step. A predicate that can
 stays, since only a matching path may raise it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 

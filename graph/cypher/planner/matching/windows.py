@@ -5,8 +5,6 @@ its work grows linearly with the pattern. The windows follow the pattern's conne
 the bound variables or the smallest start. So they cause no Cartesian product of connected nodes.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Iterable, Mapping, Sequence, Set
 

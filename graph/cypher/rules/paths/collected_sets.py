@@ -5,8 +5,6 @@ its aggregation, so that a search can replace the listing. The DISTINCT compares
 the ends of the paths, because it would merge collected values such as 1 and 1.0.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from rayft.graph.cypher import plan as p

@@ -5,8 +5,6 @@ path is then unused, and need not be enumerated. If a statement reads only the l
 the expansion outputs the length instead of the list of relationships.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial

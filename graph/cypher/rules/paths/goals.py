@@ -3,8 +3,6 @@
 The conditions stay where they are. The listing gets a copy, and ignores it if it raises an error.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from itertools import takewhile

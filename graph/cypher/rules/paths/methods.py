@@ -21,8 +21,6 @@ The expansions are processed bottom-up. The choice for one may rewrite its *read
 above it, even those outside of its subquery.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import count
 

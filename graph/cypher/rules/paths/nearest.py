@@ -3,8 +3,6 @@
 The steps above the expansion stay unchanged. The expansion omits the paths that cannot sort first.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from itertools import pairwise

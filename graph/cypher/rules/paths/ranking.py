@@ -5,8 +5,6 @@ omits the paths that cannot be among the first rows. To know when it has enough 
 with a copy of the later steps that may drop rows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 

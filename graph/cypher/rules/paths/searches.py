@@ -1,7 +1,5 @@
 """Uses a reachability search (``operators/paths/reach.py``) where only end nodes matter."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from rayft.graph.cypher import plan as p

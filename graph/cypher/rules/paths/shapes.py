@@ -1,7 +1,5 @@
 """Recognizes steps that continue an expansion's path, close a cycle with it, or share its end."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from itertools import takewhile

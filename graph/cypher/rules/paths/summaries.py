@@ -1,7 +1,5 @@
 """Plans a ``PathSummary``, and moves later filters on the path's target into it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from itertools import takewhile

@@ -5,8 +5,6 @@ term that does not read the accumulator. The term is derived from the inside out
 time. So ``total * r.percent / 100`` is a product, and so is ``total + total * r.rate``.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from rayft.graph.cypher import syntax as s

@@ -6,8 +6,6 @@ it on, so it shows what else the statement needs. In the ``guarded`` version, ea
 all, and raises errors for exactly the same rows as the original statement.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial

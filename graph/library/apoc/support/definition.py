@@ -15,8 +15,6 @@ and defaults are parsed from it. Implementations get the engine's internal value
 for nodes, relationships and paths. Where a MAP is declared, they get a map.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Callable, Iterator

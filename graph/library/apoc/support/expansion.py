@@ -10,8 +10,6 @@ Below ``minLevel`` no path ends or stops, but ``+`` and ``-`` apply. With
 begins at the node that it leads to.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 https://docs.oracle.com/en/java/javase/17/docs/api/java.base/java/util/Formatter.html
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from decimal import MAX_PREC, ROUND_HALF_UP, Context, Decimal

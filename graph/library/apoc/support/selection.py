@@ -1,7 +1,5 @@
 """Parses the arguments by which APOC's procedures select nodes, relationships and types."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 

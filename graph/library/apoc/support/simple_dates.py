@@ -9,8 +9,6 @@ depends on its own tables, or on the order of contradicting fields, these functi
 ``ValueError``, so that they never give another date.
 """
 
-from __future__ import annotations
-
 import datetime as native
 import re
 from collections.abc import Callable

@@ -4,8 +4,6 @@ Other expansions, such as sequences and small ones with filters, have their path
 ``expansion.py``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import islice
 

@@ -4,8 +4,6 @@ They read and change the same transaction, and share its limits and its user's r
 their parameters are also available as variables.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from functools import partial

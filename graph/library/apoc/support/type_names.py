@@ -1,7 +1,5 @@
 """APOC's names for the types of values."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from rayft.graph.storage.base.property_types import type_of

@@ -4,8 +4,6 @@ List elements are compared as by DISTINCT: 1 equals 1.0, and lists and maps are 
 Deduplication treats all nulls as one element, but a search for null finds nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Backups and their pruning, restores to a moment, copies, and total loss."""
 
-from __future__ import annotations
-
 import io
 from collections.abc import Callable, Sequence
 from contextlib import redirect_stderr, redirect_stdout

@@ -1,7 +1,5 @@
 """What branches cost: nothing of their parent's quota, and one index for all of one moment."""
 
-from __future__ import annotations
-
 from tests.servers.life.life import Life, require, step
 from tests.servers.life.steps.data import QUOTA_BYTES, new_text, note_state
 from tests.servers.life.steps.servers import cut_power

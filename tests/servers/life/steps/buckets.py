@@ -1,7 +1,5 @@
 """Backups in an object store whose policy may forbid deleting."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any, ClassVar

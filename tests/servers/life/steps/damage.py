@@ -1,7 +1,5 @@
 """Damaged blocks, with and without a good copy."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import pytest

@@ -1,7 +1,5 @@
 """Writes, databases, quotas, branches and the past."""
 
-from __future__ import annotations
-
 import pytest
 from neo4j.exceptions import ClientError
 

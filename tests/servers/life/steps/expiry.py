@@ -1,7 +1,5 @@
 """Time to live. Its schedule and its indexes then pass through all other steps."""
 
-from __future__ import annotations
-
 import time
 
 from tests.servers.life.life import Life, step

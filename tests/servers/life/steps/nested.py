@@ -1,7 +1,5 @@
 """Nested property values. They and an index on their parts then pass through all other steps."""
 
-from __future__ import annotations
-
 from tests.servers.life.life import Life, check, step
 from tests.servers.life.model import Node
 from tests.servers.life.steps.data import new_text, note_state

@@ -1,7 +1,5 @@
 """Renamed users, merges that one side wins, and what a quota must not count."""
 
-from __future__ import annotations
-
 from tests.servers.life.life import Life, step
 from tests.servers.life.model import Branch
 from tests.servers.life.steps.data import QUOTA_BYTES, create_in, new_text, note_state

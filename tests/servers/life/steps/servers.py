@@ -1,7 +1,5 @@
 """Kills, starts and checkpoints."""
 
-from __future__ import annotations
-
 from tests.servers.life.life import Life, check, require, step
 
 

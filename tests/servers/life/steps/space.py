@@ -1,7 +1,5 @@
 """Full disks, and the erasure of deleted values."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

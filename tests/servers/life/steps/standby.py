@@ -1,7 +1,5 @@
 """A second cluster that follows the first from time to time."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from itertools import islice

@@ -3,8 +3,6 @@
 Each step has a database of its own, which it drops at its end.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Triggers that stay with a database through its life, and count how often they have run."""
 
-from __future__ import annotations
-
 from tests.servers.life.life import Life, check, require, step
 from tests.servers.life.steps.data import note_state
 

@@ -1,7 +1,5 @@
 """Users, what they are granted, and what they are denied."""
 
-from __future__ import annotations
-
 from neo4j.exceptions import ClientError
 
 from tests.servers.life.life import Life, check, require, step

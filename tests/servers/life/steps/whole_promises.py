@@ -1,7 +1,5 @@
 """Promises that must hold in every corner: an erasure's memory, APOC's audits, and denials."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Three groups behind three gateways. Each group is a ``World`` with a network of its own."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Callable
 from random import Random

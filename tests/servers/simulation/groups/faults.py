@@ -1,7 +1,5 @@
 """Each fault of each side at each step of a move or a revocation. Seeds take the cases in turn."""
 
-from __future__ import annotations
-
 from functools import partial
 from itertools import product
 from random import Random

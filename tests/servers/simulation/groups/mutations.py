@@ -1,7 +1,5 @@
 """Known bugs of moves and of revocations in several groups, for ``../mutations.py``."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from pytest import MonkeyPatch

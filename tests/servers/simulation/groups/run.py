@@ -4,8 +4,6 @@ A run takes ``EPISODES`` of the cases in ``faults.py``. Then the power goes ever
 write that was acknowledged must be there once, with its trigger's write and its captured change.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Once imported, this keeps a library from looking up any other host than this one."""
 
-from __future__ import annotations
-
 import sys
 from typing import Any
 

@@ -3,8 +3,6 @@
 Arguments: the address, and a directory for cognee's own files.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

@@ -1,7 +1,5 @@
 """graphiti-core: facts with their times, searched by vectors and words together."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

@@ -1,7 +1,5 @@
 """neo4j-graphrag: its retrievers, and a pipeline that makes a graph of a text."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sys

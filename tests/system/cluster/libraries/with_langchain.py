@@ -1,7 +1,5 @@
 """langchain-neo4j: a graph from documents, its schema, and search by vectors, words and both."""
 
-from __future__ import annotations
-
 import sys
 
 from langchain_core.documents import Document

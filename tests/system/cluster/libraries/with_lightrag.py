@@ -4,8 +4,6 @@ Arguments: the address, a directory for LightRAG's own files, and "insert" or "f
 of the output names the database that it has used; "None" is the default one.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

@@ -1,7 +1,5 @@
 """llama-index: its property graph store, written, searched and read back."""
 
-from __future__ import annotations
-
 import sys
 
 from llama_index.core.graph_stores.types import ChunkNode, EntityNode, Relation

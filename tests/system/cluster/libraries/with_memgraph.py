@@ -1,7 +1,5 @@
 """langchain-memgraph: a graph from documents, and its schema."""
 
-from __future__ import annotations
-
 import sys
 
 from langchain_core.documents import Document

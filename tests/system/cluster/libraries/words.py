@@ -1,7 +1,5 @@
 """An embedding for tests: texts with the same words are near one another, and no model is asked."""
 
-from __future__ import annotations
-
 import zlib
 
 DIMENSIONS = 16

@@ -1,7 +1,5 @@
 """The cluster, started once for all files of this folder, and emptied for each."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """Heavy graph algorithms run in processes of their own, which end with their statement."""
 
-from __future__ import annotations
-
 import os
 import signal
 from concurrent.futures import Future, ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Clients' connections: listed and closed from any server, and named in the changes they make."""
 
-from __future__ import annotations
-
 import pytest
 from neo4j.exceptions import DriverError
 from running import Cluster, eventually, values

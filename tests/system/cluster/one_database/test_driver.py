@@ -1,7 +1,5 @@
 """What the official Python driver is told: transactions, results, errors, bookmarks, servers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any

@@ -6,8 +6,6 @@ its own, and what its client was told is noted beside it; the tests compare thes
 graph, at every server.
 """
 
-from __future__ import annotations
-
 import pytest
 from neo4j.exceptions import TransientError
 from running import SERVERS, Cluster, values

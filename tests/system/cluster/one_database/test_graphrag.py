@@ -1,7 +1,5 @@
 """The example ``graphrag.py`` goes from documents to an answer, as a user starts it."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

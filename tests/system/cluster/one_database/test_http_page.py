@@ -1,7 +1,5 @@
 """The examples of docs/reference/http.md work as they are written."""
 
-from __future__ import annotations
-
 import shutil
 
 import pytest

@@ -3,8 +3,6 @@
 hears how many batches stay.
 """
 
-from __future__ import annotations
-
 import re
 import threading
 from typing import Any

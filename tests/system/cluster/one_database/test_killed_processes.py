@@ -1,7 +1,5 @@
 """Leaders, gateways, imports and whole clusters are killed or restarted, and no write is lost."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import signal

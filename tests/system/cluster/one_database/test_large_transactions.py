@@ -9,8 +9,6 @@ The leader is then killed while such a transaction is under way: while it execut
 followers have a part of it in their logs.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The life of ``memgraph_ha`` as its operator sees it: start, stop, start again, and refusals."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

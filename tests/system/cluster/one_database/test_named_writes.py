@@ -1,7 +1,5 @@
 """A write with a name is done once, also if it is repeated while leaders are killed."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import neo4j

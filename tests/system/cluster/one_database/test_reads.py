@@ -5,8 +5,6 @@ that number before they ask any server. Meanwhile leaders are killed. ``RAYFT_RE
 more than CI has time for.
 """
 
-from __future__ import annotations
-
 import itertools
 import os
 import threading

@@ -1,7 +1,5 @@
 """Values on their way: from the driver as parameters, through the log and the columns, and back."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from datetime import timedelta, timezone, tzinfo

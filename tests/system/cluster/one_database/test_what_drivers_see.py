@@ -9,8 +9,6 @@ log, and on its way to them; then the leader is frozen and they go on. When both
 their logs it is committed, and its client has not heard of it: the leader is killed.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import time

@@ -3,8 +3,6 @@
 ``gqlalchemy_program.py HOST:PORT USER PASSWORD`` ends with status 0 if all is as expected.
 """
 
-from __future__ import annotations
-
 import sys
 
 from gqlalchemy import Field, Memgraph, Node, Relationship, create, match

@@ -3,8 +3,6 @@
 ``neomodel_program.py HOST:PORT USER PASSWORD`` ends with status 0 if all is as expected.
 """
 
-from __future__ import annotations
-
 import sys
 from urllib.parse import quote
 

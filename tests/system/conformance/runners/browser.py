@@ -4,8 +4,6 @@
 scenarios to it and observations back; the page plays them with ``scenario.mjs``, as Node.js does.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import queue

@@ -5,8 +5,6 @@ managed transaction goes through the driver's router. It has no summaries, and t
 error only: the code is then "" and the suite compares it with nothing.
 """
 
-from __future__ import annotations
-
 import datetime as native
 import json
 import sys

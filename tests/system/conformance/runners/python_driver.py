@@ -4,8 +4,6 @@
 PYTHONPATH, of any line from 4.4 on.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import time

@@ -15,8 +15,6 @@ The suite encodes what a scenario expects with this same file, and runners of ot
 the same forms; so one comparison serves all. It runs under every version of the Python driver.
 """
 
-from __future__ import annotations
-
 import math
 import struct
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """All scenarios, by subject."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from tests.system.conformance.scenario import Scenario

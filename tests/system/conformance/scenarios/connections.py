@@ -1,7 +1,5 @@
 """How a client comes in: schemes, encryption, who it is, and who it becomes."""
 
-from __future__ import annotations
-
 from tests.system.conformance.scenario import UNIQUE, Scenario
 from tests.system.conformance.steps import (
     begin,

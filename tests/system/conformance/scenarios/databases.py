@@ -1,7 +1,5 @@
 """Several databases: chosen by a session, by USE, or as a user's home."""
 
-from __future__ import annotations
-
 from tests.system.conformance.scenario import Scenario
 from tests.system.conformance.steps import managed, run, session
 

@@ -1,7 +1,5 @@
 """Errors: the code that a program looks at, and that the connection lives on."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from tests.system.conformance.scenario import Scenario

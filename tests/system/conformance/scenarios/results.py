@@ -1,7 +1,5 @@
 """Results: streamed, taken in parts, given up, empty, long; and what their summaries say."""
 
-from __future__ import annotations
-
 from tests.system.conformance.scenario import ANYTHING, Scenario
 from tests.system.conformance.steps import (
     begin,

@@ -1,7 +1,5 @@
 """Transactions of each kind, what they see of each other, bookmarks, access modes, databases."""
 
-from __future__ import annotations
-
 from tests.system.conformance.scenario import Scenario
 from tests.system.conformance.steps import (
     begin,

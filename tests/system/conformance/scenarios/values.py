@@ -1,7 +1,5 @@
 """Every type, both ways: as a parameter, as a property, and as a result."""
 
-from __future__ import annotations
-
 import math
 import uuid
 from collections.abc import Mapping

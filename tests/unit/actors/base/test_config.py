@@ -1,7 +1,5 @@
 """Each mistake in a configuration file gets its own message: what, where, and what to do."""
 
-from __future__ import annotations
-
 import dataclasses
 import json
 import os

@@ -1,7 +1,5 @@
 """The CSV reader reads what Python's strict one does, wherever the pieces of the text end."""
 
-from __future__ import annotations
-
 import csv
 import io
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Lines that come again and again are counted, not repeated."""
 
-from __future__ import annotations
-
 import queue
 import threading
 

@@ -1,7 +1,5 @@
 """The files that desktops and file systems leave in our folders stop nothing."""
 
-from __future__ import annotations
-
 import os
 import zipfile
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Which state a moment names, in logs whose clocks were wrong for a while."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

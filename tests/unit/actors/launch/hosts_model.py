@@ -8,8 +8,6 @@ No rule can help a host that reaches nobody who knows better. Such a start is *b
 writes that the host then lacks are not counted. The rules under test have no say in that.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Flags about connections: what is wrong is said before anything starts, with what to do."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Finding the servers and gateways of other hosts, with a Ray that pretends."""
 
-from __future__ import annotations
-
 from concurrent.futures import Future
 from pathlib import Path
 from types import SimpleNamespace

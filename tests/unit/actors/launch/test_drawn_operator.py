@@ -9,8 +9,6 @@ Each rule of the start is also taken out in turn, and some sequence must then br
 failure names its seed and its steps; ``play(seed)`` repeats it.
 """
 
-from __future__ import annotations
-
 import random
 from copy import deepcopy
 from dataclasses import replace

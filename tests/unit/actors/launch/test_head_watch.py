@@ -1,7 +1,5 @@
 """How long a host waits for Ray's head when something has died on it."""
 
-from __future__ import annotations
-
 import threading
 
 import pytest

@@ -1,7 +1,5 @@
 """Which Ray cluster a starting host joins, and what it says about that."""
 
-from __future__ import annotations
-
 import json
 import threading
 from pathlib import Path

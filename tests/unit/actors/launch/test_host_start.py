@@ -1,7 +1,5 @@
 """Starting hosts ask one another over real sockets, on loopback addresses."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import socket

@@ -1,7 +1,5 @@
 """A command ends only when the processes that it has killed hold no file any more."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Which lines of the servers' files reach the standard output."""
 
-from __future__ import annotations
-
 import json
 
 from rayft.actors.launch.log_relay import LogRelay, as_json, as_text

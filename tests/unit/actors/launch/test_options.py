@@ -1,7 +1,5 @@
 """The command line: every mistake ends with status 2, a message that helps, and nothing written."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

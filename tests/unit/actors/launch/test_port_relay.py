@@ -1,7 +1,5 @@
 """The relay before Ray's head copies both ways, passes an end on, and limits its clients."""
 
-from __future__ import annotations
-
 import socket
 import threading
 

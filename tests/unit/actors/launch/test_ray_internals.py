@@ -3,8 +3,6 @@
 Replacing a name that is gone, or setting a variable that nobody reads, fails without a word.
 """
 
-from __future__ import annotations
-
 import inspect
 import re
 from pathlib import Path

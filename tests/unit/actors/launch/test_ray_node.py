@@ -1,7 +1,5 @@
 """Ray on a host is told to wait for the others, however long they are away."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 import tempfile

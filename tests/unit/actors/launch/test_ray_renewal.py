@@ -1,7 +1,5 @@
 """A host restarts by itself one at a time, and never where a working majority needs it."""
 
-from __future__ import annotations
-
 import pytest
 
 from rayft.actors.launch.ray_renewal import RenewalTurn

@@ -1,7 +1,5 @@
 """The cluster's token stays the cluster's, whatever others put where Ray reads it."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

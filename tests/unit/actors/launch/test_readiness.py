@@ -1,7 +1,5 @@
 """Ready means that queries are answered: the log has been applied."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from rayft.actors.launch import readiness

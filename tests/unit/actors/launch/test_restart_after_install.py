@@ -4,8 +4,6 @@ The snapshot is durable, and the stored log ends before it or contradicts it. Th
 the entries out; the start after that must find what was written since, and nothing else.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

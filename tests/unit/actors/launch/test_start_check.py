@@ -1,7 +1,5 @@
 """A rehearsal runs the real command, and fails exactly where a start would."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """With ``--replace_if_empty``: which server a host starts, and when it founds a cluster."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """What a command tells of servers that have ended, and that it starts again."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import chain, repeat
 from pathlib import Path

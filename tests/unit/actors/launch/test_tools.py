@@ -3,8 +3,6 @@
 Each is asked of a live database with the official driver.
 """
 
-from __future__ import annotations
-
 import platform
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """The processes of the database load neither pandas nor pyarrow, which take 30 MiB in each."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

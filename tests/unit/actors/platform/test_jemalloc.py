@@ -1,7 +1,5 @@
 """Programs run with Ray's jemalloc where that is possible, and as they are elsewhere."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -1,7 +1,5 @@
 """Servers are no likelier victims than the command that they come of."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

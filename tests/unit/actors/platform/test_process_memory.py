@@ -1,7 +1,5 @@
 """A real process gives back the memory that it has freed, although a few objects in it survive."""
 
-from __future__ import annotations
-
 import platform
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A Ray node starts without the dashboard's agent, and finds what it waits for in its place."""
 
-from __future__ import annotations
-
 import shlex
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A worker that is forked off the fork server is as one that was started by itself."""
 
-from __future__ import annotations
-
 import json
 import os
 import resource

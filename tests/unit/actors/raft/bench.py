@@ -1,7 +1,5 @@
 """One core on the bench: made in any state, with a disk that answers when it is told to."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Any
 

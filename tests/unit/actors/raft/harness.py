@@ -11,8 +11,6 @@ is committed is durable on a majority, that no read is older than what was commi
 asked for, what ``harness_members.py`` says of memberships, and each core's own invariants.
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Callable
 from functools import partial

@@ -7,8 +7,6 @@ never come back. At one commit index all servers know the same membership. Only 
 a vote that may still be needed, campaigns.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from itertools import combinations
 from random import Random

@@ -1,7 +1,5 @@
 """What surrounds one core in the harness: its disk, its state machine, and how bad the world is."""
 
-from __future__ import annotations
-
 import zlib
 from collections import deque
 from dataclasses import dataclass, field

@@ -19,8 +19,6 @@ commit, serve and refuse, and leaves out what was sent and written, or by ``sile
 nothing. The table at the end names all commands; each function's first line says what it does.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, fields
 from pathlib import Path

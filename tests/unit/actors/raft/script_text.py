@@ -1,7 +1,5 @@
 """How scripts show values of the Raft core: one short line each, places as index/term."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from rayft.actors.raft.core import RaftCore

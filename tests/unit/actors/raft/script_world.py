@@ -10,8 +10,6 @@ checks each core's invariants and Election Safety, Log Matching and State Machin
 paper's figure 3, so a script cannot record a run that breaks them.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections import deque
 from dataclasses import dataclass, field, replace

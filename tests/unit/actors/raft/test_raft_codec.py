@@ -1,7 +1,5 @@
 """The wire form of peer messages: round trips, and bytes that are no message."""
 
-from __future__ import annotations
-
 import pytest
 from bench import entries
 from hypothesis import given, settings

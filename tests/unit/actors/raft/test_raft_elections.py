@@ -1,7 +1,5 @@
 """Pre-votes, leases, and news of dead peers (dissertation, 4.2.3 and 9.6)."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from itertools import pairwise
 

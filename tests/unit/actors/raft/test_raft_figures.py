@@ -1,7 +1,5 @@
 """The scenarios of figures 7 and 8 of the Raft paper, and of its figure 13 (snapshots)."""
 
-from __future__ import annotations
-
 import pytest
 from bench import acknowledge, append, candidate, elect, entries, make, settle, step, terms_of
 

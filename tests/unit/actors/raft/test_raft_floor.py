@@ -1,7 +1,5 @@
 """A server that has lost entries to damage elects nobody whose log ends below its floor."""
 
-from __future__ import annotations
-
 import pytest
 from bench import Low, entries, step
 

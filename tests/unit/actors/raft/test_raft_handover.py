@@ -1,7 +1,5 @@
 """Transfer of leadership (dissertation, 3.10), from both sides."""
 
-from __future__ import annotations
-
 import pytest
 from bench import acknowledge, append, candidate, change, command, entries, leader, make, role, step
 

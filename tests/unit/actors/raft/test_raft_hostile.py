@@ -1,7 +1,5 @@
 """A peer may send anything: a core drops and counts what is impossible, and never fails."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

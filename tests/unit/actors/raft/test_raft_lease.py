@@ -1,7 +1,5 @@
 """Reads without a round while followers have promised to elect nobody else (``raft/lease.py``)."""
 
-from __future__ import annotations
-
 from math import inf
 
 import pytest

@@ -1,7 +1,5 @@
 """The log in memory, against a plain list."""
 
-from __future__ import annotations
-
 import pytest
 from bench import entries
 from hypothesis import given

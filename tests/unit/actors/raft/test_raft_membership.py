@@ -1,7 +1,5 @@
 """Changes of membership, one server at a time (dissertation, chapter 4), in one core."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

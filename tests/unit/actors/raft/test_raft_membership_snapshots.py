@@ -1,7 +1,5 @@
 """Memberships under compaction, and in snapshots that are restored or received."""
 
-from __future__ import annotations
-
 import pytest
 from bench import Low, acknowledge, append, change, command, config, entries, leader, make, step
 

@@ -1,7 +1,5 @@
 """Memberships as values: their rules, their stored form, and changes by one server."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

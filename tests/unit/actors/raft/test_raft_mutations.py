@@ -6,8 +6,6 @@ meet too seldom have scripts of their own: figure 8 in ``test_raft_figures.py``,
 writes in ``test_raft_persistence.py``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 from typing import Any

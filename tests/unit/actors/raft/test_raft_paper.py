@@ -183,8 +183,6 @@ D 9.6 Pre-vote
     test_a_pre_vote_is_not_given_while_a_leader_is_heard
 """
 
-from __future__ import annotations
-
 import ast
 from pathlib import Path
 

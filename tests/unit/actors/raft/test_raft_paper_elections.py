@@ -1,7 +1,5 @@
 """The paper, 5.1 and 5.2: terms and elections. ``test_raft_paper.py`` explains."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 from random import Random
 

@@ -1,8 +1,6 @@
 """What comes after section 5: changes of membership, log compaction, clients (paper, 6 to 8), and
 the chapters of the dissertation that this core follows. ``test_raft_paper.py`` explains."""
 
-from __future__ import annotations
-
 import pytest
 from bench import (
     acknowledge,

@@ -1,7 +1,5 @@
 """The paper, 5.3 to 5.6: the log, and what makes it safe. ``test_raft_paper.py`` explains."""
 
-from __future__ import annotations
-
 import pytest
 from bench import (
     acknowledge,

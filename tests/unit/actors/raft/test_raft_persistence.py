@@ -1,7 +1,5 @@
 """Asynchronous persistence: what counts, and what leaves, before and after a write completes."""
 
-from __future__ import annotations
-
 from bench import append, candidate, command, entries, leader, make, readies, role, settle, step
 
 from rayft.actors.raft.messages import (

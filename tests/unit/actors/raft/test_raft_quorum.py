@@ -1,7 +1,5 @@
 """Majority arithmetic: exhaustive for one to nine voters, and etcd's cases where they are."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from itertools import combinations, product

@@ -1,7 +1,5 @@
 """Linearizable reads by ReadIndex (dissertation, 6.4)."""
 
-from __future__ import annotations
-
 from bench import acknowledge, append, command, elect, leader, make, step
 
 from rayft.actors.raft.core import RaftCore

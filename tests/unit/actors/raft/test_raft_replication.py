@@ -1,7 +1,5 @@
 """Flow control, probing, limits, commit propagation: how a leader talks to its followers."""
 
-from __future__ import annotations
-
 import pytest
 from bench import acknowledge, append, command, elect, entries, leader, make, readies, step
 

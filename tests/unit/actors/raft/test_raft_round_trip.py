@@ -1,7 +1,5 @@
 """The leader's measurement of round trips (``raft/round_trip.py``)."""
 
-from __future__ import annotations
-
 import pytest
 from bench import leader, step
 

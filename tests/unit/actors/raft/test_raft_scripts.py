@@ -4,8 +4,6 @@ REWRITE=1 in the environment writes what they do now; read the difference before
 because the text is the expectation. ``script.py`` explains the language.
 """
 
-from __future__ import annotations
-
 import difflib
 import os
 from pathlib import Path

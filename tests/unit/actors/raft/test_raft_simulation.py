@@ -1,7 +1,5 @@
 """Random runs of whole clusters; ``harness.py`` says what is checked after every event."""
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 

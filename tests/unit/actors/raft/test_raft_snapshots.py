@@ -1,7 +1,5 @@
 """Compaction, sending and receiving snapshots (paper, 7)."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A release's directory of format 4 is converted, and the server dies at each step on the disk."""
 
-from __future__ import annotations
-
 import json
 import tarfile
 from collections import Counter

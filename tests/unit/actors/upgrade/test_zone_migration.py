@@ -4,8 +4,6 @@ The scripts ``tests/servers/installations/record*.py`` say what they hold. In Ja
 Vancouver has the offset -08:00 by the old rules, and -07:00 by the new ones.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 import tarfile

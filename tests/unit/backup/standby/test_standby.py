@@ -1,7 +1,5 @@
 """A cluster that follows another one, on real servers and gateways in one process."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from itertools import islice
 from typing import Any

@@ -1,7 +1,5 @@
 """A standby mends its copies by itself, says what is behind, and keeps what only it has."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """The line in the crontab: there once, gone when it should be, and nobody else's is touched."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Machines of a cloud: those that are missing are made, once, and found by their tags."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

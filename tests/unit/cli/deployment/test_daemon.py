@@ -1,7 +1,5 @@
 """``rayft start``: which server is this host's, and what is said if that cannot be told."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

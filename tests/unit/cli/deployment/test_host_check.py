@@ -1,7 +1,5 @@
 """``rayft check``: each disagreement of files and hosts is named."""
 
-from __future__ import annotations
-
 import platform
 import shlex
 import socket

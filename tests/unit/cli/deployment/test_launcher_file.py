@@ -1,7 +1,5 @@
 """``rayft config``: a file that Ray takes, for hosts that can form a cluster."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from pathlib import Path

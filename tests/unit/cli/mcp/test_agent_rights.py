@@ -1,7 +1,5 @@
 """The rights that the database leaves an agent, and how the agent's branch follows its parent."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from functools import partial

@@ -1,7 +1,5 @@
 """The shell answers what people type out of habit."""
 
-from __future__ import annotations
-
 import neo4j
 import pytest
 

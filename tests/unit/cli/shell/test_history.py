@@ -1,7 +1,5 @@
 """What the shell keeps in its history file."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

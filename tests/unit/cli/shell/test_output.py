@@ -1,7 +1,5 @@
 """The forms in which the shell prints results, and what it offers to complete."""
 
-from __future__ import annotations
-
 import json
 from itertools import count, islice
 

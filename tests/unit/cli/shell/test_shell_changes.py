@@ -1,7 +1,5 @@
 """The shell's table of a branch's changes."""
 
-from __future__ import annotations
-
 import json
 
 import neo4j

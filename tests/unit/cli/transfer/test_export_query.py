@@ -1,7 +1,5 @@
 """``export`` writes what the same rows give through Neo4j's driver, and through the handle."""
 
-from __future__ import annotations
-
 import neo4j
 import pytest
 

@@ -1,7 +1,5 @@
 """Results, subgraphs and samples as arrays, on real servers in one process."""
 
-from __future__ import annotations
-
 import asyncio
 import pickle
 import sys

@@ -1,7 +1,5 @@
 """Another client writes between an import's lookup of its rows and their write."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, nullcontext

@@ -1,7 +1,5 @@
 """Embeddings go from frames into the store as matrices, and keep their values."""
 
-from __future__ import annotations
-
 import numpy as np
 import pandas as pd
 import polars as pl

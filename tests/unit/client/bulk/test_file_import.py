@@ -1,7 +1,5 @@
 """``Database.import_files``: the command's importer, with arguments in place of flags."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Iterator

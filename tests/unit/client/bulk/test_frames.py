@@ -1,7 +1,5 @@
 """Frames and NetworkX graphs into the database, on real servers and gateways in one process."""
 
-from __future__ import annotations
-
 import asyncio
 import datetime as native
 import io

@@ -1,7 +1,5 @@
 """``Database.write`` counts its changes, and warns of misspelled columns and labels."""
 
-from __future__ import annotations
-
 import asyncio
 import warnings
 

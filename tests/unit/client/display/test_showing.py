@@ -1,7 +1,5 @@
 """What a handle shows: tables, plans, warnings, pictures, short errors, and running statements."""
 
-from __future__ import annotations
-
 import asyncio
 import html
 import io

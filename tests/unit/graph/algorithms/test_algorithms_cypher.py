@@ -1,7 +1,5 @@
 """Algorithms as a client calls them: names, options, errors, results worked out by hand."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

@@ -4,8 +4,6 @@ The graphs have isolated nodes, self-loops, parallel relationships, deleted node
 two labels and two types; each comparison is made over the whole graph and over a part of it.
 """
 
-from __future__ import annotations
-
 import math
 from random import Random
 from typing import Any

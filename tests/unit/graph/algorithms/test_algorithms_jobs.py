@@ -1,7 +1,5 @@
 """Leiden, Yen, FastRP, kNN and the options of GDS, as jobs, against peers or their definitions."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import groupby, islice, pairwise
 from typing import Any

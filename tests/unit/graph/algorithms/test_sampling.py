@@ -1,7 +1,5 @@
 """Samples and walks are right, uniform, and the same whichever way the adjacency is read."""
 
-from __future__ import annotations
-
 from collections import Counter
 from types import SimpleNamespace
 

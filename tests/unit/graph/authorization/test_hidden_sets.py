@@ -1,7 +1,5 @@
 """The hidden sets that views share, as whole statements and other views meet them."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import numpy as np

@@ -1,7 +1,5 @@
 """The diff and the merge of roots, beside a model made of dictionaries."""
 
-from __future__ import annotations
-
 from collections import Counter
 from contextlib import suppress
 from random import Random

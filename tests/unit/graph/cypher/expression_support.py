@@ -1,7 +1,5 @@
 """A fake root with a small graph, and shorthands to evaluate Cypher expressions in tests."""
 
-from __future__ import annotations
-
 import datetime
 import random
 from collections.abc import Mapping, Sequence

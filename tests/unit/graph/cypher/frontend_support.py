@@ -1,7 +1,5 @@
 """Shorthands for tests of the Cypher front end: parts of trees, and errors."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from rayft.graph.cypher.analysis.analysis import Analysed, analyse

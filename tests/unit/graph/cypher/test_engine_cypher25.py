@@ -1,7 +1,5 @@
 """What Cypher 25 adds, with the answers of Neo4j 2026.10, or of its manual for 2026.11."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -3,8 +3,6 @@
 Memgraph's values are those of its manual: "Functions", "Data types" and "Time to live".
 """
 
-from __future__ import annotations
-
 import pytest
 
 from rayft.graph.cypher.codegen import ALWAYS, NEVER

@@ -5,8 +5,6 @@ Random graphs; a table of queries that are run with and without indexes, with ch
 in both. A naive walk in Python is the judge for trails, reachability and shortest paths.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """Shortcuts that must show in nothing but time: each against the long way."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 

@@ -1,7 +1,5 @@
 """Statements with hundreds of clauses run, and their plans can be sent to a client."""
 
-from __future__ import annotations
-
 import itertools
 import sys
 from typing import Any

@@ -1,7 +1,5 @@
 """What Memgraph has around queries: hints, limits, and periodic commits."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Answers of Neo4j 5.26 to statements in which databases like to differ."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

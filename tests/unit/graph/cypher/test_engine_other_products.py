@@ -1,7 +1,5 @@
 """Memgraph's forms that work in every database, and the advice for what does not exist."""
 
-from __future__ import annotations
-
 import pytest
 
 from rayft.graph.cypher.codegen import ALWAYS, NEVER

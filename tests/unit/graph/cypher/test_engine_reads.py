@@ -1,7 +1,5 @@
 """Reading, end to end: a small graph, queries, and the rows they give."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Statements that programs for Neo4j 4.4, Neo4j 5 and Memgraph depend on."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

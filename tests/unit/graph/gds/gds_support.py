@@ -1,7 +1,5 @@
 """An engine with a leader's root and a follower's, for the tests of ``gds``."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Projections as clients make, read and drop them, and what is refused."""
 
-from __future__ import annotations
-
 import math
 
 import pytest

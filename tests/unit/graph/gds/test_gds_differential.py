@@ -1,7 +1,5 @@
 """The algorithms under the names of GDS agree with NetworkX on random graphs, in all modes."""
 
-from __future__ import annotations
-
 import itertools
 from collections import defaultdict
 from random import Random

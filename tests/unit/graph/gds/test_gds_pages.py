@@ -1,7 +1,5 @@
 """Components, PageRank and degrees hold their nodes, and only a page of their relationships."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 from scipy import sparse

@@ -1,7 +1,5 @@
 """Statements that libraries send, word for word, in the order in which they send them."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.unit.graph.engine_support import Graph, answer_to

@@ -1,7 +1,5 @@
 """The comparison of a property's old and new values in columns, beside that of single values."""
 
-from __future__ import annotations
-
 from itertools import product
 
 import pytest

@@ -4,8 +4,6 @@ The model is the specification in its plainest form. ``assert_same`` asks a root
 can be asked and compares with the model.
 """
 
-from __future__ import annotations
-
 import copy
 from dataclasses import dataclass, field
 from itertools import repeat

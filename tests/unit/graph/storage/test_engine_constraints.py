@@ -1,7 +1,5 @@
 """Constraints: what they refuse, in which words, and when."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -5,8 +5,6 @@ drawn here, so that short histories pass through merges, flat forms and sweeps; 
 that chunks and holes occur.
 """
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

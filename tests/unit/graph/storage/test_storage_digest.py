@@ -1,7 +1,5 @@
 """Digests: equal contents, equal digests; kept ones are never stale, and damage comes to light."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Changes of single entities against the columnar operations that mean the same."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from typing import Any

@@ -1,7 +1,5 @@
 """Bytes that older releases wrote, as they wrote them: logs and snapshots outlive a version."""
 
-from __future__ import annotations
-
 import struct
 import zlib
 from base64 import b64decode

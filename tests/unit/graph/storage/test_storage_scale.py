@@ -1,7 +1,5 @@
 """Many ids, real thresholds: flat forms, runs, hubs, sweeps; against NumPy and dictionaries."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import numpy as np

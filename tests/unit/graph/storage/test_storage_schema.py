@@ -1,7 +1,5 @@
 """A schema that was changed step by step equals one that is built at once."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from random import Random
 from typing import Any

@@ -1,7 +1,5 @@
 """Snapshot images: what comes back, and what damage is called."""
 
-from __future__ import annotations
-
 import struct
 import zlib
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Roots that share pieces, used by several threads at once: nobody sees another's writes."""
 
-from __future__ import annotations
-
 import sys
 import threading
 from collections.abc import Callable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """The backlog of a trigger is a queue whose changes copy little."""
 
-from __future__ import annotations
-
 import tracemalloc
 from collections import deque
 from random import Random

@@ -1,7 +1,5 @@
 """Write sets: the builder, the binary form, damage."""
 
-from __future__ import annotations
-
 import zlib
 from dataclasses import astuple
 from typing import Any

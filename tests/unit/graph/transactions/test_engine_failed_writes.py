@@ -1,7 +1,5 @@
 """A write that fails leaves nothing, and its limits hold until it ends."""
 
-from __future__ import annotations
-
 import pytest
 
 from rayft.graph.engine import QueryLimits

@@ -1,7 +1,5 @@
 """CALL { ... } IN TRANSACTIONS where one transaction does all batches: rows, errors, status."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

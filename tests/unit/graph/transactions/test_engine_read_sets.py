@@ -1,7 +1,5 @@
 """A write that does not disturb a statement's read set does not change what the statement does."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

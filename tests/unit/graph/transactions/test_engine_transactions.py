@@ -1,7 +1,5 @@
 """Transactions, cursors, prepared statements and their caches, schema commands, SHOW."""
 
-from __future__ import annotations
-
 import threading
 from itertools import count
 from random import Random

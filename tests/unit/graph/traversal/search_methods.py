@@ -1,7 +1,5 @@
 """Forces the traversal core to use one of its methods, whatever the size of the graph."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack, contextmanager
 from math import inf
 from unittest.mock import patch

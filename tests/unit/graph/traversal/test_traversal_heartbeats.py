@@ -1,7 +1,5 @@
 """SciPy holds the interpreter lock, so no search may give it enough work to delay heartbeats."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import numpy as np

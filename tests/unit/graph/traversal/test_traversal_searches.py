@@ -1,7 +1,5 @@
 """Each method of each search agrees with a plain one, on graphs with loops and parallel steps."""
 
-from __future__ import annotations
-
 from functools import cache
 from itertools import pairwise
 from math import inf

@@ -1,7 +1,5 @@
 """Each syntax for a search gives the same answers, and keeps the same promises, by each method."""
 
-from __future__ import annotations
-
 import gc
 from functools import cache
 from itertools import count

@@ -1,7 +1,5 @@
 """Whole columns give the answers that single rows give, and strings stay bytes meanwhile."""
 
-from __future__ import annotations
-
 from functools import cache
 from random import Random
 

@@ -1,7 +1,5 @@
 """Vectors and UUIDs as values: made, stored, found, compared, ordered, replicated."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -5,8 +5,6 @@ The latter runs if the variable NEO4J has the Bolt address of an empty Neo4j wit
     NEO4J=bolt://127.0.0.1:8687 pytest tests/unit/transfer/databases
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Columns that Arrow does not hand over as they are: those of Spark, Ladybug and polars 1."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from pathlib import Path
 from typing import Any

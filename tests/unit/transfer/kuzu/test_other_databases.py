@@ -1,7 +1,5 @@
 """What people bring: exports of Kuzu, flags and scripts of Neo4j's tools, and graphs of D3."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """JSON whose objects name each other becomes its graph by the flags that the import prints."""
 
-from __future__ import annotations
-
 import io
 import json
 import re

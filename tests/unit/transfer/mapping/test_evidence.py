@@ -1,7 +1,5 @@
 """Strong evidence links a column. Otherwise it stays a property, and a note says how to link it."""
 
-from __future__ import annotations
-
 import io
 import re
 from typing import Any

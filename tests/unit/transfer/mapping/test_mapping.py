@@ -1,7 +1,5 @@
 """Related tables become the right graph, once; where two graphs are possible, the command asks."""
 
-from __future__ import annotations
-
 import io
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Numbers that fit a key are not enough for a reference: the rows may have a second numbering."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.unit.transfer.import_run import Command, command

@@ -1,7 +1,5 @@
 """A refresh leaves what a first import would, writes only the difference, and has guards."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import Iterator

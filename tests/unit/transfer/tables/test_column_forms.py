@@ -1,7 +1,5 @@
 """A column in Arrow's buffers gives the same values, errors and hashes as its single cells."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, date, datetime
 from random import Random

@@ -1,7 +1,5 @@
 """Records of CSV and JSON Lines by columns, and the table of ids."""
 
-from __future__ import annotations
-
 import io
 import json
 from itertools import product

@@ -1,7 +1,5 @@
 """Cells arrive as they were written: last rows, quoted text, long decimals, and our own CSV."""
 
-from __future__ import annotations
-
 import csv
 from decimal import Decimal
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A Parquet file is read in pieces, so it may be larger than the importing program's memory."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 

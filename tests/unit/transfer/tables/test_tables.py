@@ -1,7 +1,5 @@
 """Tables of other programs, in each format: their values keep their meaning, or a question asks."""
 
-from __future__ import annotations
-
 import datetime
 import sqlite3
 from contextlib import closing

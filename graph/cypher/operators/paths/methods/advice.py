@@ -1,7 +1,5 @@
 """The advice that is added to a timeout or memory error during the enumeration of paths."""
 
-from __future__ import annotations
-
 from rayft.graph.cypher import plan as p
 
 LISTING_ADVICE = (

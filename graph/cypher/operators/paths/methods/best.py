@@ -4,8 +4,6 @@ The Sort operator above recomputes each cost by the query's own expression, whic
 differently. So more paths are output if their costs are nearly equal to the last one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from itertools import chain, islice
 from math import inf

@@ -1,7 +1,5 @@
 """The operator of ``plan.OnCycle``, which finds the strongly connected components once."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Gathers input rows, and finds those that can share a pass over the graph."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 import numpy as np

@@ -1,7 +1,5 @@
 """The ``CommonEnds`` operator, which finds the nodes ``x`` of ``(a)-[*]->(x)<-[*]-(b)``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import numpy as np

@@ -9,8 +9,6 @@ passes over that subgraph never starts the listing. Nor does a method for which 
 that there are very many paths.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Iterator
 from math import inf
 

@@ -7,8 +7,6 @@ Rows can share a pass in three ways, and the operator takes the one with the few
 * If the target is bound or unused, one pass *backwards* serves all sources.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from enum import Enum, auto

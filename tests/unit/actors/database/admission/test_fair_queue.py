@@ -1,7 +1,5 @@
 """Adaptive LIFO within one tenant's queue, and fair queuing between tenants."""
 
-from __future__ import annotations
-
 from collections import Counter
 from random import Random
 from types import SimpleNamespace

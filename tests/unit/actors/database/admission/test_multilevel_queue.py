@@ -1,7 +1,5 @@
 """Long jobs on a processor whose time is counted."""
 
-from __future__ import annotations
-
 from math import inf
 from random import Random
 from statistics import mean

@@ -1,7 +1,5 @@
 """Whether clients must log on, and who the first one is: from flags, files and the environment."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Identities of users from before format 5, and what snapshots and the log keep of identities."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """What is kept of passwords, and how long wrong ones are paid for."""
 
-from __future__ import annotations
-
 import pytest
 
 from rayft.actors.database.auth import passwords

@@ -1,7 +1,5 @@
 """Statements about roles and privileges: what they store, what that allows, and what is refused."""
 
-from __future__ import annotations
-
 import random
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Users as a value, what may become of them, and their way through the log and snapshots."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The directory of databases under random statements, beside a plain model of its names."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from random import Random
 

@@ -1,7 +1,5 @@
 """Heavy algorithms run in child processes, which need no Ray."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import numpy as np

@@ -1,7 +1,5 @@
 """The processes of graph algorithms stay within their container's memory."""
 
-from __future__ import annotations
-
 import tempfile
 import threading
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """A statement is bound once, and anew after each change that could decide otherwise."""
 
-from __future__ import annotations
-
 import pytest
 from msgspec import structs
 

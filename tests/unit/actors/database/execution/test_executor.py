@@ -1,7 +1,5 @@
 """Statements on their way through a server: lanes, locks, and what ends a transaction."""
 
-from __future__ import annotations
-
 import gc
 from typing import Any
 

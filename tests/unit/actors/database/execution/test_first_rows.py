@@ -1,7 +1,5 @@
 """The first rows of a large result leave while the others are made."""
 
-from __future__ import annotations
-
 import pytest
 from little_cluster import LittleCluster
 

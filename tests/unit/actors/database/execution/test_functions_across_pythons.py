@@ -1,7 +1,5 @@
 """Registered functions on servers whose Python, modules or flags differ from the registrant's."""
 
-from __future__ import annotations
-
 import colorsys
 import sys
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """What must not run twice does not, when its transaction meets another one."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Every procedure, with every role, directly and through every way of running a string."""
 
-from __future__ import annotations
-
 import random
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The query log and the totals of a server: what is counted and logged, and that no value is."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The query threads: short tasks get their turn however many long ones run."""
 
-from __future__ import annotations
-
 import queue
 import threading
 import time

@@ -1,7 +1,5 @@
 """Who may do what: every request of a gateway, and every statement, has a rule."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Any
 

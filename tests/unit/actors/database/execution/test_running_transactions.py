@@ -1,7 +1,5 @@
 """SHOW TRANSACTIONS and TERMINATE TRANSACTIONS: what runs is seen, and ended in time or not."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The order in which the short lane takes the phases of requests, and when their replies leave."""
 
-from __future__ import annotations
-
 from functools import partial
 from types import SimpleNamespace
 

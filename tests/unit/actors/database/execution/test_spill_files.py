@@ -1,7 +1,5 @@
 """Temporary files leave no trace, and give way to the log."""
 
-from __future__ import annotations
-
 import resource
 from threading import Event
 

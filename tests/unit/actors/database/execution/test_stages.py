@@ -1,7 +1,5 @@
 """What holds after any sequence of events in a transaction's life."""
 
-from __future__ import annotations
-
 from itertools import product
 
 from rayft.actors.database.execution.context import OpenTransaction

@@ -3,8 +3,6 @@
 A new field fails here until it is in ``PARTS``, or in a table below with the reason why it is not.
 """
 
-from __future__ import annotations
-
 from dataclasses import fields
 
 import pytest

@@ -1,7 +1,5 @@
 """Users' functions: from Python to Cypher, through the log, and what goes wrong on the way."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import datetime

@@ -1,7 +1,5 @@
 """Transactions that meet, as drivers make them: they queue, and none has to be run again."""
 
-from __future__ import annotations
-
 import time
 import traceback
 from collections.abc import Iterator

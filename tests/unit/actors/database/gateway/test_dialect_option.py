@@ -1,7 +1,5 @@
 """The option dialect on its ways through a whole database, and the functions about the user."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

@@ -1,7 +1,5 @@
 """Replies to a gateway that cannot be reached, or is not known yet."""
 
-from __future__ import annotations
-
 from concurrent.futures import Future
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A projection above the limit of a transaction is committed in parts, and appears at once."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """SHOW TRANSACTION OUTCOME in the gateway: its spelling, and asking until somebody answers."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

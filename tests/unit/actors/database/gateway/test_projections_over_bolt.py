@@ -1,7 +1,5 @@
 """Projections belong to the cluster: any gateway, any access mode, any leader."""
 
-from __future__ import annotations
-
 import neo4j
 import pytest
 from bolt_cluster import BoltCluster

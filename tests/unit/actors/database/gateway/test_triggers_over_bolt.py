@@ -1,7 +1,5 @@
 """Triggers as users meet them: with rights, APOC, branches, backups, imports and a standby."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from itertools import count

@@ -1,7 +1,5 @@
 """Time to live as its users meet it: privileges, metrics, and a database in their own process."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Statements about users, databases and groups, by the official driver on three groups."""
 
-from __future__ import annotations
-
 import pytest
 from bolt_groups import BoltGroups
 from neo4j.exceptions import DatabaseError, Forbidden, Neo4jError

@@ -1,7 +1,5 @@
 """A further group's copy equals the first group's state, in whatever order copies arrive."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from pathlib import Path
 from random import Random

@@ -1,7 +1,5 @@
 """When the messages to a peer are overdue."""
 
-from __future__ import annotations
-
 from collections import deque
 from math import inf
 

@@ -1,7 +1,5 @@
 """From measured times to figures, and from figures to the verdict."""
 
-from __future__ import annotations
-
 import pytest
 
 from rayft.actors.database.health.figures import Figures, Link, Timing

@@ -1,7 +1,5 @@
 """Who should lead, and when the leadership moves."""
 
-from __future__ import annotations
-
 import pytest
 
 from rayft.actors.database.health.figures import Figures, Timing

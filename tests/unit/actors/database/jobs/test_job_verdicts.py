@@ -1,7 +1,5 @@
 """From reports to verdicts, with clocks that the test moves."""
 
-from __future__ import annotations
-
 import pytest
 from msgspec import json
 

@@ -1,7 +1,5 @@
 """The pure parts of moves: stages, the queue, plans, and the keys that go along."""
 
-from __future__ import annotations
-
 from itertools import product
 
 import pytest

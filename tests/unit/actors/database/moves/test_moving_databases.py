@@ -1,7 +1,5 @@
 """Databases move between real servers, under the official driver."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from concurrent.futures import ThreadPoolExecutor

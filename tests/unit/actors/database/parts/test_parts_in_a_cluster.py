@@ -3,8 +3,6 @@
 Everything runs in one thread. Time passes in the cluster while a statement waits for a note.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from functools import partial
 from queue import Empty

@@ -1,7 +1,5 @@
 """What readers find on a board, whatever the server has written since."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

@@ -1,7 +1,5 @@
 """Which read index serves which request."""
 
-from __future__ import annotations
-
 from typing import Any
 from unittest.mock import Mock
 

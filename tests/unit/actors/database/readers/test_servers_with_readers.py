@@ -1,7 +1,5 @@
 """Whole servers with readers: what clients see of reads that run there, whatever goes wrong."""
 
-from __future__ import annotations
-
 import gc
 import weakref
 from dataclasses import replace

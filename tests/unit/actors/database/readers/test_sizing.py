@@ -1,7 +1,5 @@
 """How many readers a machine's cores and a server's load call for."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Calls from another Ray cluster, over real sockets; what Ray would do is played."""
 
-from __future__ import annotations
-
 import os
 import pickle
 import secrets

@@ -1,7 +1,5 @@
 """Channels of real servers' ends over real sockets, without Ray: who is heard, and what is lost."""
 
-from __future__ import annotations
-
 import os
 import socket
 import ssl

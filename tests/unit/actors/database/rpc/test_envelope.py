@@ -1,7 +1,5 @@
 """Who a server takes messages from: its own cluster, and the newest life of each peer."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

@@ -1,7 +1,5 @@
 """The diagnostics of a failure travel from a server to a client."""
 
-from __future__ import annotations
-
 import pytest
 
 from rayft.actors.database.execution.failures import failure

@@ -3,8 +3,6 @@
 The bytes below were written by the version that had the format. Never change them.
 """
 
-from __future__ import annotations
-
 import pickle
 from typing import Any
 

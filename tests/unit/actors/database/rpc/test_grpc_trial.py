@@ -1,7 +1,5 @@
 """Which host certificates a start accepts."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

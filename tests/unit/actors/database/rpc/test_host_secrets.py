@@ -1,7 +1,5 @@
 """Hosts with unequal or changing secrets, over loopback, and what they tell the operator."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import os

@@ -1,7 +1,5 @@
 """Messages that change between Ray calls and channels: each once, and in order."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Notes between servers: there and back, told from Raft's messages, and damage is refused."""
 
-from __future__ import annotations
-
 import struct
 
 import pytest

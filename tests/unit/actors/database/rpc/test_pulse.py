@@ -1,7 +1,5 @@
 """A server's pulse, as another process sees it."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

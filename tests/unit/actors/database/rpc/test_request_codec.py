@@ -1,7 +1,5 @@
 """Typed requests and replies as bytes: round trips, other versions, and damage."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """How a server's messages become Ray's calls."""
 
-from __future__ import annotations
-
 from concurrent.futures import Future
 from types import SimpleNamespace
 

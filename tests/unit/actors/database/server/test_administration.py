@@ -1,7 +1,5 @@
 """Statements about the cluster: how they are written, and what is said of wrong ones."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

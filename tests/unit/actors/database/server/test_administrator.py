@@ -4,8 +4,6 @@
 test cuts a server off. Time passes only where a test says so.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from random import Random
 from typing import Any

@@ -1,7 +1,5 @@
 """Whole servers whose links lose large messages: who leads, and what ``status`` says."""
 
-from __future__ import annotations
-
 from collections import deque
 from itertools import permutations
 from random import Random

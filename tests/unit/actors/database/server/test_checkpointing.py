@@ -1,7 +1,5 @@
 """Whole servers with checkpoints: when they take one, and what they do about a damaged file."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

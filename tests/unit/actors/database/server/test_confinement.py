@@ -1,7 +1,5 @@
 """The marks that confine methods to a lane, and the check of them in tests."""
 
-from __future__ import annotations
-
 import threading
 from functools import partial
 from pathlib import Path

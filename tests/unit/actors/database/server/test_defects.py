@@ -1,7 +1,5 @@
 """Defects of the engine: they cost the query that meets them, and neither the server nor others."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

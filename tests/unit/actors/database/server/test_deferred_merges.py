@@ -1,7 +1,5 @@
 """Checkpoints defer merges during a bulk load, and the server makes up for them afterwards."""
 
-from __future__ import annotations
-
 import pytest
 from little_cluster import LittleCluster, Server
 

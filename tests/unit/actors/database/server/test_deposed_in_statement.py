@@ -1,7 +1,5 @@
 """A leader is deposed while a statement of an open transaction runs: the client may begin again."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -5,8 +5,6 @@ happens by itself: a test completes writes, delivers messages and moves the cloc
 that for three nodes until nothing is left to do.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from random import Random
 from typing import Any

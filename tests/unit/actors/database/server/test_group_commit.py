@@ -1,7 +1,5 @@
 """A write waits briefly for other writes, but only while many young transactions are open."""
 
-from __future__ import annotations
-
 import pytest
 from little_cluster import LittleCluster
 

@@ -1,7 +1,5 @@
 """Whole servers with a disk that hangs: what they say, and who leads."""
 
-from __future__ import annotations
-
 import pytest
 from little_cluster import LittleCluster
 from structlog.testing import CapturingLogger

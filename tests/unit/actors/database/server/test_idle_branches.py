@@ -1,7 +1,5 @@
 """Idle branches are closed, and are the same when they are used again."""
 
-from __future__ import annotations
-
 import pytest
 from little_cluster import LittleCluster
 from test_idle_databases import checkpoint

@@ -1,7 +1,5 @@
 """Idle databases cost a server nothing: its work is counted with few of them and with many."""
 
-from __future__ import annotations
-
 import gc
 import sys
 from collections.abc import Callable

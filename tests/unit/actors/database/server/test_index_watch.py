@@ -1,7 +1,5 @@
 """Servers survive an index that disagrees with its graph, build it again, and say so."""
 
-from __future__ import annotations
-
 import pytest
 
 from rayft.actors.base import limits

@@ -1,7 +1,5 @@
 """A transaction that is too large for the log fails alone, for good, and leaves no trace."""
 
-from __future__ import annotations
-
 import pytest
 from machines import Machines
 

@@ -1,7 +1,5 @@
 """What clients are told when the leader that had their result or transaction is gone."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import neo4j

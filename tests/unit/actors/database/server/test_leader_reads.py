@@ -1,7 +1,5 @@
 """Linearizable reads on the leader, which do without the state machine's thread where they can."""
 
-from __future__ import annotations
-
 import pytest
 from little_cluster import GATEWAY, LittleCluster
 

@@ -3,8 +3,6 @@
 Its log says up to where it was committed. What comes after that, only a majority could tell.
 """
 
-from __future__ import annotations
-
 import neo4j
 import pytest
 from bolt_cluster import BoltCluster

@@ -1,7 +1,5 @@
 """The limit on memory, with whole servers whose resident memory the test sets."""
 
-from __future__ import annotations
-
 import gc
 import weakref
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Floods, full disks and slow ones: refused early and clearly, with heartbeats going on."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

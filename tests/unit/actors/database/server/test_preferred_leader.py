@@ -1,7 +1,5 @@
 """The leadership goes back to the server that the operator prefers, once that can lead."""
 
-from __future__ import annotations
-
 import threading
 from dataclasses import replace
 from typing import Any

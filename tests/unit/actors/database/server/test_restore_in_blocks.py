@@ -1,7 +1,5 @@
 """Whole servers that are sent a graph as blocks, which their checkpoints store as they come."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

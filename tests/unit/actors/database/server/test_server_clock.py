@@ -1,7 +1,5 @@
 """The clock of the read lease runs while a host sleeps."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

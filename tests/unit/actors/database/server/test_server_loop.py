@@ -1,7 +1,5 @@
 """The real loop and mailbox. A test waits for what it expects, never for time."""
 
-from __future__ import annotations
-
 import queue
 import threading
 from collections.abc import Iterator

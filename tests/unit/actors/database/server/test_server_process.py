@@ -1,7 +1,5 @@
 """How a server ends when it is told to."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any, cast
 

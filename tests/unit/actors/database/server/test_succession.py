@@ -1,7 +1,5 @@
 """The leader admits empty servers by itself, and only where that is safe."""
 
-from __future__ import annotations
-
 import pytest
 
 from rayft.actors.base.addresses import ServerLocation

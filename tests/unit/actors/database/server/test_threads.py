@@ -3,8 +3,6 @@
 The threads are real; a test waits for the event or the failure that it expects, never for time.
 """
 
-from __future__ import annotations
-
 import queue
 import threading
 from math import inf

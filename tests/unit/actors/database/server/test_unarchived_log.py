@@ -1,7 +1,5 @@
 """A restarted server still has the entries before its snapshot that an archive lacks."""
 
-from __future__ import annotations
-
 import secrets
 import time
 

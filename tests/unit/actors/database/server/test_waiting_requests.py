@@ -1,7 +1,5 @@
 """What becomes of requests that wait for their turn in a server."""
 
-from __future__ import annotations
-
 import pytest
 from machines import Machines
 

@@ -1,7 +1,5 @@
 """What a server with large files reads before it joins."""
 
-from __future__ import annotations
-
 from itertools import count
 from pathlib import Path
 

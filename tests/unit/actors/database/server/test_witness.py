@@ -1,7 +1,5 @@
 """Two servers with the graph and a witness: each of the three can be lost, and no write with it."""
 
-from __future__ import annotations
-
 from itertools import chain, permutations
 
 import pytest

@@ -1,7 +1,5 @@
 """CALL { ... } IN TRANSACTIONS through a dispatcher and a state machine, over a log in memory."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Autocommit writes that a leader chains give what they give one after the other."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

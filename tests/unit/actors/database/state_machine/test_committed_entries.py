@@ -1,7 +1,5 @@
 """Reading the committed log from any index on."""
 
-from __future__ import annotations
-
 import pytest
 from machines import Machines
 

@@ -1,7 +1,5 @@
 """Components of the state machine, built without a server."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

@@ -3,8 +3,6 @@
 Who comes second to a key may run again. Who leaves a node without what it must have may not.
 """
 
-from __future__ import annotations
-
 import pytest
 from machines import Machines
 

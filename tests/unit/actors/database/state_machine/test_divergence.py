@@ -4,8 +4,6 @@ Whole servers in one thread (``little_cluster.py``). One's memory is made to dif
 then the majority's word goes through the log.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

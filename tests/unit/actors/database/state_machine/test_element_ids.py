@@ -1,7 +1,5 @@
 """The UUID in element ids: on all servers from the same entry on, and it stays with the data."""
 
-from __future__ import annotations
-
 from uuid import UUID
 
 import pytest

@@ -1,7 +1,5 @@
 """Time to live on state machines: what the leader deletes, when, and where it does not."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """When a follower asks the leader for its read index."""
 
-from __future__ import annotations
-
 import pytest
 
 from rayft.actors.database.rpc.peer_messages import FreshnessTold

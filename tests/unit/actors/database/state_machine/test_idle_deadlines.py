@@ -1,7 +1,5 @@
 """A transaction that outlasts its deadline between two requests is told so."""
 
-from __future__ import annotations
-
 from machines import GATEWAY, Machines
 
 from rayft.actors.database.rpc.requests import Commit

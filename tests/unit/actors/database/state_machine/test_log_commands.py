@@ -1,7 +1,5 @@
 """Log entries' payloads: round trips, damage, and pieces of large ones."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Several databases on state machines: one log, and no transaction in another's graph."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

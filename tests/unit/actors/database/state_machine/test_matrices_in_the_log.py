@@ -1,7 +1,5 @@
 """Only the log of format 8 has write sets with 32-bit matrices."""
 
-from __future__ import annotations
-
 import numpy as np
 
 from rayft.actors.base.bookmarks import bookmark_of

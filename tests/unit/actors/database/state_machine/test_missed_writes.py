@@ -1,7 +1,5 @@
 """The leader commits a batch without applying it again, and gets the graph of its followers."""
 
-from __future__ import annotations
-
 import pytest
 from machines import Machines
 

@@ -1,7 +1,5 @@
 """What one installation has accepted or derived, another one applies and opens."""
 
-from __future__ import annotations
-
 import pytest
 import regex
 

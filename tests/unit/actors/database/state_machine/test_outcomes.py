@@ -1,7 +1,5 @@
 """The memory of committed transactions: found, forgotten or absent, and never the wrong word."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Writes that the leader starts by itself, on whole servers in one thread."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

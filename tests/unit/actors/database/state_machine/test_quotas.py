@@ -1,7 +1,5 @@
 """A database's memoryLimit counts what its tenant can change, and branches show what they hold."""
 
-from __future__ import annotations
-
 import pytest
 from bolt_cluster import BoltCluster
 from neo4j.exceptions import ClientError

@@ -4,8 +4,6 @@ The loop tells of a refusal some time after it happened, and the machine may hav
 since. Taking that back would answer "not done" for a write that is in the log.
 """
 
-from __future__ import annotations
-
 from machines import OneMachine
 
 from rayft.actors.database.execution.context import RequestContext

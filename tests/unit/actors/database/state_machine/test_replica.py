@@ -4,8 +4,6 @@ A ``History`` is a log in memory. A leader executes writes on its head and specu
 puts what it proposed into the log; ``feed`` applies the log to a replica up to an index.
 """
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 from hypothesis import given

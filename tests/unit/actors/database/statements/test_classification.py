@@ -1,7 +1,5 @@
 """Whether a client's text is a command, and how little it costs to find out."""
 
-from __future__ import annotations
-
 import pytest
 
 from rayft.actors.database.statements import classification

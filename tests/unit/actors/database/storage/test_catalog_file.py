@@ -1,7 +1,5 @@
 """A dropped group's directory is deleted or reported, however the operator has placed it."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

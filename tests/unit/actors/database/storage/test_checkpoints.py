@@ -1,7 +1,5 @@
 """Checkpoints: what they write, how long their files live, how they travel, and their faults."""
 
-from __future__ import annotations
-
 import weakref
 from collections import Counter
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Whose a data directory is: one server's, one process's at a time, and never a stranger's."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """The real disk: what it promises to the log, and that no failure goes unheard."""
 
-from __future__ import annotations
-
 import os
 import re
 import sys

@@ -1,7 +1,5 @@
 """A large mapped file is closed in another thread, once nobody reads it any more."""
 
-from __future__ import annotations
-
 import mmap
 import queue
 import threading

@@ -1,7 +1,5 @@
 """When a snapshot is due, and what stays in the log behind it."""
 
-from __future__ import annotations
-
 import pytest
 
 from rayft.actors.base import limits

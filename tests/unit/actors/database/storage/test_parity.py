@@ -1,7 +1,5 @@
 """The parity of a block file restores a damaged spot, and never gives wrong bytes."""
 
-from __future__ import annotations
-
 import errno
 from pathlib import Path
 from random import Random

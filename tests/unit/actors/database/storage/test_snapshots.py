@@ -1,7 +1,5 @@
 """Snapshots on disk: whole or not at all, and damage noticed wherever it is."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """The write-ahead log: what survives, what is cut, and what must not be started from."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """What is salvaged of a damaged log, and that no promise of the server is lost with it."""
 
-from __future__ import annotations
-
 from itertools import count
 from random import Random
 

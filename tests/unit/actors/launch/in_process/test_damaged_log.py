@@ -1,7 +1,5 @@
 """A single server whose log is damaged: it loses nothing, or says so and names the way on."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """A small read in the caller's thread gives what Bolt gives, and an interrupt spoils nothing."""
 
-from __future__ import annotations
-
 import datetime
 import itertools
 import sys

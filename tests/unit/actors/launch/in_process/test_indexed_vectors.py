@@ -1,7 +1,5 @@
 """What vector indexes leave behind in ``rayft.open``."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -1,7 +1,5 @@
 """Opened databases in a process that may open only 256 files, as on macOS."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """``rayft.open``: its directory, its port, its failures, and the features that it must have."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import errno

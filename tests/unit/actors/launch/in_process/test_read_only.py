@@ -1,7 +1,5 @@
 """``rayft.open(read_only=True)`` shows all that was committed, and changes no file."""
 
-from __future__ import annotations
-
 import os
 import pickle
 import shutil

@@ -1,7 +1,5 @@
 """A database whose directory is renamed leaves the one that takes its place alone."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """A variable keeps its meaning and its value, whatever it is called and whatever is written."""
 
-from __future__ import annotations
-
 from unittest.mock import patch
 
 import pytest

@@ -1,7 +1,5 @@
 """A small shop, and the statements and parameters with which applications use it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from random import Random
 from typing import Any

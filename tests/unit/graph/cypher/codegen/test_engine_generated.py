@@ -1,7 +1,5 @@
 """Generated functions give what the operators give, and leave to them what is large or wrong."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, replace
 from itertools import count

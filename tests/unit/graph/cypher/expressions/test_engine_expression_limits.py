@@ -5,8 +5,6 @@ rows. Work is counted in lines of Python, which are also the statement's clock, 
 ``tracemalloc``. An expression may refuse its arguments.
 """
 
-from __future__ import annotations
-
 import sys
 import tracemalloc
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Label and type expressions, WHERE inside patterns, and names that are values."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Any
 

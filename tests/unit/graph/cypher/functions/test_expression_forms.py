@@ -3,8 +3,6 @@
 Generated code calls only the latter, so a difference would show as soon as a statement runs often.
 """
 
-from __future__ import annotations
-
 from math import inf, nan
 from typing import Any
 

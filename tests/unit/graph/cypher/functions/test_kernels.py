@@ -1,7 +1,5 @@
 """A kernel gives what its function's plain definition gives, errors included, or declines."""
 
-from __future__ import annotations
-
 import gc
 import subprocess
 import sys

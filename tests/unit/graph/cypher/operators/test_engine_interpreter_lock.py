@@ -1,7 +1,5 @@
 """No statement gives all of its rows to one call of ``sorted``, which would stop all threads."""
 
-from __future__ import annotations
-
 import builtins
 import sys
 from collections import Counter

@@ -1,7 +1,5 @@
 """What joins keep from one chunk of rows to the next, and when they must not."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Groups and distinct rows come in the order of their first rows, on every way of the engine."""
 
-from __future__ import annotations
-
 from functools import cache
 
 import pytest

@@ -1,7 +1,5 @@
 """Searches and writes for many rows: the answers of single rows, for a fraction of the work."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager

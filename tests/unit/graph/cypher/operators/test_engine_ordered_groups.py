@@ -1,7 +1,5 @@
 """Groups that are finished early are the same, in the same order, and need little memory."""
 
-from __future__ import annotations
-
 from functools import cache
 
 import pytest

@@ -3,8 +3,6 @@
 ``tests/queries/differential/test_divided.py`` compares the answers of random statements.
 """
 
-from __future__ import annotations
-
 from functools import cache
 
 import pytest

@@ -1,7 +1,5 @@
 """CALL { }, FOREACH, COLLECT { }, FINISH: what they give, by table; and that chunks do not show."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

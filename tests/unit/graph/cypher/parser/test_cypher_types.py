@@ -1,7 +1,5 @@
 """Names of types as text, and what they mean."""
 
-from __future__ import annotations
-
 import pytest
 
 from rayft.graph.cypher.parser.base import TokenCursor

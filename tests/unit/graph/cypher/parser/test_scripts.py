@@ -1,7 +1,5 @@
 """Scripts are split at the semicolons that end statements, and nowhere else."""
 
-from __future__ import annotations
-
 import pytest
 
 from rayft.graph.cypher.parser.scripts import ScriptReader, split_script

@@ -1,7 +1,5 @@
 """Which databases a statement names with USE, and what is sent to the server in its place."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """A condition guards the patterns and subqueries behind it, as it does any other operand."""
 
-from __future__ import annotations
-
 import pytest
 
 from rayft.graph.cypher.codegen import ALWAYS, NEVER

@@ -1,7 +1,5 @@
 """Which plans the planner makes, what EXPLAIN and PROFILE show, and limits."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

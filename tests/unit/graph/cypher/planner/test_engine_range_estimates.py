@@ -1,7 +1,5 @@
 """Ranges and prefixes are estimated from their values, and a plan that is far off is replaced."""
 
-from __future__ import annotations
-
 import gc
 from unittest.mock import patch
 

@@ -1,7 +1,5 @@
 """The details of EXPLAIN are Cypher."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

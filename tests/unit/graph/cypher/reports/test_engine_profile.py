@@ -1,7 +1,5 @@
 """EXPLAIN and PROFILE: what each operator did, as maps and as a table."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import count
 from random import Random

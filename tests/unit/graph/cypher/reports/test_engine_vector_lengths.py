@@ -1,7 +1,5 @@
 """A write warns of a vector that its index leaves out."""
 
-from __future__ import annotations
-
 import pytest
 from msgspec.structs import replace
 

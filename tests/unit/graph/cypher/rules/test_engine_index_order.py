@@ -3,8 +3,6 @@
 Work is the number of rows that all operators give, as PROFILE counts them.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

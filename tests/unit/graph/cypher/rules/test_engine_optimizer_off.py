@@ -1,7 +1,5 @@
 """``CYPHER optimizer=off`` gives the usual answers, without optional rewrites or generated code."""
 
-from __future__ import annotations
-
 import pytest
 
 from rayft.graph.cypher.binder.canonical import Canonicalizer

@@ -6,8 +6,6 @@ that and three dots. All hidden names are ``anon``. Inner plans are indented, an
 left out, as is ``Prune`` unless the example has one.
 """
 
-from __future__ import annotations
-
 import re
 from functools import cache
 from importlib import import_module

@@ -4,8 +4,6 @@ Random values are compared by how many different ones there are. So a rule is ca
 share a call.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from itertools import count
 from typing import Any

@@ -1,7 +1,5 @@
 """To group by the numbers that a column keeps for its values gives the same as by the values."""
 
-from __future__ import annotations
-
 from collections import Counter
 from random import Random
 from typing import Any

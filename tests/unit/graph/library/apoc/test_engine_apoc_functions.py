@@ -4,8 +4,6 @@
 code of an error. ``apoc_procedures.tsv`` has statements, which run one after another on one graph.
 """
 
-from __future__ import annotations
-
 import pytest
 from msgspec.structs import replace
 

@@ -1,7 +1,5 @@
 """``apoc.atomic`` with the examples of APOC's manual, ``apoc.lock`` and ``apoc.util.sleep``."""
 
-from __future__ import annotations
-
 import pytest
 
 from rayft.actors.database.execution.sleep import SLEEP

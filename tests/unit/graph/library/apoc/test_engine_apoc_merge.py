@@ -1,7 +1,5 @@
 """apoc.merge.node and apoc.merge.relationship, which tools write graphs with."""
 
-from __future__ import annotations
-
 import pytest
 
 from rayft.graph.errors import GraphError

@@ -1,7 +1,5 @@
 """Periodic procedures among other clauses: they run once for each row that reaches them."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

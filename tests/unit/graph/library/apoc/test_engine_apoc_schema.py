@@ -1,7 +1,5 @@
 """apoc.meta.graph, apoc.schema.* and apoc.any.property, which tools learn the schema from."""
 
-from __future__ import annotations
-
 import pytest
 
 from rayft.graph.errors import SchemaError

@@ -4,8 +4,6 @@
 code of an error. ``NEW GRAPH`` begins with an empty one.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from rayft.graph.cypher.functions.definition import Function

@@ -1,7 +1,5 @@
 """DUMP DATABASE: what it gives makes the same graph again."""
 
-from __future__ import annotations
-
 import math
 from uuid import UUID
 

@@ -1,7 +1,5 @@
 """Full-text indexes. What queries find, with their scores, is what Neo4j 5.26 answers."""
 
-from __future__ import annotations
-
 import random
 from typing import Any
 

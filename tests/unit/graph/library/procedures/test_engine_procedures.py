@@ -1,7 +1,5 @@
 """Procedures: defaults of arguments, results in columns, budgets."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from random import Random
 from typing import Any

@@ -1,7 +1,5 @@
 """SEARCH among the matches of a pattern, by plain text, and in several indexes."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 from msgspec.structs import replace

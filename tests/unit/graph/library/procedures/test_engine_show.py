@@ -1,7 +1,5 @@
 """SHOW commands, and the procedures by which tools learn what a graph is made of."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

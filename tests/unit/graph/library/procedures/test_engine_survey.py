@@ -1,7 +1,5 @@
 """The counters behind ``db.schema.*``: always those of the reading root, and seldom made anew."""
 
-from __future__ import annotations
-
 from collections import Counter
 from random import Random
 from typing import Any

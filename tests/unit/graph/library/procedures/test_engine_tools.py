@@ -1,7 +1,5 @@
 """What tools ask about the database: identity, settings, statistics, Memgraph's schema."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """The commands for time to live, and the indexes that find what has expired."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

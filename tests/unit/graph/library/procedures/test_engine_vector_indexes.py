@@ -1,7 +1,5 @@
 """Vector indexes. Answers and errors are those of Neo4j 5.26, which rounds scores more."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

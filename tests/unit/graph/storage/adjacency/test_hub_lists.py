@@ -1,7 +1,5 @@
 """The list of a hub's relationships counts against the budget of the statement that reads it."""
 
-from __future__ import annotations
-
 import tracemalloc
 from functools import cache
 

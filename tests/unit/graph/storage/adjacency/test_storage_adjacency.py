@@ -1,7 +1,5 @@
 """Adjacency with many types against a plain list of relationships, in memory and in blocks."""
 
-from __future__ import annotations
-
 import tracemalloc
 from collections import defaultdict
 from copy import copy

@@ -1,7 +1,5 @@
 """Distinct ids: the same as NumPy's, in the same order."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A dictionary in layers is a dictionary."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

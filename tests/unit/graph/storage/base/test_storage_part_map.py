@@ -1,7 +1,5 @@
 """The paged dictionaries of large pieces."""
 
-from __future__ import annotations
-
 import tracemalloc
 from random import Random
 

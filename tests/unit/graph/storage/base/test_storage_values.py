@@ -1,7 +1,5 @@
 """Property values: what may be stored, equal keys, and the binary form."""
 
-from __future__ import annotations
-
 from datetime import UTC, timedelta, timezone
 from typing import Any
 

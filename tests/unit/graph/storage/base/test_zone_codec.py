@@ -1,7 +1,5 @@
 """A stored date-time means what its bytes say, whatever rules are installed."""
 
-from __future__ import annotations
-
 import struct
 from datetime import date
 

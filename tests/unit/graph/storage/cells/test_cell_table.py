@@ -1,7 +1,5 @@
 """The table that tells which keys an entity has."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 

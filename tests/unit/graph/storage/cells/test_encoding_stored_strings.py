@@ -1,7 +1,5 @@
 """Strings from a heap's pages are encoded to the same bytes as those that are objects."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

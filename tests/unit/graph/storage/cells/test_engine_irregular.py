@@ -1,7 +1,5 @@
 """Statements on graphs whose entities each have a few of many keys and labels."""
 
-from __future__ import annotations
-
 import re
 from random import Random
 from typing import Any

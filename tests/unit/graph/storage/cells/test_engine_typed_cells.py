@@ -1,7 +1,5 @@
 """Stored dates and embeddings are computed as arrays, with the results of single values."""
 
-from __future__ import annotations
-
 import struct
 import tracemalloc
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Columns that stay in buffers store the same graph as their values do one by one."""
 
-from __future__ import annotations
-
 import math
 import struct
 import sys

@@ -1,7 +1,5 @@
 """Writes of any size to stored and shared chunks give the cells that plain arrays would have."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 

@@ -1,7 +1,5 @@
 """A matrix of embeddings is stored and logged exactly as its rows would be, one by one."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 

@@ -1,7 +1,5 @@
 """Lists of floats take 4 or 8 bytes a number, and nobody who reads them notices."""
 
-from __future__ import annotations
-
 from array import array
 
 import numpy as np

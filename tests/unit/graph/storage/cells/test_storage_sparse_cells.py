@@ -1,7 +1,5 @@
 """Rare keys and labels: they behave as frequent ones do, and take what their values take."""
 
-from __future__ import annotations
-
 import gc
 import tracemalloc
 from collections.abc import Callable

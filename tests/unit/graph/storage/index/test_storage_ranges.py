@@ -1,7 +1,5 @@
 """Range indexes against a sorted scan, over seeded random histories of values of all types."""
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Iterator

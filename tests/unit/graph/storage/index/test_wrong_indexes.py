@@ -1,7 +1,5 @@
 """An index that disagrees with its graph is found out and built again."""
 
-from __future__ import annotations
-
 from functools import cache
 
 import pytest

@@ -1,7 +1,5 @@
 """Reads of single nodes give what reads of arrays give, on a root and on an overlay."""
 
-from __future__ import annotations
-
 from itertools import product
 from random import Random
 from typing import Any

@@ -1,7 +1,5 @@
 """The analyzer "code" splits identifiers."""
 
-from __future__ import annotations
-
 import pytest
 
 from rayft.graph.storage.index.analyzers import ANALYZERS, find_analyzer

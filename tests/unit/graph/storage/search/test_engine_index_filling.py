@@ -1,7 +1,5 @@
 """Indexes over many texts or vectors are filled by a thread, and writes go on meanwhile."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Text, point and full-text indexes in segments: through writes, blocks, damage and erasure."""
 
-from __future__ import annotations
-
 from functools import partial
 from random import Random
 from threading import Event, current_thread

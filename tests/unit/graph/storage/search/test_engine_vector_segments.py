@@ -1,7 +1,5 @@
 """Vector indexes in segments: recall, and their way through writes, blocks, damage and erasure."""
 
-from __future__ import annotations
-
 import hashlib
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """Roots that are stored as blocks: what comes back, what is written, and what damage is called."""
 
-from __future__ import annotations
-
 import gc
 import sys
 import threading

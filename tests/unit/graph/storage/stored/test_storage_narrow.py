@@ -1,7 +1,5 @@
 """Narrow blocks: they give the answers of wide ones, take fewer bytes, and show in the version."""
 
-from __future__ import annotations
-
 from itertools import cycle
 from random import Random
 

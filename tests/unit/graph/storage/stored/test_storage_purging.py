@@ -1,7 +1,5 @@
 """A purged root has the same contents, and its blocks say nothing about what was deleted."""
 
-from __future__ import annotations
-
 from random import Random
 
 import numpy as np

@@ -1,7 +1,5 @@
 """The shorter ways to an entity's final state find the same violations as the general one."""
 
-from __future__ import annotations
-
 from itertools import product
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Applying write sets: what is refused, what is counted, what forks see."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

@@ -1,7 +1,5 @@
 """A write that meets a damaged block raises the error, and nobody can see half of it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from itertools import count

@@ -1,7 +1,5 @@
 """Compaction frees what a root's contents no longer need, and changes no answer of any root."""
 
-from __future__ import annotations
-
 import gc
 import random
 import tracemalloc

@@ -1,7 +1,5 @@
 """Small transactions in their packed form, and applied together as a follower does."""
 
-from __future__ import annotations
-
 import random
 import uuid
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Maps and nested lists as property values, by the operators and by generated code."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

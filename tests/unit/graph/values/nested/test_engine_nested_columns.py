@@ -1,7 +1,5 @@
 """Columns of lists, maps, paths and dates give what single values give, and make no objects."""
 
-from __future__ import annotations
-
 from functools import cache
 from random import Random
 from unittest.mock import patch

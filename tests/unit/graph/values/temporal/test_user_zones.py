@@ -1,7 +1,5 @@
 """A function may treat a stored date-time as the one that a driver has sent."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 from datetime import datetime, timedelta
 

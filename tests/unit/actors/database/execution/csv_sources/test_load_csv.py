@@ -1,7 +1,5 @@
 """LOAD CSV: both dialects, and that nothing outside of the folder can be read."""
 
-from __future__ import annotations
-
 import gzip
 import os
 import zipfile

@@ -6,8 +6,6 @@ A client sends its next statement when the schedule names it. If it still waits 
 sends the statement as soon as it is answered. ``$seen`` is the last value that it has fetched.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from collections import deque

@@ -1,7 +1,5 @@
 """The log of touched entities: a conflict is never missed, whatever was forgotten."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 from hypothesis import given, settings

@@ -1,7 +1,5 @@
 """Each outcome of transactions that meet is Neo4j's, or that of a serial order."""
 
-from __future__ import annotations
-
 import json
 from itertools import permutations
 

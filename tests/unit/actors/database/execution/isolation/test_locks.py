@@ -1,7 +1,5 @@
 """Random histories of locks: holders never conflict, and everybody ends or is in a deadlock."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from random import Random
 

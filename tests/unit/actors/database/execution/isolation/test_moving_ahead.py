@@ -1,7 +1,5 @@
 """Transactions that build on writes which are proposed, but not committed (``refreshing.py``)."""
 
-from __future__ import annotations
-
 import pytest
 from test_refreshing import WAITS, Bench, add, read
 

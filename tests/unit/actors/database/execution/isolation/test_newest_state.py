@@ -1,7 +1,5 @@
 """A statement that writes acts on the newest committed state, whatever its snapshot is."""
 
-from __future__ import annotations
-
 import pytest
 from interleavings import BOOK, BOOK_ONCE, BOOKINGS, CLOSE, LOCK, SET_UP, TAG, USERS
 from test_refreshing import WAITS, Bench, add, read

@@ -1,7 +1,5 @@
 """Transactions of several statements that meet: they wait, move to a newer state, or deadlock."""
 
-from __future__ import annotations
-
 import gc
 from random import Random
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """Where a server's clients are told to go."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

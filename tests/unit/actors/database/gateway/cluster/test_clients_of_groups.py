@@ -1,7 +1,5 @@
 """The official driver and the handle notice nothing of groups."""
 
-from __future__ import annotations
-
 import itertools
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """A leader is cut off from the other servers, and clients still reach all of them."""
 
-from __future__ import annotations
-
 import asyncio
 
 from bolt_cluster import PUMP_SECONDS, BoltCluster

@@ -1,7 +1,5 @@
 """A gateway offers the readers that are near its client, or in the zone that it asks for."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

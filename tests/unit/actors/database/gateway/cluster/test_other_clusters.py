@@ -1,7 +1,5 @@
 """A gateway serves the cluster of its host's directory, whatever other clusters say."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import asdict, replace
 from functools import wraps

@@ -5,8 +5,6 @@ and with ``ActorDiedError`` when it knows that the process has ended. The handle
 on demand.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine
 from concurrent.futures import Future

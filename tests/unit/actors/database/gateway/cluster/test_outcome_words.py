@@ -1,7 +1,5 @@
 """What may have been done is never called "not done", whatever else went wrong."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

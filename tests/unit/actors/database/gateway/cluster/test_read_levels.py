@@ -1,7 +1,5 @@
 """How new a read is: what its client asks for, and what a server that is cut off answers."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from typing import Any, NamedTuple

@@ -4,8 +4,6 @@ Its log is on its disk, but what of it is committed it hears from a leader; unti
 that of its snapshot, or empty.
 """
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

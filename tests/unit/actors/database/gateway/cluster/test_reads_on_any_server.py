@@ -5,8 +5,6 @@ other is cut off from its followers and goes on talking to its clients. ``RAYFT_
 more.
 """
 
-from __future__ import annotations
-
 import itertools
 import os
 import threading

@@ -1,7 +1,5 @@
 """A gateway between two pretended groups, request by request."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """A gateway stops sending a statement again at its second death, or when it is terminated."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

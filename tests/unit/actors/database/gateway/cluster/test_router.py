@@ -5,8 +5,6 @@ answers, announces or kills. A test waits for events, never for time: where a ru
 time-out, it moves the loop's clock.
 """
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

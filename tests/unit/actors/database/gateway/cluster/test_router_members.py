@@ -1,7 +1,5 @@
 """The router and the members: statements about the cluster, who may read, how a gateway ends."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A gateway's way to a server: by calls, through a channel, and by calls again."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Sequence

@@ -1,7 +1,5 @@
 """Branches as the official driver meets them, on three servers with users."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import timedelta
 

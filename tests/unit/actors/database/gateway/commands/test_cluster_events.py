@@ -1,7 +1,5 @@
 """What gateways remember of elections and restarts."""
 
-from __future__ import annotations
-
 import asyncio
 from types import SimpleNamespace
 from typing import Any

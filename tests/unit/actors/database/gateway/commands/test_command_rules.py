@@ -1,7 +1,5 @@
 """Each row of the table of commands is what a client meets: right, transaction and access mode."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

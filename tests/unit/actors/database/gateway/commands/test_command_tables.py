@@ -1,7 +1,5 @@
 """YIELD, WHERE and RETURN behind what a gateway answers."""
 
-from __future__ import annotations
-
 import asyncio
 from types import SimpleNamespace
 from typing import Any

@@ -1,7 +1,5 @@
 """Statements about databases and aliases, as the official driver sends them to three servers."""
 
-from __future__ import annotations
-
 import pytest
 from bolt_cluster import BoltCluster
 from neo4j.exceptions import Neo4jError

@@ -1,7 +1,5 @@
 """Names of databases, and SHOW DATABASES."""
 
-from __future__ import annotations
-
 from router_fakes import Servers, run
 
 from rayft.actors.database.databases.directory import FIRST

@@ -1,7 +1,5 @@
 """SHOW RAFT INFO at a gateway whose server is away."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

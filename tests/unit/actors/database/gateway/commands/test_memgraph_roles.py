@@ -1,7 +1,5 @@
 """Memgraph's statements about roles, with the results of its manual."""
 
-from __future__ import annotations
-
 from itertools import count
 
 import pytest

@@ -1,7 +1,5 @@
 """Conflicts of a merge: how they are listed and resolved, and that they reveal nothing hidden."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from datetime import date

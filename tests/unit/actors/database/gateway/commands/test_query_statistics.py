@@ -1,7 +1,5 @@
 """SHOW QUERY STATISTICS as a driver sees it, on three servers."""
 
-from __future__ import annotations
-
 import neo4j
 import pytest
 from bolt_cluster import BoltCluster

@@ -1,7 +1,5 @@
 """Tenants, privileges and impersonation as the official driver meets them, on three servers."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager

@@ -1,7 +1,5 @@
 """Logging on, users and rights as the official driver meets them, on three servers."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import secrets

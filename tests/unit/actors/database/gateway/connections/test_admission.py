@@ -1,7 +1,5 @@
 """Who is turned out, and who may log in."""
 
-from __future__ import annotations
-
 import pytest
 
 from rayft.actors.database.gateway.connections.admission import Admission, Visitor, address_key

@@ -1,7 +1,5 @@
 """Connections whose bytes arrive in one turn of the event loop are served together."""
 
-from __future__ import annotations
-
 from client_fakes import FAILURE, HANDSHAKE, HELLO, LOGON, RESET, SUCCESS, Client, connected
 from router_fakes import Servers, run
 

@@ -1,7 +1,5 @@
 """What a load balancer is told of a gateway, by what it knows of the cluster."""
 
-from __future__ import annotations
-
 from rayft.actors.database.gateway.cluster.view import ClusterView
 from rayft.actors.database.gateway.connections.pages import health
 from rayft.actors.database.rpc.introduction import Introduction

@@ -1,7 +1,5 @@
 """Ports: shared by processes of one gateway, and by nobody else."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 

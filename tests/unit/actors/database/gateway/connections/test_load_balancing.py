@@ -1,7 +1,5 @@
 """Which of a gateway's processes serves a connection, and who counts it."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import sys

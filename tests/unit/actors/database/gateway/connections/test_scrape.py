@@ -1,7 +1,5 @@
 """Each declared metric is reported and exported, and the released series stay as they are."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from bolt_cluster import BoltCluster

@@ -1,7 +1,5 @@
 """When a gateway says that its own server is up to date, by the leader's table of servers."""
 
-from __future__ import annotations
-
 import asyncio
 from types import SimpleNamespace
 from typing import Any

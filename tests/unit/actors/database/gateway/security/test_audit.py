@@ -1,7 +1,5 @@
 """The audit log: what the official driver does, as it stands there; and what never does."""
 
-from __future__ import annotations
-
 import json
 import logging
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Rights stay with users, roles and databases through renames, and pass to no namesake."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

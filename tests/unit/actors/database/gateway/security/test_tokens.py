@@ -1,7 +1,5 @@
 """Logins with OIDC tokens, from an issuer that the tests start."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 import uuid

@@ -1,7 +1,5 @@
 """An OpenID Connect issuer on loopback: it serves discovery and its keys, and signs tokens."""
 
-from __future__ import annotations
-
 import json
 import threading
 import time

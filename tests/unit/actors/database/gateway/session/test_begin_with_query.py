@@ -1,7 +1,5 @@
 """BEGIN reaches the server with the first statement, and COMMIT only if there are writes."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 

@@ -4,8 +4,6 @@
 with the server there, such as a Neo4j without authentication, and prints where it differs.
 """
 
-from __future__ import annotations
-
 import socket
 import sys
 from collections.abc import Iterator

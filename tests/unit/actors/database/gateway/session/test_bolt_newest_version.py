@@ -1,7 +1,5 @@
 """The official driver on the newest version of Bolt that it speaks, against three whole servers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 from uuid import UUID

@@ -1,7 +1,5 @@
 """A Bolt connection: a query however it goes, and the end, whatever was under way."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 

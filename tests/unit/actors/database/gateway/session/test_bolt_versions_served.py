@@ -1,7 +1,5 @@
 """What a gateway does for the oldest and the newest versions of Bolt."""
 
-from __future__ import annotations
-
 import pytest
 from client_fakes import HELLO, LOGON, Client
 from machines import Machines

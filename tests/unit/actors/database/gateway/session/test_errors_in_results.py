@@ -1,7 +1,5 @@
 """An error of a read comes where the query meets it: with the PULL, behind the rows before it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import neo4j

@@ -1,7 +1,5 @@
 """Transactions that a client begins and ends with queries, over one Bolt connection."""
 
-from __future__ import annotations
-
 from client_fakes import FAILURE, SUCCESS, connected
 from router_fakes import Servers, run
 

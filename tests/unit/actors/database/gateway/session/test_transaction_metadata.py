@@ -1,7 +1,5 @@
 """What a client says of its transaction is seen by others while it runs."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import neo4j

@@ -1,7 +1,5 @@
 """In which database a statement runs, for the official driver and the handle, on three servers."""
 
-from __future__ import annotations
-
 import pickle
 import re
 from collections.abc import Iterator

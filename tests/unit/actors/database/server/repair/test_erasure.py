@@ -1,7 +1,5 @@
 """ERASE DELETED DATA and a full disk on real files. ``tests/servers/life`` has them on clusters."""
 
-from __future__ import annotations
-
 import errno
 import gc
 import os

@@ -1,7 +1,5 @@
 """The runner of a server's jobs on its files."""
 
-from __future__ import annotations
-
 from rayft.actors.database.server.repair.jobs import JobRunner
 
 

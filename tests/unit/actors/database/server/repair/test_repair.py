@@ -1,7 +1,5 @@
 """Whole servers with damaged blocks. ``tests/servers/life`` has them amid all other features."""
 
-from __future__ import annotations
-
 import threading
 from random import Random
 from typing import Any

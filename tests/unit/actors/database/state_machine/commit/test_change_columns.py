@@ -1,7 +1,5 @@
 """Triggers and change capture see the same changes as columns as one by one, and at little cost."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,8 +1,6 @@
 """Changes as a stream: what db.cdc procedures show, on every server alike, and a database that
 follows another one."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A long statement is parsed and planned in a query thread, while other writes go on."""
 
-from __future__ import annotations
-
 from machines import Machines
 
 from rayft.actors.database.rpc.replies import Status

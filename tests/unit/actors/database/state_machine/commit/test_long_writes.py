@@ -1,7 +1,5 @@
 """Long writes run beside the others, stay serializable, and leave all servers with one graph."""
 
-from __future__ import annotations
-
 import gc
 import itertools
 from typing import Any

@@ -4,8 +4,6 @@ The same requests against real state machines over a log in memory: retries, que
 after, changes of leader, snapshots, lost batches, and names that were forgotten.
 """
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

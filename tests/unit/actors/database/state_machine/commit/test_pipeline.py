@@ -1,7 +1,5 @@
 """An error at each step of the commit pipeline, for each kind of write, leaves nothing behind."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import count
 from typing import Any

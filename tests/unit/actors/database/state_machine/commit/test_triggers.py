@@ -1,7 +1,5 @@
 """Triggers in the pipeline: their variables, their failures, long writes, and lost leaders."""
 
-from __future__ import annotations
-
 from collections import Counter
 from functools import partial
 from random import Random

@@ -1,7 +1,5 @@
 """Branches on state machines: forks, ids, diffs, merges, and random histories of all of them."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The past on state machines: reading it, branching from it, resetting to it, forgetting it."""
 
-from __future__ import annotations
-
 import time
 from datetime import UTC, datetime
 from functools import partial

@@ -1,7 +1,5 @@
 """The past and branches while a clock is wrong, and after it has been corrected."""
 
-from __future__ import annotations
-
 import pytest
 
 from rayft.actors.database.databases import changes as c

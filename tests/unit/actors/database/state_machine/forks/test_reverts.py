@@ -1,7 +1,5 @@
 """Reverts on state machines, the authors of states, and drawn histories against a model."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 from random import Random
 

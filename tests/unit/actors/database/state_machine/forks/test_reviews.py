@@ -1,7 +1,5 @@
 """Reviews on state machines: a merge that names a state, the status of a branch, and its update."""
 
-from __future__ import annotations
-
 from collections import Counter
 from copy import deepcopy
 from random import Random

@@ -1,7 +1,5 @@
 """Backup and restore against real state machines over a log in memory: all of it, or nothing."""
 
-from __future__ import annotations
-
 from typing import Any
 from unittest.mock import patch
 

@@ -4,8 +4,6 @@
 cannot reach.
 """
 
-from __future__ import annotations
-
 import math
 import threading
 from concurrent.futures import ThreadPoolExecutor

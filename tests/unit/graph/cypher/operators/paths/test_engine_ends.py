@@ -1,7 +1,5 @@
 """Ends of fixed patterns without duplicates, beside the same patterns walk by walk."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Long trails, and the shortest of them, agree with a plain recursion on thin graphs."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """Quantified paths and selectors: tables of examples, and a judge that enumerates every trail."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """The ends of trails, found by searches, are exactly those that enumerating the trails gives."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import count
 from random import Random

@@ -1,7 +1,5 @@
 """Shortest and lightest paths: tables of examples, and a judge that tries every path."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """A statement that spills gives the rows, in the order, that it gives in memory."""
 
-from __future__ import annotations
-
 import re
 import tracemalloc
 from queue import Queue

@@ -1,7 +1,5 @@
 """A batch of rows leaves the same graph as the same rows sent one by one, in few steps."""
 
-from __future__ import annotations
-
 from functools import cache
 from random import Random
 

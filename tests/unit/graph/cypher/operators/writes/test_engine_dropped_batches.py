@@ -1,7 +1,5 @@
 """A batch whose rows depend on each other is dropped without a trace, and its rows run in turn."""
 
-from __future__ import annotations
-
 import gc
 import weakref
 from unittest.mock import patch

@@ -1,7 +1,5 @@
 """MERGE: the fast ways, the general way, and that they agree."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A write sees what it wrote for earlier rows, and rows keep the order of their list."""
 
-from __future__ import annotations
-
 from functools import cache
 
 import pytest

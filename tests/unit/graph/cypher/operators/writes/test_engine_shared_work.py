@@ -1,7 +1,5 @@
 """Rows that run in turn share the work whose input none of them changes, and only that."""
 
-from __future__ import annotations
-
 from functools import cache
 from unittest.mock import patch
 

@@ -1,7 +1,5 @@
 """What a clause computes before it writes, and what procedures and later transactions see."""
 
-from __future__ import annotations
-
 import pytest
 
 from rayft.graph.errors import ConstraintError

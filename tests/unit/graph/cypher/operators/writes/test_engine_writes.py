@@ -1,7 +1,5 @@
 """Writing, end to end: effects, counters, and the write sets that replay them elsewhere."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

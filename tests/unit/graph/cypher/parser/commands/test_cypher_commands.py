@@ -1,7 +1,5 @@
 """The grammar of commands: what each asks for, and that no error quotes a password."""
 
-from __future__ import annotations
-
 import traceback
 
 import pytest

@@ -1,7 +1,5 @@
 """Indexes: a query gives the same with them as without, and the better one is taken."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

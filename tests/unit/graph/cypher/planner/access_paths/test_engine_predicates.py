@@ -1,7 +1,5 @@
 """Predicates that are moved or rewritten so that an index answers them: same rows, other plans."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The logical rewrites and memos keep errors, guards and limits as they are."""
 
-from __future__ import annotations
-
 import pytest
 
 from rayft.graph.authorization.privileges import Restrictions, privileges

@@ -1,7 +1,5 @@
 """Pruning drops the variable of a repeated element only if nothing depends on it."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.unit.graph.engine_support import Graph

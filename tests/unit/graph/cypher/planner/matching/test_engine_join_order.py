@@ -1,7 +1,5 @@
 """In which order patterns are walked: few rows on the way, whatever the text of the query."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

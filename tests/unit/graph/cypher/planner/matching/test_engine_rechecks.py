@@ -1,7 +1,5 @@
 """A filter, lookup or join raises an error only for a row that the whole pattern matches."""
 
-from __future__ import annotations
-
 import pytest
 
 from rayft.graph.cypher.codegen import ALWAYS, NEVER

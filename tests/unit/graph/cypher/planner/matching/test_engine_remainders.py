@@ -1,7 +1,5 @@
 """A search, or a lookup without a key, raises an error only if the whole pattern has a match."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest
