@@ -138,7 +138,7 @@ def decide(host: Host, peers: Sequence[Peer], listened_seconds: float) -> Decisi
         return _as_removed(host, directory)
     if host.joins:
         return Start(host.entry.server_id)
-    if evidence := _earlier_cluster(host, peers):
+    if evidence := _exchanged_text(host, peers) or _earlier_cluster(host, peers):
         note = f"this host founds no cluster, and waits for its leader, because {evidence}"
         return Start(host.entry.server_id, note=note)
     return _found(host, listened_seconds)
@@ -304,6 +304,8 @@ def _as_successor(host: Host, peers: Sequence[Peer], listened_seconds: float) ->
         return Start(server_id)
     if led := [peer for peer in peers if peer.leader]:
         return _with_leader(host, max(led, key=lambda peer: peer.term))
+    if exchanged := _exchanged_text(host, peers):
+        return Wait(exchanged)
     if evidence := _earlier_cluster(host, peers):
         return Wait(
             f"{evidence}, but no leader. Start the other servers that have data. If most have lost "
@@ -349,6 +351,22 @@ def _earlier_cluster(host: Host, peers: Sequence[Peer]) -> str:
         return f"there is another server's data in {', '.join(beside)}"
     if holders := _holders(peers):
         return f"there is data at {holders}"
+    return ""
+
+
+def _exchanged_text(host: Host, peers: Sequence[Peer]) -> str:
+    """The remedy for an empty host that has the data which another listed host lacks, or ""."""
+    supplied = {host.address, *(peer.address for peer in peers if peer.cluster_id)}
+    listed = {one.server_id: member_address(one) for one in host.listed.members}
+    for directory in host.directories:
+        is_listed = directory.address in listed.values()
+        home = directory.address if is_listed else listed.get(directory.server_id, host.address)
+        if directory.has_data and not directory.is_removed and home not in supplied:
+            return (
+                f"{directory.path} has the data of server {directory.server_id}, which belongs to "
+                f"the host at {home}. Start that host with it. If hosts have got each other's "
+                "volumes or server ids, stop them and exchange those back, which loses nothing"
+            )
     return ""
 
 

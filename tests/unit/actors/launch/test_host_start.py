@@ -202,3 +202,17 @@ def test_an_empty_host_waits_only_for_a_volume_that_it_has_used(hosts, tmp_path,
     assert waits()
     hosts.give_data(1, OLD)  # the operator has moved the data off the volume
     assert not waits()
+
+
+@pytest.mark.parametrize("is_exchanged", [True, False])
+def test_hosts_with_exchanged_volumes_are_not_told_to_recover(hosts, is_exchanged):
+    hosts.give_data(1, OLD, server_id=2)
+    peers = [
+        Peer("db-2:7001", has_data=True, cluster_id="" if is_exchanged else OLD),
+        Peer("db-3:7001", has_data=True, cluster_id=OLD),
+    ]
+    reason = decide(hosts.plan(1, (1, 2, 3), "--replace_if_empty").read_host(), peers, 0).reason
+    assert ("exchange those back" in reason) is is_exchanged
+    assert ("rayft recover" in reason) is not is_exchanged
+    note = decide(hosts.plan(1).read_host(), peers, 0).note
+    assert ("exchange those back" in note) is is_exchanged
