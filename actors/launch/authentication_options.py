@@ -37,8 +37,8 @@ authentication_options = flags(
     click.option(
         ENABLED_FLAG,
         is_flag=True,
-        help="Require a user name and a password from clients. The cluster stores this, and goes "
-        "on requiring them if the flag is left out.",
+        help="Require a user name and a password from clients. Once an administrator exists, this "
+        "also holds if the flag is left out.",
     ),
     click.option(
         FILE_FLAG,

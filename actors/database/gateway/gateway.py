@@ -83,6 +83,8 @@ PUBLISH_RETRY_SECONDS = 10.0
 SPREAD_READS_PROCESSORS_MIN = 4
 # The pause between looks for the directory of a new server.
 DIRECTORY_POLL_SECONDS = 0.2
+# The pause between looks for a first administrator.
+ADMINISTRATOR_POLL_SECONDS = 0.5
 _STILL_REQUIRED = "clients must log on, because this cluster has run with --auth_enabled"
 
 
@@ -126,6 +128,8 @@ class Gateway:
         self._view.table_seconds = bolt.routing_table_seconds
         self._bolt = bolt
         self._audit: AuditLog | None = None  # only if logins are required
+        # The servers whose gateways require logins, although nobody may be able to log on.
+        self._provisional: set[int] = set()
         self._process = 0
         self._listener: Listener | None = None
         self._sibling: Sibling | None = None
@@ -156,8 +160,13 @@ class Gateway:
         configure_logs(Path(self._directory) / "log" / "gateway.log", self._home)
         is_sibling = self._bolt.has_balancer and process > 0
         self._process = process
-        if self._bolt.authentication.enabled or are_logins_required(Path(self._directory)):
+        logins = self._bolt.authentication
+        is_settled = logins.oidc is not None or are_logins_required(Path(self._directory))
+        if is_settled:
+            self._require_logins_for_good()
+        elif logins.enabled:
             self._require_logins()
+            self._background(self._await_administrator(self._home))
         take_oom_score_of_parent()
         strangers_max, clients_max = descriptors_for(self._bolt.connections_max)
         if clients_max < self._bolt.connections_max:
@@ -212,6 +221,7 @@ class Gateway:
             "pid": os.getpid(),
             "format": formats.NEWEST,
             "open": not self._frontend.authenticator.requires_login,
+            "provisional": logins.enabled and not is_settled and logins.administrator is None,
         }
         return self._description | self._allegiance.own._asdict()
 
@@ -351,9 +361,8 @@ class Gateway:
         is_welcome = newcomer.format >= formats.OLDEST_PEER and self._gatekeeper.accepts(newcomer)
         if not is_welcome or not self._router.meet(newcomer):
             return False
-        if newcomer.kind == "gateway" and not newcomer.open and self._audit is None:
-            log.warning(_STILL_REQUIRED, other_server=newcomer.server_id)
-            self._require_logins()
+        if newcomer.kind == "gateway" and self._audit is None:
+            self._learn_login_requirement(newcomer)
         if newcomer.kind == "server":
             self._close_channel(newcomer)
             local = partial(self._note_local, newcomer)
@@ -369,8 +378,35 @@ class Gateway:
             self.announcements.release()
         return True
 
+    def _learn_login_requirement(self, other: Introduction) -> None:
+        if other.open:
+            self._provisional.discard(other.server_id)
+        elif other.provisional:
+            self._background(self._await_administrator(other.server_id))
+        else:
+            log.warning(_STILL_REQUIRED, other_server=other.server_id)
+            self._require_logins_for_good()
+
+    async def _await_administrator(self, server_id: int) -> None:
+        """Once an administrator exists, adopt the provisional requirement of a server's gateway."""
+        if server_id in self._provisional:
+            return
+        self._provisional.add(server_id)
+        while server_id in self._provisional:
+            if await self._frontend.authenticator.has_administrator():
+                self._require_logins_for_good()
+                return
+            await asyncio.sleep(ADMINISTRATOR_POLL_SECONDS)
+
+    def _require_logins_for_good(self) -> None:
+        """Require logins from now on, and after each restart."""
+        self._require_logins()
+        self._background(self._store_required_logins())
+
     def _require_logins(self) -> None:
-        """Require and audit logins from now on, and after each restart."""
+        """Require and audit logins while this process runs."""
+        if self._audit is not None:
+            return
         self._frontend.require_logins()
         # Several processes cannot rotate one file, so siblings leave that to the first one.
         is_sibling = self._bolt.has_balancer and self._process > 0
@@ -378,7 +414,6 @@ class Gateway:
         path = Path(self._directory) / "log" / name
         self._audit = open_audit_log(path, self._home, rotates=not is_sibling)
         self._frontend.audit = self._audit
-        self._background(self._store_required_logins())
 
     async def _store_required_logins(self) -> None:
         directory = Path(self._directory)
@@ -462,7 +497,10 @@ class Gateway:
         if not self._bolt.authentication.enabled:
             self.notice = _STILL_REQUIRED if self._frontend.authenticator.requires_login else ""
             return
-        self.notice = await self._frontend.authenticator.make_administrator()
+        notice = await self._frontend.authenticator.make_administrator()
+        if await self._frontend.authenticator.has_administrator():
+            await self._store_required_logins()  # before the command says that it is ready
+        self.notice = notice
         if self.notice == NOT_NEEDED:  # as at each restart with the same flags
             log.info("first administrator", notice=self.notice)
         elif self.notice:

@@ -50,6 +50,7 @@ class Introduction:
     cluster_size: int = 0  # server: unless 0, it is a successor (``server/succession.py``)
     recovered_from: tuple[str, ...] = ()
     family: tuple[str, ...] = ()
+    provisional: bool = False  # gateway: it requires logins, but knows of nobody who can log on
 
     @property
     def cluster(self) -> ClusterName:

@@ -55,6 +55,7 @@ from rayft.actors.database.state_machine.call_in_transactions import BatchedRun
 from rayft.actors.database.state_machine.state_machine import StateMachine
 from rayft.actors.database.state_machine.user_registry import identity, shown_users
 from rayft.actors.database.state_machine.without_graph.quarantine import QuarantinedMachine
+from rayft.actors.database.state_machine.without_graph.waiting import WaitingMachine
 from rayft.actors.database.statements.transaction_rows import ENDED, NOT_FOUND, READER_SILENT, ROW
 from rayft.actors.raft.messages import PeerBusy
 from rayft.bolt import status as codes
@@ -549,7 +550,10 @@ class Dispatcher:
 
         def reply(current: bool) -> Reply:
             users = self._executor.guard.users
-            return _packed(context, identity(users, request.name, current=current))
+            found = identity(users, request.name, current=current)
+            if isinstance(machine, WaitingMachine):
+                found["failed_entry"] = machine.host.failed_index
+            return _packed(context, found)
 
         if request.read_only:
             return reply(machine.has_graph and machine.reading.is_current())

@@ -1,7 +1,8 @@
 """The process of ``running.GatewayProcess``: a real ``Gateway``, and a server that pretends.
 
 The settings are fields of ``BoltSettings``, and two more: ``servers="real"`` starts three real
-servers instead, and ``administrator=[name, password]`` switches users on.
+servers instead, and ``administrator=[name, password]`` switches users on. With
+``administrator=None``, logins are required, and no administrator is named.
 """
 
 import asyncio
@@ -36,8 +37,8 @@ async def _serve(parent: Connection, directory: str, settings: dict[str, Any]) -
     real = settings.pop("servers", "") == "real"
     if "administrator" in settings:
         passwords._LOG_N = 4  # here nobody guesses, and everybody waits
-        name, password = settings.pop("administrator")
-        administrator = name, passwords.hash_password(password)
+        login = settings.pop("administrator")
+        administrator = login and (login[0], passwords.hash_password(login[1]))
         settings["authentication"] = AuthenticationSettings(True, administrator)
     gateway = Gateway(
         1,

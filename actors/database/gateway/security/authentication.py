@@ -32,12 +32,12 @@ import json
 import secrets
 import time
 from collections.abc import Callable, Mapping
-from dataclasses import asdict, dataclass, fields
+from dataclasses import asdict, dataclass
 from math import ceil, inf
 from typing import TYPE_CHECKING, Any
 
 from cachetools import FIFOCache, LRUCache
-from msgspec import Struct, field
+from msgspec import Struct, convert, field
 
 from rayft.actors.base.errors import NotDone, NotLeader, OutcomeUnknown, Overloaded
 from rayft.actors.base.logs import log
@@ -135,6 +135,8 @@ class _UserIdentity:
     suspended: bool
     current: bool
     users: int
+    administered: bool = False  # whether some user is an administrator
+    failed_entry: int = 0  # the log entry that the server cannot apply
 
 
 class _KnownAddress(Struct):
@@ -385,8 +387,13 @@ class Authenticator:
         deadline = self._clock() + FIRST_USER_SECONDS
         while True:
             empty = None
+            failure = ""
             for caller, server in self._servers():
                 found = await self._ask(caller, server, name)
+                if found is not None and found.failed_entry and not found.users:
+                    if not caller.view.leader:
+                        failure = failure or _failed_entry_text(server, found.failed_entry)
+                    continue
                 # With tokens, a cluster may never have a user with a password.
                 settled = self._tokens is not None and self._settings.administrator is None
                 if found is not None and (found.users or settled):
@@ -395,6 +402,8 @@ class Authenticator:
                 is_member = caller.view.may_read(server)
                 if found and is_member and not caller.router.locator.has_groups:
                     break
+            if failure:
+                raise NotLeader(failure)
             if self._clock() > deadline:
                 if empty is not None:
                     return empty
@@ -411,6 +420,13 @@ class Authenticator:
                     return bool(found.users)
             await asyncio.sleep(RETRY_SECONDS / 4)
         raise NotLeader("No server knows yet whether there are users. Try again.")
+
+    async def has_administrator(self) -> bool:
+        """Whether some server that answers now knows of an administrator."""
+        for caller, server in self._servers():
+            if (found := await self._ask(caller, server, "")) and found.administered:
+                return True
+        return False
 
     def _servers(self) -> list[tuple[Caller, int]]:
         """The servers that can look up a user, local ones first. Every group stores the users."""
@@ -514,7 +530,17 @@ class Authenticator:
 
 
 def _identity(found: dict[str, Any]) -> _UserIdentity:
-    return _UserIdentity(*(found[column.name] for column in fields(_UserIdentity)))
+    return convert(found, _UserIdentity)
+
+
+def _failed_entry_text(server: int, index: int) -> str:
+    """The refusal of a login. It leaves out the failure's cause, which may quote data."""
+    return (
+        f"Nobody can log on: no server leads, and server {server} cannot apply log entry {index}. "
+        "Its output has the cause. Start the other servers. If none can apply the entry, start a "
+        "version without the bug, or stop all servers and discard this entry and all later ones: "
+        f"rayft recover DIRECTORY --before-entry {index}"
+    )
 
 
 def _refused(message: str, user: str = "") -> LoginRefused:

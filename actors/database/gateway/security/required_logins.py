@@ -1,7 +1,8 @@
 """The file in a server's directory which says that clients must log on.
 
 It is not in the replicated state, because a gateway must know it before any server has replayed
-its log, and also in a cluster without a leader.
+its log, and also in a cluster without a leader. It is written only once somebody can log on, so
+that a start without the flag undoes a start that has named no administrator.
 """
 
 from pathlib import Path
@@ -12,7 +13,7 @@ _FILE = "logins-required"
 
 
 def are_logins_required(server: Path) -> bool:
-    """Whether the server with this directory has ever required logins."""
+    """Whether the server with this directory has stored that logins are required."""
     return (server / _FILE).exists()
 
 

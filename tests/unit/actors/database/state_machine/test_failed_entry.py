@@ -3,9 +3,13 @@
 import re
 
 import pytest
+from bolt_cluster import BoltCluster
 from little_cluster import LittleCluster
+from neo4j.exceptions import TransientError
 
 import rayft
+from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
+from rayft.actors.database.auth.passwords import hash_password
 from rayft.actors.database.databases.changes import CreateDatabase, encode_change
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import ChangeDatabases
@@ -183,3 +187,25 @@ def test_the_archived_log_is_restored_up_to_the_entry(tmp_path, monkeypatch):
         flags = ["--users", "--branches", "-a", host.cluster.address()]
         assert restore([str(tmp_path), f"--until=rayft:v1:{index - 1}", *flags]) == 0
         assert host.db.query("MATCH (n) RETURN labels(n)").single()[0] == ["Before"]
+
+
+def test_a_login_is_told_about_the_entry_but_not_about_its_cause(monkeypatch):
+    logins = AuthenticationSettings(True, ("ada", hash_password("secret")))
+    with BoltCluster(authentication=logins) as running:
+        with running.driver(auth=("ada", "secret")) as driver:
+            driver.execute_query("CREATE (:Poison)")
+
+        def restart_with_the_bug():
+            running.cluster.pass_time(1)
+            for server in running.cluster.servers.values():
+                server.die()
+            add_bug(monkeypatch)
+            return supervise(running.cluster)
+
+        assert len(running.do(restart_with_the_bug)) == 3
+        with (
+            running.driver(auth=("ada", "secret")) as driver,
+            pytest.raises(TransientError, match=r"apply log entry (\d+).*-entry \1") as found,
+        ):
+            driver.verify_connectivity()
+        assert "AssertionError" not in found.value.message
