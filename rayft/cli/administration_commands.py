@@ -267,6 +267,8 @@ def _print_status(
     if directory is not None:
         click.echo(directory["summary"])
     click.echo(whole["summary"])
+    if directory is None and (title := groups[FIRST_GROUP].title):
+        click.echo(title)
     for status in whole.get("groups", [whole]):
         click.echo(f"\nGroup {status['group']}. {status['summary']}" if "group" in status else "")
         for row in (rows := list(status["servers"])):
@@ -283,7 +285,7 @@ def _print_status(
     if whole["transitions"]:
         click.echo("\n  ".join(["\nSecrets are being changed:", *whole["transitions"]]))
     if whole["apart"]:
-        click.echo("\nApart from the common Ray cluster, while the database works as usual:")
+        click.echo("\nApart from the common Ray cluster, which only your own Ray tasks need:")
         for server_id, reason in whole["apart"].items():
             click.echo(f"  server {server_id}: {reason}")
         click.echo("Once the cause is gone, rayft restart --rolling unites the hosts.")

@@ -18,7 +18,7 @@ from rayft.actors.base.host_report import (
 )
 from rayft.actors.base.server_notes import NoteKind, notes_of_row
 from rayft.actors.base.zones import ZoneTolerance, worst_of, zone_tolerance
-from rayft.actors.database.statements.refused_writes import refusal_text
+from rayft.actors.database.statements.refused_writes import ALL, refusal_text
 from rayft.backup.remote_directory import listed
 
 # The most log entries that an up-to-date server may lack. Under load a server lags by some
@@ -48,6 +48,7 @@ class ServerStatus:
     readers: int | None  # reader processes that take reads
     may_be_stopped: bool  # a majority remains without this server
     bolt_address: str
+    version: str  # Rayft's; empty if it is unknown
     note: str
     zone: str = ""
 
@@ -96,11 +97,23 @@ class ClusterStatus:
     # Why a server's host is outside the common Ray cluster, which is no problem either.
     apart: dict[int, str] = field(default_factory=dict)
     transitions: tuple[str, ...] = ()  # the unfinished changes of secrets, which are no problems
+    unstartable: tuple[int, ...] = ()  # the servers that would not start again
+    cluster_id: str = ""  # empty if no server says it
+    cluster_name: str = ""
+
+    @property
+    def title(self) -> str:
+        """Name the cluster, as far as that is known."""
+        if self.cluster_name and self.cluster_id:
+            return f"This is the cluster {self.cluster_name}, with the id {self.cluster_id}."
+        if self.cluster_name:
+            return f"This is the cluster {self.cluster_name}."
+        return f"The cluster has the id {self.cluster_id}." if self.cluster_id else ""
 
     @property
     def summary(self) -> str:
         """Describe the leader, any lagging servers, and how many servers can be stopped safely."""
-        if self.leader is None:
+        if self.leader is None or self.refused_writes:
             return self.state()
         fragile = "If a server that is up to date stops, nothing can be written."
         return _sentences(self.state(), self.tolerance() or fragile, self.zone_loss())
@@ -125,6 +138,8 @@ class ClusterStatus:
         if not self.can_lose:
             return ""
         allowed = f"You may stop {_count(self.can_lose)} now"
+        if self.unstartable:
+            return f"{allowed}, but {_servers(self.unstartable)} would not start again."
         if self.slow:
             return f"{allowed}, but writes may then have to wait for a slow one."
         return f"{allowed}, whichever you choose."
@@ -154,7 +169,8 @@ class ClusterStatus:
             told.insert(0, refusal_text(self.refused_writes))
         elif self.problems and not told:
             told.append("Something needs attention.")
-        state = _sentences(" ".join(told) or _ALL_WELL, _overload_text(self.overloaded))
+        state = _sentences(*told, _versions_text(self.servers)) or _ALL_WELL
+        state = _sentences(state, _overload_text(self.overloaded))
         term = "" if self.term is None else f" (term {self.term})"
         return f"Server {self.leader} leads{term}. {state}"
 
@@ -174,9 +190,12 @@ def status_of(
     voters = [row for row in members if row["role"] in VOTERS]
     current = {row["id"] for row in voters if _is_current(row)}
     serving = {row["id"] for row in voters if row["role"] != "witness"} & current
-    spare = min(len(current) - (len(voters) // 2 + 1), len(serving) - 1)
     leader = next((row["id"] for row in voters if row["role"] == "leader"), None)
     used = {(server, item): value for server, item, value in storage}
+    refused = used.get((leader, "refused_writes"), "")
+    spare = min(len(current) - (len(voters) // 2 + 1), len(serving) - 1)
+    if leader is None or refused == ALL:
+        spare = -1  # the cluster cannot write even with all its servers
     shown = tuple(
         ServerStatus(
             id=row["id"],
@@ -189,14 +208,14 @@ def status_of(
             clients=clients.get(row["id"]),
             waiting=_waiting(used, row["id"]),
             readers=used.get((row["id"], "readers")),
-            may_be_stopped=leader is not None and spare >= (row["id"] in current),
+            may_be_stopped=spare >= (row["id"] in current),
             bolt_address=row["bolt_address"] or "",
+            version=row.get("version") or used.get((row["id"], "version"), ""),
             note="; ".join(filter(None, [row["note"], *_remarks(used, row["id"])])),
             zone=row.get("zone") or "",
         )
         for row in servers
     )
-    refused = used.get((leader, "refused_writes"), "")
     problems = tuple(_problems(members, leader)) or (("writes are refused",) if refused else ())
     problems += tuple(f"server {one}: {text}" for one, text in _texts(used, "secret_problems"))
     problems += tuple(dict.fromkeys(text for _, text in _texts(used, FOREIGN_SERVERS)))
@@ -220,7 +239,7 @@ def status_of(
 
 
 def _with_hosts(status: ClusterStatus, used: Mapping[tuple[int, str], Any]) -> ClusterStatus:
-    """Add what the supervisors report about their hosts."""
+    """Add what the servers and their supervisors report about their hosts and their cluster."""
     reports = host_reports((*key, value) for key, value in used.items())
     found = [
         f"server {server_id}: {report[item]}"
@@ -234,7 +253,19 @@ def _with_hosts(status: ClusterStatus, used: Mapping[tuple[int, str], Any]) -> C
         if item == REBUILDING_INDEX
     ]
     problems = tuple(dict.fromkeys([*status.problems, *found]))  # secrets report some, too
-    return replace(status, problems=problems, apart=hosts_apart(reports))
+    members = [server.id for server in status.servers if server.role not in _NO_MEMBERS]
+
+    def of_members(item: str) -> str:
+        return next(filter(None, (used.get((server, item)) for server in members)), "")
+
+    return replace(
+        status,
+        problems=problems,
+        apart=hosts_apart(reports),
+        unstartable=tuple(server for server in reports if START_PROBLEM in reports[server]),
+        cluster_id=of_members("cluster_id"),
+        cluster_name=of_members("cluster_name"),
+    )
 
 
 def together(groups: Mapping[int, ClusterStatus]) -> dict[int, ClusterStatus]:
@@ -270,12 +301,19 @@ def json_of_groups(groups: Mapping[int, ClusterStatus]) -> dict[str, Any]:
     problems = tuple(problem for status in groups.values() for problem in status.problems)
     whole = replace(first, problems=problems).as_json()
     leaderless = [str(number) for number, status in groups.items() if status.leader is None]
-    state = "Something needs attention." if problems else _ALL_WELL
+    refusing = [str(number) for number, status in groups.items() if status.refused_writes]
+    state = "Something needs attention." if problems else ""
+    if refusing:
+        state = f"Group {listed(refusing)} refuses writes."
     if leaderless:
         state = f"No server leads group {listed(leaderless)}: nothing can be written there."
+    servers = [server for status in groups.values() for server in status.servers]
+    state = _sentences(state, _versions_text(servers)) or _ALL_WELL
     slow = tuple(sorted({server for status in groups.values() for server in status.slow}))
     careful = "Stop only a server whose field may_be_stopped is true."
-    future = replace(first, slow=slow).tolerance() or careful
+    unstartable = tuple(sorted({one for status in groups.values() for one in status.unstartable}))
+    tolerance = replace(first, slow=slow, unstartable=unstartable).tolerance()
+    future = tolerance if tolerance and not refusing else careful
     whole["overloaded"] = sorted({one for status in groups.values() for one in status.overloaded})
     state = _sentences(state, _overload_text(whole["overloaded"]))
     whole["summary"] = f"There are {len(groups)} groups. {state} {future}"
@@ -302,6 +340,17 @@ def _remarks(used: Mapping[tuple[Any, Any], Any], server: int) -> list[str]:
 
 def _sentences(*texts: str) -> str:
     return " ".join(filter(None, texts))
+
+
+def _versions_text(servers: Sequence[ServerStatus]) -> str:
+    """Say which members run which version; empty if they all run the same."""
+    members = [one for one in servers if one.version and one.role not in _NO_MEMBERS]
+    versions = dict.fromkeys(one.version for one in members)
+    runs = (
+        f"{version} on {_servers(sorted({one.id for one in members if one.version == version}))}"
+        for version in versions
+    )
+    return f"The versions differ: {'; '.join(runs)}." if len(versions) > 1 else ""
 
 
 def _overload_text(servers: Sequence[int]) -> str:
@@ -346,9 +395,13 @@ def rows_without_leader(
 
 def _named(ids: Sequence[int]) -> str:
     """The start of a sentence about servers: "Server 1 is", or "Servers 1 and 2 are"."""
+    return f"{_servers(ids).capitalize()} {'is' if len(ids) == 1 else 'are'}"
+
+
+def _servers(ids: Sequence[int]) -> str:
     if len(ids) == 1:
-        return f"Server {ids[0]} is"
-    return f"Servers {', '.join(map(str, ids[:-1]))} and {ids[-1]} are"
+        return f"server {ids[0]}"
+    return f"servers {', '.join(map(str, ids[:-1]))} and {ids[-1]}"
 
 
 def _count(servers: int) -> str:

@@ -9,6 +9,7 @@ from typing import Any
 
 from rayft.actors.base import metrics
 from rayft.actors.base.addresses import ServerLocation
+from rayft.actors.base.formats import installed_version
 from rayft.actors.database.admission.usage import Overload
 from rayft.actors.database.databases.directory import SYSTEM_DATABASE
 from rayft.actors.database.execution.failures import failure
@@ -214,6 +215,8 @@ def storage_info(
     ]
     refused = machine.room.refused_writes()
     texts = [
+        ("cluster_id", directory.identity.cluster_id),
+        ("version", installed_version()),
         metrics.WRITES_REFUSED.row(refused),
         ("refusal", refusal_text(refused)),
         metrics.SERVER_AILING.row(machine.health),

@@ -9,8 +9,9 @@ from typing import Any
 import pytest
 from bolt_cluster import BoltCluster
 
+from rayft.actors.base.formats import installed_version
 from rayft.cli import administration_commands
-from rayft.cli.cluster_status import json_of_groups, status_of
+from rayft.cli.cluster_status import json_of_groups, status_of, together
 
 pytestmark = pytest.mark.extended(needs="whole servers")
 
@@ -113,6 +114,43 @@ def test_the_summary_never_hides_trouble(refused: str | None, note: str, told: s
     status = status_of([row(1, "leader"), row(2), row(3, note=note)], storage)
     assert status.summary.startswith(f"Server 1 leads. {told}")
     assert "up to date" not in status.summary and not status.as_json()["well"]
+    assert ("You may stop" in status.summary) is not bool(refused)
+    assert {server.may_be_stopped for server in status.servers} == {refused != "all"}
+
+
+@pytest.mark.parametrize(
+    ("role", "refused", "told"),
+    [
+        ("follower", "", "No server leads group 1"),
+        ("leader", "all", "Group 1 refuses writes"),
+        ("leader", "adding", "Group 1 refuses writes"),
+    ],
+)
+def test_a_group_that_takes_no_writes_invites_no_stop(role, refused, told) -> None:
+    well = status_of([row(1, "leader"), row(2), row(3)], [])
+    ill = status_of([row(1, role), row(2), row(3)], [[1, "refused_writes", refused]])
+    summary = json_of_groups(together({0: well, 1: ill}))["summary"]
+    assert told in summary
+    assert "You may stop" not in summary
+
+
+def test_amid_an_upgrade_it_names_the_versions_and_finds_no_problem() -> None:
+    old = [row(1, "leader", version="0.12.0"), row(3, version="0.12.0")]
+    amid = status_of([*old, row(2)], [[2, "version", "0.13.0"]])
+    told = "The versions differ: 0.12.0 on servers 1 and 3; 0.13.0 on server 2."
+    assert amid.summary.startswith(f"Server 1 leads. {told} You may stop")
+    assert not amid.problems
+    before = status_of([*old, row(2, "removed", version="0.11.0")], [])
+    assert "All servers are up to date." in before.summary
+    assert json_of_groups({0: before, 1: amid})["summary"].startswith(f"There are 2 groups. {told}")
+
+
+def test_the_cluster_is_named_by_its_members_only() -> None:
+    rows = [row(1, "waiting"), row(2, "leader")]
+    storage = [[1, "cluster_name", "staging"], [2, "cluster_id", "c0"]]
+    assert status_of(rows, storage).title == "The cluster has the id c0."
+    storage.append([2, "cluster_name", "shop"])
+    assert status_of(rows, storage).title == "This is the cluster shop, with the id c0."
 
 
 def test_limit_and_waiting_statements_are_shown() -> None:
@@ -142,6 +180,8 @@ def test_without_a_majority_it_says_who_answers(capsys: pytest.CaptureFixture[st
         leader: "down",
         other: "down",
     }
+    assert found["cluster_id"] == cluster.cluster.servers[home].machine.replica.cluster_id != ""
+    assert installed_version() in [server["version"] for server in found["servers"]]
 
 
 def test_the_command_reports_until_it_is_stopped(
@@ -227,6 +267,7 @@ def test_a_host_that_would_not_start_or_cannot_search_yet_needs_attention() -> N
         "server 2: it would not start again: no file",
         f"server 3 {building}, and cannot search it yet",
     )
+    assert status_of(rows, storage).summary.endswith("but servers 1 and 2 would not start again.")
 
 
 def test_a_fork_fails_the_status_and_a_repeated_quarantine_is_only_noted():

@@ -409,7 +409,7 @@ def test_storage_info_of_all_servers(cluster: Cluster) -> None:
         records, _, keys = driver.execute_query("SHOW STORAGE INFO")
     assert keys == ["server id", "item", "value"]
     items = {"vertex_count", "edge_count", "average_degree", "memory_usage", "disk_usage"}
-    items |= {"structure_memory", "cache_memory", "overloaded_seconds"}
+    items |= {"structure_memory", "cache_memory", "overloaded_seconds", "cluster_id", "version"}
     items |= {"memory_limit", "data_memory", "query_memory", "transactions_stopped_for_memory"}
     items |= {"long_queries", "waiting_queries", "waiting_writes", "database_memory"}
     items |= {
