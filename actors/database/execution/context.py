@@ -213,6 +213,7 @@ class RequestContext(Struct, eq=False):
     position: PastPosition | None = None  # set only for a time-travel request
     unanswered: Unanswered | None = None
     moves: int = 0  # how often the transaction has moved to a newer state since its last lock wait
+    has_replayed: bool = False  # the transaction's earlier statements have run again
     # A newer state than the snapshot may have been committed before the statement began, or before
     # it got its locks.
     is_behind: bool = False

@@ -459,7 +459,9 @@ class Executor:
             keys = recording.written.add_statement(recording.work.write_set)
             # After a replay on a newer state, the earlier statements may have written different
             # entities, so all keys are locked.
-            context.unanswered = Unanswered(*recording.written.joined() if context.moves else keys)
+            if context.has_replayed:
+                keys = recording.written.joined()
+            context.unanswered = Unanswered(*keys)
         step = self.refresher.advance(context, recording, partial(self.run, context), short)
         return self._take_step(context, step)
 

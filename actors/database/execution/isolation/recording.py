@@ -12,7 +12,9 @@ before, the change is merged into the transaction's own graph. So the move costs
 change, however long the transaction is.
 
 A statement can also be *tried* on a newer state, with the transaction's earlier writes applied
-there (``rebasing.py``). That tells whether a move would make a difference to the statement.
+there (``rebasing.py``). That tells whether a move would make a difference to the statement. And the
+transaction can *continue* on that graph without a replay, as under read committed. It is then
+*mixed*: its statements have run on different states, until its next move.
 
 Until a move, a statement is kept as the bytes of its request and of its reply.
 
@@ -80,6 +82,10 @@ STATEMENT_BYTES = 1_024
 SHOWN_CHARS_MAX = 200
 # The maximum number of small statements that are replayed in the short lane.
 SHORT_STATEMENTS_MAX = 16
+# A transaction avoids further moves when they have replayed this many statements in all, plus this
+# many for each of its own. So its cost is linear in its length.
+REPLAYS_FREE = 64
+REPLAYS_PER_STATEMENT = 2
 # The maximum number of rows of a columnar result that can be compared under snapshot isolation.
 COLUMN_ROWS_MAX = 10_000
 # The maximum number of statements whose keys are kept unmerged, which takes more memory.
@@ -291,7 +297,11 @@ class Recording:
     # The newest state at the time of the last statement that wrote, if that is not the snapshot.
     # Later reads must not show an older one, unless the transaction cannot move.
     due: NewerState | None = None
-    is_outdated = False  # a move for the sake of a read has failed, and is not tried again
+    is_outdated = False  # a move has failed, so only a conflict causes another attempt
+    is_mixed = False  # the transaction has continued on a newer state since its last move
+    _replays = 0  # the number of statements that have run again in moves
+    # The lengths of the write set's ``steps`` and ``merged`` lists after the answered statements.
+    _answered_ends = (0, 0)
 
     def __init__(
         self,
@@ -349,7 +359,8 @@ class Recording:
         add the rows that it sends to the returned ``SentRows``.
         """
         statement, sent = self._last, self._last.request
-        statement.told, statement.ends = whole, self.written.ends
+        statement.told = whole
+        statement.ends = self._answered_ends = self.written.ends
         self._bytes += STATEMENT_BYTES + len(sent.query) + len(sent.parameters)
         if self._bytes > limits.RECORDING_BYTES_MAX:
             most = f"{limits.RECORDING_BYTES_MAX >> 20} MiB"
@@ -375,7 +386,12 @@ class Recording:
 
     def own_graph(self) -> Root | None:
         """Return the snapshot's fork to which the transaction has applied its writes, if any."""
-        return self.work.fork if self._saved is None else None
+        return self.work.fork if self._saved is None and not self.is_mixed else None
+
+    @property
+    def has_written(self) -> bool:
+        """Whether an answered statement has written something."""
+        return self._answered_ends[0] > 0
 
     @property
     def only_gds_writes(self) -> bool:
@@ -493,26 +509,29 @@ class Recording:
         result = self._run_again(work, statement, parameters, only_if_small)
         return None if result is None else (work, result)
 
-    def continue_on(self, newer: NewerState) -> None:
-        """Continue on ``newer`` with the writes so far, although the results may differ there.
+    def continue_on(self, newer: NewerState, *, only_if_small: bool = False) -> bool:
+        """Continue on ``newer`` with the writes of the answered statements, without a replay.
 
-        This is read committed, for a statement that can be neither tried nor run again. Conflicts
-        are still those since the snapshot. Raises ``GraphError`` if the writes do not fit.
+        Conflicts are still those since the snapshot, so no update is lost. With ``only_if_small``,
+        returns False unless that is quick. Raises ``GraphError`` if the writes do not fit.
         """
         whole = self.work.write_set
+        ends = self._answered_ends
         rebase = self._rebase = self._rebase or Rebase()
-        ends = len(whole.steps), len(whole.merged)
-        root = cast(Root, rebase.onto(newer, whole.steps, ends[0])).fork()
+        rebased = rebase.onto(newer, whole.steps, ends[0], only_if_small=only_if_small)
+        if rebased is None:
+            return False
+        root = rebased.fork()
         root.apply(WriteSet(projections=whole.projections, triggers=whole.triggers), partial=True)
         work = self._begin(root, self.work.began)
         work.take_writes(self.work, *ends)
         work.write_set.projections = whole.projections
         work.write_set.triggers = whole.triggers
         self.work = work
-        self.written = self.written.go_on(newer.root, work, self.written.ends)
-        self._saved = root, ends[0]
-        self._obstacle = self._obstacle or _OUTSIDE
+        self.written = self.written.go_on(newer.root, work, ends)
+        self.is_mixed = True
         self.due = None
+        return True
 
     def writes_same_on(self, root: Root, *, compares_rows: bool) -> bool:
         """Whether the recorded statements write the same on ``root``, which is not modified.
@@ -557,6 +576,17 @@ class Recording:
             if not statement.rows().is_comparable:
                 return "one of its results is too large to be compared"
         return self._obstacle
+
+    @property
+    def is_worth_moving(self) -> bool:
+        """Whether a move that no conflict demands may succeed, and keeps the cost linear."""
+        replays_max = REPLAYS_FREE + REPLAYS_PER_STATEMENT * len(self._statements)
+        return not (self.is_outdated or self.is_mixed) and self._replays <= replays_max
+
+    @property
+    def owes_move(self) -> bool:
+        """Whether the transaction is mixed only to save replays, so that its COMMIT moves it."""
+        return self.is_mixed and not (self.is_outdated or self.serializable or self.obstacle)
 
     def check_movable(self) -> None:
         """Raise ``ConflictError`` if the statements cannot be replayed on a newer state."""
@@ -616,13 +646,18 @@ class Recording:
             return False
         self.work, self.written, self._reach, self._saved = work, written, None, None
         self._rebase = self.due = None
+        self.is_mixed = self.is_outdated = False
         return True
 
     def _move(self, root: Root, only_if_small: bool, *, runs_all: bool = False) -> bool:
         work, statements = self._begin(root, self.work.began), self._statements
         written, runs, changes, merged = WrittenKeys(root, work), [], None, None
         is_long = len(statements) > SHORT_STATEMENTS_MAX
-        if is_long and self._context.limits.restrictions is None and not runs_all:
+        if (
+            is_long
+            and self._context.limits.restrictions is None
+            and not (runs_all or self.is_mixed)
+        ):
             changes = ChangedEntities.between(self.written.root, root, len(statements))
         affected = len(statements) if changes is None else self._last_affected(changes)
         for place, statement in enumerate(statements):
@@ -644,6 +679,9 @@ class Recording:
             work.take_writes(self.work, *ends)
             written, self._saved = self.written.go_on(root, work, ends), (merged, ends[0])
         self.work, self.written = work, written
+        self._answered_ends = written.ends
+        self._replays += len(runs)
+        self.is_mixed = self.is_outdated = False
         self.due = None
         return True
 

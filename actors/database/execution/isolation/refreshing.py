@@ -15,6 +15,10 @@ So a statement that writes always acts as on the newest committed state. If it d
 snapshot, too, the transaction stays there. A later read is then tried on that newer state, and
 moves the transaction if it can, because clients lock by a write and then read.
 
+Only a conflict of writes *demands* a move. Without one, a transaction whose answers are outdated
+*continues* on the newest state, as in Neo4j: beside a busy value, each retry would fail again. So
+does one that has used up its share of replays, and that one moves once more at its COMMIT.
+
 A COMMIT that has met a conflict goes through the same steps, without a statement. So does one that
 is *crossed* (``conflict_keys.py``), if its statements would now write something else.
 
@@ -30,7 +34,6 @@ client sees anything that is not committed:
 """
 
 from collections.abc import Callable
-from contextlib import suppress
 from enum import Enum, auto
 
 from msgspec.structs import replace
@@ -53,6 +56,7 @@ from rayft.graph.cypher.syntax import Match, Merge, Query
 from rayft.graph.engine import Prepared
 from rayft.graph.errors import ConflictError, CorruptionError, GraphError, LimitError
 from rayft.graph.storage.store import Root
+from rayft.graph.storage.writes.conflict_keys import crossing
 from rayft.graph.transactions.read_set import read_set_of
 
 # A statement fails after this many consecutive moves to a newer state without a lock wait.
@@ -100,7 +104,7 @@ class Refresher:
             return Next.LONG_LANE
         if not write.is_locked:
             write.is_locked = True
-            if not _lock(transaction, KeySet(write.entities, write.unique), resume):
+            if not _lock(transaction, _keys_to_lock(write, recording), resume):
                 context.moves = 0
                 context.is_behind = True
                 return Next.WAIT
@@ -114,7 +118,7 @@ class Refresher:
                 return Next.LONG_LANE
             if acts_same:
                 return Next.ANSWER
-            return self._move(context, recording, newest, short)
+            return self._catch_up(context, recording, short)
         if not write.has_waited and (write.must_move or _is_overtaken(transaction, write, newest)):
             if _move_ahead(context, recording):
                 return Next.ANSWER
@@ -124,6 +128,8 @@ class Refresher:
             return Next.WAIT
         if newest.version <= view.version:
             return Next.ANSWER  # the other write was undone
+        if write.must_move and recording.owes_move:
+            return self._try_move(context, recording, short) or Next.ANSWER
         if (
             write.must_move
             and not (short or _is_overtaken(transaction, write, view))
@@ -162,8 +168,28 @@ class Refresher:
             return Next.LONG_LANE
         context.unanswered = None
         context.moves += 1
+        context.has_replayed = True
         context.is_behind = False
         return Next.RUN_AGAIN
+
+    def _try_move(self, context: RequestContext, recording: Recording, short: bool) -> Next | None:
+        """Move a transaction to the newest state. Returns None if it cannot move."""
+        try:
+            return self._move(context, recording, _newest(context), short)
+        except ConflictError:
+            recording.is_outdated = True
+            return None
+
+    def _catch_up(self, context: RequestContext, recording: Recording, short: bool) -> Next:
+        """Bring a transaction to the newest state, where its statement is to run again."""
+        assert context.transaction is not None
+        is_first = not context.transaction.statements
+        is_tried = recording.is_worth_moving and not is_first
+        if is_tried and (step := self._try_move(context, recording, short)):
+            return step
+        if is_first or not _may_continue(recording):
+            return self._move(context, recording, _newest(context), short)
+        return _continue(context, recording, short)
 
     def move_first(self, context: RequestContext, recording: Recording, is_outside: bool) -> None:
         """Move a transaction before a large statement that writes, so that this runs only once.
@@ -171,35 +197,27 @@ class Refresher:
         That is done if a move is cheap, or if the statement has an outside effect. Such a statement
         cannot be tried, so it runs on the newest state even if the transaction cannot move there.
         """
-        newest = _newest(context)
-        if not (is_outside or recording.is_small):
-            return
-        try:
-            self._move(context, recording, newest, short=False)
-        except ConflictError:
-            transaction = context.transaction
-            assert transaction is not None and transaction.view is not None
-            if not context.database.conflicts.reaches(transaction.view.version):
-                raise
-            if is_outside and not recording.serializable:
-                _continue_on(context, recording, newest)
+        if is_outside and not recording.serializable:
+            self._catch_up(context, recording, short=False)
+        elif is_outside or (recording.is_small and recording.is_worth_moving):
+            self._try_move(context, recording, short=False)
 
     def after_error(self, context: RequestContext, recording: Recording, error: GraphError) -> None:
-        """Move a transaction whose statement has failed only because the snapshot is old.
+        """Go to the newest state if a statement has failed only because the snapshot is old.
 
-        Otherwise raises ``error``, or ``ConflictError`` if the transaction cannot move.
+        Otherwise raises ``error``, or ``ConflictError`` if the transaction cannot go there.
         """
         if isinstance(error, LimitError | CorruptionError):
             raise error
         newest = _newest(context)
         if recording.fails_on(_newer(context, newest), context.parameters, error):
             raise error
-        self._move(context, recording, newest, short=False)
+        self._catch_up(context, recording, short=False)
 
     def after_read(self, context: RequestContext, recording: Recording, short: bool) -> Next:
         """Move a transaction whose read shows an older state than its last write has acted on.
 
-        If it cannot move, the read is answered from the snapshot.
+        If it cannot move, and has not left its snapshot yet, the read is answered from there.
         """
         due = recording.due
         result = context.result
@@ -211,11 +229,13 @@ class Refresher:
         return self.move_for_read(context, recording, short)
 
     def move_for_read(self, context: RequestContext, recording: Recording, short: bool) -> Next:
-        """Move a transaction to the newest state if it can move, and else leave it where it is."""
-        with suppress(ConflictError):
-            return self._move(context, recording, _newest(context), short)
+        """Bring a transaction to the newest state, unless that would change a repeated read."""
+        if not recording.is_worth_moving and _may_continue(recording):
+            if recording.is_mixed or not recording.is_outdated:
+                return _continue(context, recording, short)
+        elif step := self._try_move(context, recording, short):
+            return step
         recording.due = None
-        recording.is_outdated = True
         return Next.ANSWER
 
     def await_snapshot(self, transaction: OpenTransaction, resume: Task) -> bool:
@@ -292,7 +312,7 @@ def _acts_same(
     acts_same = _only_creates(prepared) or recording.acts_same_on(
         newer, context.parameters, result, short
     )
-    if acts_same and not recording.is_outdated:
+    if acts_same and (recording.is_mixed or not recording.is_outdated):
         recording.due = newer
     return acts_same
 
@@ -307,16 +327,35 @@ def _only_creates(prepared: Prepared) -> bool:
     return not (reads.everything or reads.labels or reads.types or reads.given)
 
 
-def _continue_on(context: RequestContext, recording: Recording, newest: View) -> None:
-    assert context.transaction is not None
+def _may_continue(recording: Recording) -> bool:
+    """Whether a transaction may go to a newer state without a replay.
+
+    A serializable one must be replayed at its COMMIT, which happens only if it has written.
+    """
+    return not recording.serializable or (recording.has_written and not recording.is_outdated)
+
+
+def _continue(context: RequestContext, recording: Recording, short: bool) -> Next:
+    """Continue on the newest state without a replay, and run the unanswered statement there."""
+    newest = _newest(context)
+    transaction = context.transaction
+    assert transaction is not None and transaction.view is not None
+    if not context.database.conflicts.reaches(transaction.view.version):
+        raise graph_replaced()
+    if context.moves >= MOVES_MAX:
+        raise write_conflict()
     try:
-        recording.continue_on(_newer(context, newest))
+        if not recording.continue_on(_newer(context, newest), only_if_small=short):
+            return Next.LONG_LANE
     except LimitError, CorruptionError:
         raise
     except GraphError as error:
         raise write_conflict() from error
-    context.transaction.work = recording.work
+    transaction.work = recording.work
+    context.unanswered = None
+    context.moves += 1
     context.is_behind = False
+    return Next.RUN_AGAIN
 
 
 def _move_ahead(context: RequestContext, recording: Recording) -> bool:
@@ -338,6 +377,18 @@ def _move_ahead(context: RequestContext, recording: Recording) -> bool:
     transaction.view = replace(transaction.view, root=proposed.root, version=proposed.version)
     transaction.work, transaction.ahead_on = recording.work, proposed
     return True
+
+
+def _keys_to_lock(write: Unanswered, recording: Recording) -> KeySet:
+    """The keys that a statement has written, and those that guard an outdated transaction.
+
+    Such a transaction fails if its COMMIT is crossed and it would now write something else. So it
+    locks the nodes at which it merges relationships, as every transaction does in Neo4j.
+    """
+    keys = KeySet(write.entities, write.unique)
+    if recording.is_outdated and recording.work.write_set.merged and type(write.entities) is set:
+        keys.add(crossing(write.entities, changes_only=False))
+    return keys
 
 
 def _lock(transaction: OpenTransaction, keys: KeySet, resume: Task) -> bool:

@@ -136,7 +136,10 @@ class Intake:
         if context.trigger:
             self._work_off(context, finished)
         elif not transaction.autocommit:
-            if finished is None and long_writes.is_long_commit(transaction):
+            recording = transaction.recording
+            if recording is not None and recording.owes_move:
+                self._refresh(context)
+            elif finished is None and long_writes.is_long_commit(transaction):
                 long_writes.add(context)
             else:
                 self._commit(context, transaction, finished)
@@ -343,6 +346,9 @@ class Intake:
             write.applied = fork
         return write
 
+    def _refresh(self, context: RequestContext) -> None:
+        self.entry.afterwards.append(partial(self.executor.refresh, context, self.resubmit))
+
     def _overtaken(
         self, context: RequestContext, transaction: OpenTransaction, error: GraphError
     ) -> None:
@@ -354,7 +360,7 @@ class Intake:
         may_move = recording is not None and not (recording.serializable or recording.obstacle)
         if may_move and transaction.commit_refreshes < COMMIT_REFRESHES_MAX:
             transaction.commit_refreshes += 1
-            self.entry.afterwards.append(partial(self.executor.refresh, context, self.resubmit))
+            self._refresh(context)
             return
         if isinstance(error, ConstraintError):
             # The constraint held in the transaction's snapshot, so a concurrent transaction took
