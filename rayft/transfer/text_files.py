@@ -1,23 +1,27 @@
-"""Opens text files. ``xopen`` decompresses them, and ``chardet`` finds their encoding.
+"""Opens text files. They may be compressed by gzip, and ``chardet`` finds their encoding.
 
 Each file is scanned completely before the import starts. So a byte that its encoding lacks is
 reported with its line before anything is written.
 """
 
 import codecs
+import gzip
 import io
+import re
+import zlib
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
 from itertools import islice
 from pathlib import Path
-from typing import IO, Final
+from typing import IO, Final, cast
 
 import chardet
-from xopen import xopen
 
 from rayft.transfer.entities import FileProblem
 
+_GZIP: Final = b"\x1f\x8b"
+_OTHER_COMPRESSION: Final = re.compile(rb"BZh\d1AY&SY|\xfd7zXZ\x00|\x28\xb5\x2f\xfd")
 _PIECE_BYTES: Final = 1 << 20
 # What Windows, macOS and databases write. Rarer encodings would win on short files by chance.
 _ENCODINGS: Final = (
@@ -28,11 +32,11 @@ _ENCODINGS: Final = (
 
 @contextmanager
 def open_bytes(path: Path) -> Iterator[IO[bytes]]:
-    """Open a file for reading bytes, and decompress it if it is compressed, whatever its name."""
+    """Open a file for reading bytes, and unpack it if it is in gzip's format, whatever its name."""
     with path.open("rb") as file:
-        file.raw.name = ""  # type: ignore[attr-defined]  # xopen would trust the name
-        with xopen(file, "rb", threads=0) as content:
-            yield content
+        if _OTHER_COMPRESSION.match(file.peek()):
+            raise FileProblem(f"{path} is compressed, and only gzip is read. Unpack it first")
+        yield cast(IO[bytes], gzip.GzipFile(fileobj=file) if file.peek()[:2] == _GZIP else file)
 
 
 class TextFile:
@@ -52,7 +56,7 @@ class TextFile:
             raise FileProblem(f"there is no encoding {encoding}; try windows-1252") from None
         except FileProblem:
             raise
-        except Exception as error:  # each decompressor has a class of its own
+        except (OSError, EOFError, ValueError, zlib.error) as error:
             raise FileProblem(f"{path} cannot be read: {error}") from None
         if not encoding and self.encoding not in ("ascii", "utf-8", "utf-8-sig"):
             self.notes.append(f"{path} is read as {self.encoding}; --encoding overrides this")

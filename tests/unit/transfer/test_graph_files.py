@@ -168,6 +168,8 @@ def test_plain_files_as_people_save_them(data: bytes, tmp_path: Path) -> None:
     ("data", "said"),
     [
         (b"name\n" + "Zoë\n".encode() * 200 + b"Cl\xe9o\n", "202: this is not utf-8"),
+        (gzip.compress(PLAIN.encode(), mtime=0) + b"\x1f\x8bdamaged", "cannot be read"),
+        (b"\x28\xb5\x2f\xfd\x20\x00\x01\x00\x00", "only gzip is read"),
         (gzip.compress(PLAIN.encode(), mtime=0)[:10] + b"\xff" * 20, "cannot be read"),
         (b'name,x\nAda,1\n"Bob,2\n', "3: a quote that begins here is never closed"),
         (b"name:nonsense,:ID\n1,2\n", "the type 'nonsense'"),
