@@ -35,12 +35,13 @@ format  release  what it added
 10      0.9.0    steps of the clock; reports of jobs
 11      0.10.0   offsets of date-times; sightings; code for each Python; the analyzer "code"
 12      0.11.0   narrow blocks; updates of branches; projections in parts; histories of starts
-13               what the constants below name
+13      0.12.0   names of clusters; reverts and authors; READ PAST; no roots in the form of 0.3.0
+14               what the constants below name
 ======  =======  ===================================================================================
 
 A message that travels as a Python object, because it holds handles of actors, is a dataclass whose
-fields are only ever appended, with defaults (``appendable``). If its class moves to another
-module, the last release must still find it, and be understood (``pickled_names.py``).
+fields are only ever appended, with defaults (``appendable``). Its class must stay in its module,
+by which the last release finds it.
 
 To add something to messages or the log: give it a new kind, or append it where old readers skip it;
 enter the kind in ``log_commands.FIRST_FORMATS``. If a version with the present format has been
@@ -58,10 +59,10 @@ from typing import Any
 from rayft.graph.errors import GraphError
 
 OLDEST = 1
-NEWEST = 13
+NEWEST = 14
 # The last release and its format. Servers and gateways talk to no older one.
-OLDEST_PEER = 12
-OLDEST_PEER_RELEASE = "0.11.0"
+OLDEST_PEER = 13
+OLDEST_PEER_RELEASE = "0.12.0"
 
 # These formats changed how entries are applied, so the replay of an old log needs them.
 
@@ -77,6 +78,8 @@ KEPT_TRIGGER_RUNS = 6
 # From this format on, all servers store date-times with their offsets, and those of earlier
 # releases are migrated (``upgrade/``).
 ZONE_OFFSETS = 11
+# From this format on, a checkpoint has no roots of release 0.3.0, or says so (``upgrade/``).
+CURRENT_ROOTS = 13
 
 # The replay of an archived log needs these formats, because it begins at a backup of any release.
 
@@ -85,23 +88,7 @@ BACKUP_MANIFESTS = 5
 # From this format on, a cluster may have more than one Raft group (``groups/DESIGN.md``).
 GROUPS = 7
 
-# From this format on, requests, announcements, refusals and evidence name their sender's cluster.
-CLUSTER_NAMES = 13
-# From this format on, an update of a branch can name the conflicts that were reviewed.
-REVIEWED_CONFLICTS = 13
-
-# From this format on, a role may have the privilege READ PAST.
-READ_PAST = 13
-# From this format on, a restore can store functions without loading them.
-RESTORED_FUNCTIONS = 13
-# From this format on, a standby's report says which parts of its source it follows.
-STANDBY_PARTS = 13
-# From this format on, a checkpoint has no roots of release 0.3.0, or says so (``upgrade/``).
-CURRENT_ROOTS = 13
-# From this format on, a log entry names its authors if their database keeps its past.
-AUTHORS = 13
-# From this format on, a leader can revert commits, and a transaction can bring a deleted node back.
-REVERTS = 13
+# The gates of the newest format follow. Each goes when ``OLDEST_PEER`` reaches it.
 
 
 def require(needed: int, in_force: int, what: str) -> None:

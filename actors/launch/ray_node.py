@@ -36,7 +36,6 @@ from rayft.actors.launch.former_nodes import node_name, sign_off_former_nodes
 from rayft.actors.launch.preflight import check_room
 from rayft.actors.launch.ray_token import choose_token, choose_token_for_embedded
 from rayft.actors.platform import ray_patches
-from rayft.actors.platform.pickled_names import accept_released_names
 from rayft.actors.platform.worker_start import JOB_FILE
 
 NAMESPACE = "rayft"
@@ -46,7 +45,6 @@ OBJECT_STORE_BYTES = 100 * 2**20
 LOOPBACK = "127.0.0.2"
 NODE_START_SECONDS_MAX = 60.0
 NODE_START_TRIES = 3
-WORKER_PATH = Path(__file__).with_name("worker_path")
 TIMED_OUT = "timed out during startup"  # part of Ray's error message
 # The longest path of a socket below Ray's temporary directory.
 _LONGEST_SOCKET = "session_2000-01-01_00-00-00_000000_4194304/sockets/workers_0123456789ab"
@@ -217,9 +215,8 @@ def _job() -> Any:
     """
     from ray.job_config import JobConfig
 
-    accept_released_names()
     # Without ``_client_job``, Ray would put the working directory before the search path.
-    return JobConfig(code_search_path=[str(WORKER_PATH)], _client_job=True)
+    return JobConfig(code_search_path=[os.devnull], _client_job=True)
 
 
 def is_running() -> bool:

@@ -80,8 +80,8 @@ class Uploader:
             self._send(run, self._begin(run, uuid, branches), _parts(blocks), tops)
 
     def _begin(self, run: RunStep, uuid: str, branches: Sequence[DatabaseRecord]) -> str:
-        """Begin a restore, and return its name. Release 0.11.0 demands a size, and ignores it."""
-        values: dict[str, Any] = {"size": 1, "replace": self._replace, "blocks": uuid}
+        """Begin a restore, and return its name."""
+        values: dict[str, Any] = {"replace": self._replace, "blocks": uuid}
         values |= {"follows": self._follows, "branches": json.encode(branches)}
         return str(run("RESTORE DATABASE BEGIN", values)[0][0])
 

@@ -20,7 +20,6 @@ from typing import Any
 
 import msgspec
 
-from rayft.actors.base import formats
 from rayft.actors.database.auth.confinement import Confinement
 from rayft.actors.database.auth.passwords import is_hash
 from rayft.actors.database.auth.permissions import Permissions
@@ -134,12 +133,6 @@ class UserChange:
     roles: tuple[RoleChange, ...] = ()
     dropped_roles: tuple[str, ...] = ()
     retired: tuple[str, ...] = ()  # to add to ``Users.retired``
-
-    def check_format(self, in_force: int) -> None:
-        """Raise ``GraphError`` if some server could not read this change in the log."""
-        named = (one for role in self.roles for one in role.added)
-        if any(one.action is PrivilegeAction.READ_PAST for one in named):
-            formats.require(formats.READ_PAST, in_force, "The privilege READ PAST")
 
     def encode(self) -> bytes:
         value = {"users": [user.record() for user in self.users], "dropped": self.dropped}

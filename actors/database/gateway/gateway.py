@@ -375,7 +375,6 @@ class Gateway:
                 local()
             if newcomer.server_id == self._home and newcomer.pulse:
                 self._vouch_for(newcomer)
-            self.announcements.release()
         return True
 
     def _learn_login_requirement(self, other: Introduction) -> None:
@@ -454,8 +453,7 @@ class Gateway:
             channel.close()
 
     def _send(self, server: Introduction, data: bytes) -> None:
-        if server.format >= formats.CLUSTER_NAMES:
-            data = labelled(self._allegiance.cluster_id(server.group), data)
+        data = labelled(self._allegiance.cluster_id(server.group), data)
         self._channels[server.group, server.server_id][1].send(data)
 
     async def _watch(self, other: Introduction) -> None:

@@ -146,7 +146,7 @@ class GatewayActor:
 
     @ray.method(concurrency_group="server", num_returns=0)
     def announce(
-        self, server_id: int, incarnation: int, term: int, leader: int, role: int, group: Named = 0
+        self, server_id: int, incarnation: int, term: int, leader: int, role: int, group: Named
     ) -> None:
         """Queue a server's announcement of who leads."""
         announce = self._gateway.announcements.of_leader
@@ -155,19 +155,19 @@ class GatewayActor:
         )
 
     @ray.method(concurrency_group="server", num_returns=0)
-    def announce_readers(self, term: int, readers: tuple[int, ...], group: Named = 0) -> None:
+    def announce_readers(self, term: int, readers: tuple[int, ...], group: Named) -> None:
         """Queue the leader's announcement of the members that may answer reads."""
         announce = self._gateway.announcements.of_readers
         self._loop.call_soon_threadsafe(announce, term, readers, *split_named(group))
 
     @ray.method(concurrency_group="server", num_returns=0)
-    def announce_unheard(self, term: int, members: tuple[int, ...], group: Named = 0) -> None:
+    def announce_unheard(self, term: int, members: tuple[int, ...], group: Named) -> None:
         """Queue the leader's announcement of the members that do not answer it."""
         announce = self._gateway.announcements.of_unheard
         self._loop.call_soon_threadsafe(announce, term, members, *split_named(group))
 
     @ray.method(concurrency_group="server", num_returns=0)
-    def announce_health(self, data: bytes, group: Named = 0) -> None:
+    def announce_health(self, data: bytes, group: Named) -> None:
         """Queue the leader's verdict on the members, an encoded ``GroupHealth``."""
         self._loop.call_soon_threadsafe(
             self._gateway.announcements.of_health, data, *split_named(group)

@@ -63,7 +63,6 @@ class Fetch(_MoveStepBase, frozen=True):
     copy: int
     piece: int
     known: bytes = b""
-    target_format: int = 0  # of the target group's log; a source of 0.11.0 refuses one below 12
 
 
 class Store(_MoveStepBase, frozen=True):

@@ -6,8 +6,7 @@ It has one record for each log entry that wrote to the database::
 
 A second record with the same position has the state's authors: the length 2**32 - 1, and their
 bytes (``authors.py``). It is in the journal of the state before, even if its own state begins a
-period. So it is discarded with that one. Release 0.11.0 never decodes such a record, and so a past
-can move to a group that still runs it.
+period. So it is discarded with that one.
 
 The records are kept in a ``ChangeLog``, which compresses them in segments. Checkpoints store that
 as a part of an otherwise empty root, and so write only the new segments.

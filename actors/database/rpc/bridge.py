@@ -36,7 +36,6 @@ from rayft.actors.database.rpc.frames import (
 )
 from rayft.actors.database.rpc.host_secrets import accepted_tokens
 from rayft.actors.database.rpc.introduction import Introduction
-from rayft.actors.platform.pickled_names import BETWEEN_SERVERS
 
 #: The methods of servers and gateways that may be called.
 METHODS = frozenset(
@@ -318,10 +317,9 @@ class _PlainUnpickler(pickle.Unpickler):
     """An unpickler that accepts only plain values and introductions, so that no code runs."""
 
     def find_class(self, module: str, name: str) -> Any:
-        now = BETWEEN_SERVERS.get(module, {}).get(name, module)
-        if (now, name) == ("rayft.actors.database.rpc.introduction", "Introduction"):
+        if (module, name) == ("rayft.actors.database.rpc.introduction", "Introduction"):
             return Introduction
-        if (now, name) == (__name__, "RemoteActor"):
+        if (module, name) == (__name__, "RemoteActor"):
             return RemoteActor
         raise pickle.UnpicklingError(f"{module}.{name} is not expected here")
 

@@ -28,14 +28,14 @@ class ClusterName(NamedTuple):
 
 NO_NAME = ClusterName()
 
-# A number in an actor call, paired with the fields of the caller's ``ClusterName``; release 0.11.0
-# sends the number alone. The name is no argument of its own, because Ray checks a call against the
-# signatures of the command that has made the handle, which may be older than both actors.
-Named = int | tuple[int, tuple[Any, ...]]
+# A number in an actor call, paired with the fields of the caller's ``ClusterName``. The name is no
+# argument of its own, because Ray checks a call against the signatures of the command that has made
+# the handle, which may be older than both actors.
+Named = tuple[int, tuple[Any, ...]]
 
 
-def split_named(named: Named) -> tuple[int, ClusterName | None]:
-    return (named, None) if isinstance(named, int) else (named[0], ClusterName(*named[1]))
+def split_named(named: Named) -> tuple[int, ClusterName]:
+    return named[0], ClusterName(*named[1])
 
 
 def is_foreign(ours: ClusterName, theirs: ClusterName) -> bool:

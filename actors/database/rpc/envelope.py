@@ -214,10 +214,9 @@ class EnvelopeSealer:
             parts.append(message)
         return b"".join(parts)
 
-    def label(self, peer: int, message: bytes) -> bytes:
-        """Name the cluster before a message that has no envelope, if the peer can read that."""
-        reads_labels = self._formats.get(peer, formats.OLDEST_PEER) >= formats.CLUSTER_NAMES
-        return labelled(self.cluster_id, message) if reads_labels else message
+    def label(self, message: bytes) -> bytes:
+        """Name the cluster before a message that has no envelope."""
+        return labelled(self.cluster_id, message)
 
     def without_label(self, data: bytes) -> bytes:
         """The message after a label, if there is one; empty if that names another cluster."""

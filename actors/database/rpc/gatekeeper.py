@@ -10,7 +10,6 @@ from concurrent.futures import Future
 from dataclasses import dataclass
 from functools import partial
 
-from rayft.actors.base import formats
 from rayft.actors.base.logs import log
 from rayft.actors.database.rpc.cluster_name import NO_NAME, ClusterName, is_foreign
 from rayft.actors.database.rpc.introduction import Introduction, Life
@@ -93,14 +92,7 @@ class Gatekeeper:
         known = self._visitors.get(other.life)
         if known is not None:
             other = known.introduction
-        if _never_has_name(other):
-            return not self.is_foreign_id(0, other.server_id)
         return not is_foreign(self._ours(other.group), other.cluster)
-
-    def is_foreign_id(self, group: int, server_id: int) -> bool:
-        """Whether all introduced servers with this id are foreign. Any thread may ask."""
-        servers = [one for one in self._servers(group) if one.server_id == server_id]
-        return bool(servers) and not any(map(self.accepts, servers))
 
     def foreign_servers(self, group: int) -> list[Introduction]:
         """The servers of other clusters that have answered lately. Any thread may ask."""
@@ -170,14 +162,9 @@ class Gatekeeper:
             self._judge(visitor)
 
 
-def _never_has_name(other: Introduction) -> bool:
-    """Whether this is a gateway of release 0.11.0, for which its server's name stands."""
-    return other.kind == "gateway" and other.format < formats.CLUSTER_NAMES
-
-
 def _is_named(other: Introduction) -> bool:
     """Whether asking would tell no more. A host of further groups may never have a first log."""
-    return bool(other.cluster_id or (other.family and not other.group)) or _never_has_name(other)
+    return bool(other.cluster_id or (other.family and not other.group))
 
 
 def foreign_text(ours: ClusterName, other: Introduction) -> str:

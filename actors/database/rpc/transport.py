@@ -22,7 +22,6 @@ import ray
 from msgspec import msgpack
 from ray.exceptions import ActorUnavailableError, RayError
 
-from rayft.actors.base import formats
 from rayft.actors.base.logs import log
 from rayft.actors.database.health.announcement import GroupHealth
 from rayft.actors.database.rpc.bridge import RemoteActor
@@ -265,17 +264,16 @@ class Transport:
     def _tell_gateways(self, method: str, *news: Any) -> None:
         for known in list(self._gateways.values()):
             with suppress(RayError):
-                getattr(known.handle, method).remote(*news, self._named(self._group, known))
+                getattr(known.handle, method).remote(*news, self._named(self._group))
 
-    def _named(self, number: int, receiver: Introduction) -> Named:
-        reads_names = receiver.format >= formats.CLUSTER_NAMES
-        return (number, tuple(self._cluster())) if reads_names else number
+    def _named(self, number: int) -> Named:
+        return number, tuple(self._cluster())
 
     def refuse(self, newcomer: Introduction, kind: str, reason: str) -> None:
         """Tell a server why it must not take part; see ``ServerActor.refused``."""
         log.warning("refused", id=newcomer.server_id, life=newcomer.incarnation, reason=reason)
         try:
-            newcomer.handle.refused.remote(self._named(self._server_id, newcomer), kind, reason)
+            newcomer.handle.refused.remote(self._named(self._server_id), kind, reason)
         except RayError:
             return
 

@@ -369,7 +369,7 @@ class RaftServer:
         if traffic_of(note) is Traffic.BULK:
             self._send_bulk(peer, encode_note(note))
         elif isinstance(note, History):  # its receiver may refuse this server's envelopes
-            self._network.send(peer, self._sender.label(peer, encode_note(note)), Traffic.CONTROL)
+            self._network.send(peer, self._sender.label(encode_note(note)), Traffic.CONTROL)
         else:
             self._network.send(peer, self._sender.seal([encode_note(note)]), Traffic.CONTROL)
 

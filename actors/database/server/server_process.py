@@ -39,7 +39,6 @@ from rayft.actors.base.errors import (
     ServerRemoved,
 )
 from rayft.actors.base.formats import (
-    CLUSTER_NAMES,
     OLDEST_PEER,
     installed_version,
     outdated_text,
@@ -64,7 +63,7 @@ from rayft.actors.database.readers.sizing import usable_cores
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.bridge import Switchboard, bridge_secrets
 from rayft.actors.database.rpc.channels import Channels
-from rayft.actors.database.rpc.cluster_name import NO_NAME, ClusterName, labelled, speaks_for
+from rayft.actors.database.rpc.cluster_name import NO_NAME, ClusterName, speaks_for
 from rayft.actors.database.rpc.envelope import lost_directory_text
 from rayft.actors.database.rpc.gatekeeper import Gatekeeper, foreign_text
 from rayft.actors.database.rpc.introduction import Introduction
@@ -399,8 +398,8 @@ class ServerProcess:
     def _review_cluster(self) -> None:
         """Judge the others again, and spread the news if this server has got its cluster."""
         self._in_meetings(self._gatekeeper.sweep)
-        # Release 0.11.0 cannot read an identity with earlier ids, so they wait for the format.
-        if self._assembly.sender.format_in_force >= CLUSTER_NAMES and self._cluster().cluster_id:
+        # A server that meets an older cluster must leave an identity that its release can read.
+        if self._assembly.sender.format_in_force >= OLDEST_PEER and self._cluster().cluster_id:
             heard = self._gatekeeper.recovered_from(self._settings.group)
             earlier = max(heard, self._ids_set_aside, key=len)
             with suppress(DiskFailure, OSError):  # a full disk may have room next time
@@ -449,10 +448,8 @@ class ServerProcess:
             server_id, directory, incarnation, newcomer.starts
         ):
             self._suspects[server_id] = newcomer
-            if newcomer.format >= CLUSTER_NAMES:
-                evidence = labelled(sender.cluster_id, evidence)
             with suppress(RayError):
-                newcomer.handle.deliver.remote(evidence)
+                newcomer.handle.deliver.remote(sender.label(evidence))
             return
         self._suspects.pop(server_id, None)
         objection = sender.objection(server_id, incarnation, directory, newcomer.cluster_id)
@@ -492,16 +489,11 @@ class ServerProcess:
         self._transport.refuse(newcomer, kind, reason)
         self._mailbox.post(PeerRefused(newcomer.server_id, f"a server is refused: {reason}"))
 
-    def _may_refuse(self, by: int, theirs: ClusterName | None) -> bool:
-        """Whether a refusal comes from this server's cluster. Release 0.11.0 names none."""
-        ours = self._name_in(self._settings.group)
-        if theirs is None:
-            return not self._gatekeeper.is_foreign_id(self._settings.group, by)
-        return speaks_for(ours, theirs)
-
-    def refused(self, by: int, kind: str, reason: str, cluster: ClusterName | None = None) -> None:
+    def refused(self, by: int, kind: str, reason: str, cluster: ClusterName) -> None:
         """Handle this server's rejection by server ``by``. ``transport.py`` defines ``kind``."""
-        if self._incarnation == 0 or self._stopping.is_set() or not self._may_refuse(by, cluster):
+        if self._incarnation == 0 or self._stopping.is_set():
+            return
+        if not speaks_for(self._name_in(self._settings.group), cluster):
             return
         if self._assembly.is_in_majority and by != self._assembly.core.leader:
             # The majority takes this server, and only its leader speaks for it.

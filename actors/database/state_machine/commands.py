@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING
 from uuid import UUID
 
 from rayft._lazy_modules import LazyModule
-from rayft.actors.base import formats
 from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.database.auth.restored_access import AccessRequest
 from rayft.actors.database.databases.catalog import FIRST_GROUP
@@ -242,7 +241,6 @@ class CommandQueue:
                 self._branching.execute(context, change, self._circumstances(context), prepared)
                 return
             if isinstance(change, Revert):
-                formats.require(formats.REVERTS, replica.format, "A revert")
                 self._reverting().execute(context, change, prepared)
                 return
             if SEPARATOR in change.name or isinstance(change, ResetDatabase | ErasePast):
@@ -288,11 +286,11 @@ class CommandQueue:
         if self._writer.room.disk_refusal and not only_reads:
             raise no_room(self._writer.room.disk_refusal)
         if isinstance(statement, StandbyStatus):
-            self._steps.status(context, statement.report, replica.standby, replica.format)
+            self._steps.status(context, statement.report, replica.standby)
         elif isinstance(statement, DenialsWanted):
             self._steps.denials(context, statement.contents, replica.users, replica.functions)
         elif isinstance(statement, AccessRequest):
-            self._steps.access(context, statement, replica.users, replica.standby, replica.format)
+            self._steps.access(context, statement, replica.users, replica.standby)
         else:
             self._restorer.execute(context, statement)
 

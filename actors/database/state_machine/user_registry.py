@@ -71,7 +71,6 @@ def users_change(
             "changed.",
             code=codes.FORBIDDEN,
         )
-    decided.check_format(replica.format)
     if is_dry_run:
         return b""
     return log_commands.encode(UsersChanged(decided, transaction_id(context)))

@@ -94,7 +94,7 @@ class FollowedState(Struct, frozen=True):
     cluster_id: str
     saved: str
     databases: tuple[tuple[DatabaseRecord, str], ...]
-    holds: BackupRequest | None = None  # None: a server of 0.11.0 has sent only the denials
+    holds: BackupRequest  # a standby of 0.12.0 requires it
     functions: dict[str, bytes] = {}
 
 

@@ -78,7 +78,6 @@ class Announcement(msgspec.Struct, frozen=True):
     settings: dict[str, Any] = {}  # the arguments of ``rayft.open``, as ``QuerySettings``' fields
     release: str = "0.9.0"  # the last one that did not announce it
     idle_seconds: float = 0.0  # the idle timeout of a background server; 0 for any other program
-    takes_options: bool = True  # a guest of release 0.11.0 sends no ``ConnectionOptions`` otherwise
 
     def lacks(self, wanted: Mapping[str, Any]) -> dict[str, Any]:
         """The settings of a handle that are not in force at this server."""

@@ -20,7 +20,6 @@ from neo4j.exceptions import Neo4jError
 
 from rayft.actors.base.errors import RayftError
 from rayft.actors.database.auth.restored_access import AccessRequest
-from rayft.actors.database.auth.roles import FIRST_ROLES
 from rayft.actors.database.auth.saved_access import decode_access, encode_access
 from rayft.actors.database.auth.users import Users
 from rayft.actors.database.databases.directory import SYSTEM_DATABASE, DatabaseDirectory
@@ -150,9 +149,6 @@ class StandbyParts:
         wanted = BackupRequest(users=True)
         theirs = _state(self._there, wanted)
         ours = _state(self._here, wanted)
-        if theirs.holds is None or ours.holds is None:
-            side = "standby" if theirs.holds else "source"
-            return _too_old(side, self._other_users())
         request = AccessRequest(
             theirs.cluster_id,
             theirs.saved,
@@ -187,20 +183,11 @@ class StandbyParts:
             send_access(self._run, creation)
         return ""
 
-    def _other_users(self) -> list[str]:
-        """The source's users, but for that of this command, and its own roles."""
-        users = {row["user"] for row in self._there("SHOW USERS YIELD user", {})}
-        roles = {row["role"] for row in self._there("SHOW ROLES YIELD role", {})}
-        own = {row["user"] for row in self._here("SHOW CURRENT USER", {})}
-        return sorted((users - own) | (roles - FIRST_ROLES.keys()))
-
     # ----------------------------------------------------------------- functions
 
     def _carry_functions(self, is_dry_run: bool) -> str:
         wanted = BackupRequest(functions=True)
         theirs = _state(self._there, wanted)
-        if theirs.holds is None:
-            return _too_old("source", sorted(_callables(self._there) - _callables(self._here)))
         self._functions.update(theirs.functions)
         ours = _state(self._here, wanted).functions if self._functions else {}
         # An empty registration drops a function.
@@ -220,12 +207,3 @@ type _Ask = Callable[[str, dict[str, Any]], list[Any]]
 
 def _state(ask: _Ask, wanted: BackupRequest) -> FollowedState:
     return json.decode(ask(_STATE, {"contents": json.encode(wanted)})[0][0], type=FollowedState)
-
-
-def _callables(ask: _Ask) -> set[str]:
-    kinds = ("FUNCTIONS", "PROCEDURES")
-    return {row["name"] for kind in kinds for row in ask(f"SHOW {kind} YIELD name", {})}
-
-
-def _too_old(side: str, missing: list[str]) -> str:
-    return f"the {side} must be upgraded to carry {listed(missing)}" if missing else ""

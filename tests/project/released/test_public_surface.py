@@ -14,21 +14,7 @@ from tests.project.released.surface import surface
 
 RECORDED = sorted(Path(__file__).parent.glob("*/surface.json"))
 # What has changed on purpose, as the tests below name it. The changelog has each upgrade step.
-CHANGED = {
-    *(
-        f"{kind}.{method}: {part} has another default"
-        for kind in ("Branch", "Database")
-        for method in ("abackup", "arestore", "backup", "restore")
-        for part in ("branches", "users")
-    ),
-    "connect: namespace is gone, or has moved",
-    "memgraph_ha follow --database",
-    "memgraph_ha follow -d",
-    "Branch.abranch: expires_in has another default",
-    "Branch.branch: expires_in has another default",
-    "Database.abranch: expires_in has another default",
-    "Database.branch: expires_in has another default",
-}
+CHANGED: set[str] = set()
 POSITIONAL = ("POSITIONAL_ONLY", "POSITIONAL_OR_KEYWORD")
 KEYWORD = ("POSITIONAL_OR_KEYWORD", "KEYWORD_ONLY")
 

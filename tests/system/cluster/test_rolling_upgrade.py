@@ -23,7 +23,7 @@ from running import ROOT, SERVERS, Commands, connect, eventually, values
 
 pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
 
-LAST_RELEASE = "ef4ce92e8"
+LAST_RELEASE = "15070e68e"
 EARLIER_RELEASES = (
     "ee5872e",
     "f5bc10c",
@@ -35,6 +35,7 @@ EARLIER_RELEASES = (
     "cc1a9225",
     "b885375a",
     "826dc19a3",
+    "ef4ce92e8",
 )
 VERSION = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]
 WRITERS = 3
@@ -174,7 +175,7 @@ def test_an_earlier_release_is_upgraded_by_a_stop(place: Installation, tmp_path:
     pip_install(place.python, wheel)
     assert commands.running.pop(3).stop() == 0
     newer = commands.start(3)
-    newer.wait_for("runs a release before 0.11.0")
+    newer.wait_for("runs a release before 0.12.0")
     assert commands.running.pop(3).wait() != 0
     assert "ready: " not in newer.output
     commands.stop_all()

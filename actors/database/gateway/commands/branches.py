@@ -10,7 +10,6 @@ from typing import Any, Final
 from msgspec import structs
 from neo4j.time import DateTime, Duration
 
-from rayft.actors.base import formats
 from rayft.actors.base.errors import NotLeader
 from rayft.actors.database.databases import changes
 from rayft.actors.database.databases.directory import SEPARATOR, SYSTEM_DATABASE, decode_records
@@ -124,12 +123,6 @@ def _state(context: CommandContext, given: c.Text, source: str) -> str:
     return state
 
 
-def _require(context: CommandContext, format: int, what: str) -> None:
-    """Refuse a statement that the leader may not understand, since it may run an older release."""
-    known = [one.format for one in context.caller.view.introductions()]
-    formats.require(format, min(known, default=formats.NEWEST), what)
-
-
 async def _change(context: CommandContext, action: c.BranchAction) -> Table | None:
     names = _names(context, action)
     change: changes.Change
@@ -146,7 +139,6 @@ async def _change(context: CommandContext, action: c.BranchAction) -> Table | No
             state = _state(context, action.state, "rayft.branch.diff()")
             change = changes.MergeReviewed(*names, state=state)
         case c.UpdateBranch() if action.state is not None:
-            _require(context, formats.REVIEWED_CONFLICTS, "An update that names a state")
             state = _state(context, action.state, "SHOW BRANCH CONFLICTS")
             change = changes.UpdateReviewed(*names, action.keep, state)
         case c.UpdateBranch():
@@ -209,7 +201,6 @@ async def _reset(context: CommandContext, action: c.ResetDatabase) -> Table | No
 
 def _range(context: CommandContext, action: c.RangeAction) -> tuple[str, str, str, str]:
     """The first four fields of a ``Revert``: the database, both states, and the branch."""
-    _require(context, formats.REVERTS, "A revert")
     before, after = (position_of(context.value(one)).text for one in (action.before, action.after))
     branch = "" if action.branch is None else name_of(context, action.branch)
     if action.branch is not None and not branch:

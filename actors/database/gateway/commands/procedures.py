@@ -12,7 +12,6 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
 from rayft._lazy_modules import LazyModule
-from rayft.actors.base import formats
 from rayft.actors.database.gateway.commands import connections, jobs
 from rayft.actors.database.gateway.commands.clients import call_actor, client_addresses
 from rayft.actors.database.gateway.commands.cluster_events import cluster_events
@@ -189,8 +188,6 @@ async def _register(context: CommandContext, name: str, registration: bytes) -> 
 async def _restore_function(
     context: CommandContext, name: str, registration: bytes, replaces: bool, is_dry_run: bool
 ) -> Rows:
-    oldest = min((one.format for one in context.caller.view.introductions()), default=0)
-    formats.require(formats.RESTORED_FUNCTIONS, oldest, "A restored function")
     request = requests.Register(
         name=name,
         registration=bytes(registration),

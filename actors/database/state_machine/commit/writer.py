@@ -562,7 +562,7 @@ class Writer:
         assert self.is_format_raised or log_commands.sets_format(payload)
         ids, keys = (batch.ids, batch.keys) if batch is not None else ([], {})
         version = replica.speculate(payload, now, answers, ids, keys, written)
-        encoded = self._encoded(authors) if authors and replica.format >= formats.AUTHORS else b""
+        encoded = self._encoded(authors) if authors else b""
         entries = log_commands.split(payload, self._wall_clock.stamp_ms(), encoded)
         in_stream = batch is not None and now - self._committed_at < limits.COMMIT_DELAY_MS / 1000
         self._host.post(

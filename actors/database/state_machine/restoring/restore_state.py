@@ -3,9 +3,8 @@
 from collections.abc import Mapping
 from functools import lru_cache, partial
 
-from msgspec import UNSET, json, structs
+from msgspec import json, structs
 
-from rayft.actors.base import formats
 from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.database.auth.restored_access import AccessRequest, decide_access, readers_of
 from rayft.actors.database.auth.role_changes import refused
@@ -74,7 +73,6 @@ class StateSteps:
         asked: AccessRequest,
         users: Users,
         reports: Reports,
-        in_force: int,
     ) -> None:
         """Restore users or denials. Whoever may replace a database may add denials on it."""
         guard = self._guard
@@ -113,7 +111,6 @@ class StateSteps:
         if change is None:
             self._responder.reply(context, reply())
             return
-        change.check_format(in_force)
         payload = log_commands.encode(UsersChanged(change, transaction_id(context)))
         self._writer.propose(payload, [(context, reply)])
 
@@ -149,7 +146,7 @@ class StateSteps:
         self._responder.reply(context, context.reply(body=_row(request)))
 
     def status(
-        self, context: RequestContext, report: StandbyReport | None, stored: Reports, in_force: int
+        self, context: RequestContext, report: StandbyReport | None, stored: Reports
     ) -> None:
         """Store a standby's progress report. Without a report, reply with the stored ones."""
         self._check_first_group()
@@ -170,8 +167,6 @@ class StateSteps:
             if not follows_anew:  # ``rayft follow`` has not noticed the take-over
                 raise refused(_TAKEN_OVER)
         report = structs.replace(report, time_ms=int(self._runtime.time_of_day() * 1000))
-        if in_force < formats.STANDBY_PARTS:
-            report = structs.replace(report, has_users=UNSET, left_out=UNSET)
         payload = log_commands.encode(StandbyReported(report, transaction_id(context)))
         self._writer.propose(payload, [done(context)])
 

@@ -194,8 +194,7 @@ class Restorer:
             self._host.new_id(), context.database, statement, self._clock()
         )
         log.info("restore begun", name=upload.name, replace=statement.replace)
-        # A tool of 0.11.0 sends blocks only if it gets the last two columns.
-        self._answer(context, restore=upload.name, blocks=True, format=self._progress.format)
+        self._answer(context, restore=upload.name)
 
     def _blocks(self, context: RequestContext, upload: _Upload, part: PartOfRestore) -> None:
         """Verify and propose the blocks that a part completes, or have the client wait."""

@@ -89,13 +89,13 @@ def test_a_host_whose_server_does_not_run_yet_prevents_a_second_founding(hosts):
     assert not hosts.start(1).wait().bootstraps
 
 
-@pytest.mark.parametrize("caller", ["a member", "a member of release 0.11.0", "an empty host"])
+@pytest.mark.parametrize("caller", ["a member", "a running member", "an empty host"])
 def test_a_host_that_lists_only_itself_hears_its_callers(hosts, caller):
     alone = hosts.start(1, [1])
     start = alone.wait()
     if caller == "a member":
         hosts.give_data(2, OLD)
-    if caller == "a member of release 0.11.0":
+    if caller == "a running member":
         RemoteActor(f"tcp:127.0.0.1:{hosts.ports[1]}").introductions.remote().future().result(30)
     else:
         hosts.start(2).wait()

@@ -174,17 +174,6 @@ def test_branches_need_a_choice_and_a_later_one_stops_no_data(sites, capsys):
     assert "sales@trial" in capsys.readouterr().err
 
 
-def test_a_source_of_the_last_release_must_have_no_users_to_lose(sites, monkeypatch):
-    source, target = sites
-    state = parts._state
-    # Such a server ignores $contents.
-    monkeypatch.setattr(parts, "_state", lambda ask, wanted: state(lambda q, _: ask(q, {}), wanted))
-    with pytest.raises(NotFollowing, match="must be upgraded to carry blind, bob, cy, di"):
-        next(rounds_of(source, target))
-    on(source, "DROP ROLE blind", *(f"DROP USER {name}" for name in ("bob", "cy", "di")))
-    assert not problems(rounds_of(source, target))
-
-
 def test_functions_are_followed_over_a_trusted_connection():
     def functions(db):
         names = (row[0] for row in db.query("SHOW FUNCTIONS YIELD name"))

@@ -73,7 +73,7 @@ def test_only_its_leader_can_refuse_a_server_that_has_one(kind, leader, ends):
     sender = EnvelopeSealer(1, 1, "")
     server._assembly = SimpleNamespace(is_in_majority=bool(leader), core=core, sender=sender)
     server._end = lambda *verdict: ended.append(verdict)
-    server.refused(2, kind, "why")
+    server.refused(2, kind, "why", NO_NAME)
     assert ended == [(kind, "why")] * ends
 
 
@@ -106,8 +106,6 @@ def test_a_recovered_copy_does_not_tell_the_originals_that_they_were_removed(clu
         (2, ClusterName(OURS), True),
         (2, ClusterName(THEIRS), False),
         (2, NO_NAME, False),
-        (2, None, True),  # release 0.11.0
-        (3, None, False),
     ],
 )
 def test_only_its_own_cluster_can_refuse_a_server(by, sender, ends):

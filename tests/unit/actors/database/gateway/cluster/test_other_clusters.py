@@ -99,16 +99,14 @@ def host(tmp_path):
 
 
 @pytest.mark.parametrize("theirs", [RECOVERED, UNRELATED])
-@pytest.mark.parametrize("format", [formats.NEWEST, formats.CLUSTER_NAMES - 1])
 @on_host
-async def test_a_foreign_leader_gets_neither_requests_nor_clients(host, theirs, format):
-    is_named = format >= formats.CLUSTER_NAMES
+async def test_a_foreign_leader_gets_neither_requests_nor_clients(host, theirs):
     host.join(OLD)
-    host.announce(2, 3, OLD if is_named else None)
-    host.announce(3, 9, theirs if is_named else None)
+    host.announce(2, 3, OLD)
+    host.announce(3, 9, theirs)
     for server_id, name in ((2, OLD), (3, theirs)):
-        await host.meet("gateway", server_id, name if is_named else NO_NAME, format=format)
-        await host.meet("server", server_id, name, format=format)
+        await host.meet("gateway", server_id, name)
+        await host.meet("server", server_id, name)
     host.keeper.sweep()
     assert host.serves() == (2, 3, [2])
     assert host.view().readers == {2}
@@ -207,17 +205,15 @@ async def test_peers_tell_from_which_clusters_theirs_was_recovered(host):
     assert host.keeper.recovered_from(0) == (OLD.cluster_id,)
 
 
-@pytest.mark.parametrize("format", [formats.NEWEST, formats.CLUSTER_NAMES - 1])
-def test_a_name_fits_the_handles_that_an_older_command_has_made(format):
-    """Ray checks the number of arguments against the signatures of release 0.11.0."""
+def test_a_name_fits_the_handles_that_an_older_command_has_made():
+    """Ray checks the number of arguments against the signatures of the last release."""
     heard = []
     handle = Handle()
     handle.refused = Method(lambda by, kind, reason: heard.append(split_named(by)))
     handle.announce_readers = Method(lambda term, ids, group=0: heard.append(split_named(group)))
     callbacks = dict.fromkeys(["on_down", "on_unreachable", "on_gateway_down", "on_gateway_back"])
     transport = Transport(7, **callbacks, group=2, cluster=lambda: RECOVERED)
-    transport.meet(Introduction("gateway", 1, 1, handle, key=1, format=format))
+    transport.meet(Introduction("gateway", 1, 1, handle, key=1))
     transport.announce_readers(5, (1,))
-    transport.refuse(Introduction("server", 1, 1, handle, format=format), "lost", "why")
-    name = RECOVERED if format >= formats.CLUSTER_NAMES else None
-    assert heard == [(2, name), (7, name)]
+    transport.refuse(Introduction("server", 1, 1, handle), "lost", "why")
+    assert heard == [(2, RECOVERED), (7, RECOVERED)]

@@ -5,7 +5,6 @@ from random import Random
 
 import pytest
 
-from rayft.actors.base import formats
 from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.database.databases import changes as c
 from rayft.actors.database.past import authors, past
@@ -117,17 +116,11 @@ def test_metadata_goes_with_the_state_before_its_commit(bench, how, work, monkey
     assert bench.in_journals(b"ada@example.com") == {False}
 
 
-def test_only_a_past_in_the_new_format_puts_authors_into_the_log(bench):
+def test_only_a_past_puts_authors_into_the_log(bench):
     bench.query("two", "CREATE ()", metadata=Packer().pack({"load": 1}))
     assert not log_commands.authors_of(bench.log[-1].data)
-    span = bench.span("CREATE ()")
+    bench.span("CREATE ()")
     assert log_commands.authors_of(bench.log[-1].data)
-    bench.leader.machine.replica.format = formats.AUTHORS - 1
-    unknown = bench.span("CREATE ()")
-    assert not log_commands.authors_of(bench.log[-1].data)
-    assert code(bench.revert(span)) == "DatabaseUnavailable"
-    bench.leader.machine.replica.format = formats.NEWEST
-    assert b"1 state whose authors were not recorded" in bench.revert(unknown).body
 
 
 @pytest.mark.parametrize("size", [1, 600_000])

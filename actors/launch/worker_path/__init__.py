@@ -1,1 +1,0 @@
-"""The first ``sys.path`` entry of the database's Ray workers (see ``ray_node.py``)."""
