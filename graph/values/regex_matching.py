@@ -7,6 +7,7 @@ is set if the pattern's structure bounds the work (``regex_translation.py``).
 """
 
 import re
+import time
 from collections.abc import Callable, Iterator
 from functools import lru_cache
 from typing import Any
@@ -40,7 +41,7 @@ class JavaPattern:
         """Compile a pattern. Raises ``ValueError`` if it is malformed or too large."""
         try:
             translation = translate(pattern)
-            self._compiled = regex.compile(translation.text, translation.flags, cache_pattern=False)
+            self._compiled = regex.compile(translation.text, regex.VERSION1, cache_pattern=False)
         except (regex.error, OverflowError) as error:
             raise ValueError(getattr(error, "msg", str(error))) from None
         except RecursionError:
@@ -96,13 +97,26 @@ class JavaPattern:
             LimitError: the matches cannot be found in time.
         """
         deadline_check()
-        if len(text) <= self._searched_chars_max:
-            yield from self._compiled.finditer(text, concurrent=False)
-            return
-        try:
-            yield from self._compiled.finditer(text, timeout=SECONDS_MAX, concurrent=True)
-        except TimeoutError, MemoryError:
-            raise _too_expensive() from None
+        is_timed = len(text) > self._searched_chars_max
+        ends_at = time.process_time() + SECONDS_MAX if is_timed else 0
+        start = 0
+        while start <= len(text):
+            timeout = max(ends_at - time.process_time(), 0) if is_timed else None
+            empty_at = -1
+            try:
+                for place in self._compiled.finditer(
+                    text, start, concurrent=is_timed, timeout=timeout
+                ):
+                    if place.start() == empty_at:
+                        break  # after an empty match, Java goes on at the next character
+                    yield place
+                    if place.start() == place.end():
+                        empty_at = place.end()
+                else:
+                    return
+            except TimeoutError, MemoryError:
+                raise _too_expensive() from None
+            start = empty_at + 1
 
 
 _REFERENCE = re.compile(r"\\(?P<escaped>.?)|\$(?:(?P<number>\d{1,9})|\{(?P<name>\w+)\})?", re.S)

@@ -1,8 +1,8 @@
 r"""Translates a regular expression from Java's syntax to that of the ``regex`` package.
 
-The package has nearly all of Java's language. The differences are these: ``\w \d \s`` are ASCII
-unless ``(?U)`` is set, and so is case without ``(?u)``; ``.`` excludes all line ends; ``\Q...\E``
-quotes; ``\k<name>`` refers back; and ``--``, ``||`` and ``~~`` in a class are plain characters.
+The two share their groups and quantifiers, but many classes, escapes, anchors and flags differ in
+meaning. So no flag is passed on, and each of the others is spelled out as Java 25 defines it
+(``regex_classes.py`` has the classes).
 
 The translation also guards against two things that the package does with the interpreter lock held
 and without looking at its time limit. It unrolls the minimum count of each repeat, so the size of
@@ -11,10 +11,16 @@ cubic time (3 s for 2,000 equal ones), so long runs are broken up.
 """
 
 import re
+import unicodedata
 from dataclasses import dataclass
 from math import inf
 
-import regex
+from rayft.graph.values.regex_classes import (
+    LETTER_CLASSES,
+    literal,
+    property_members,
+    range_members,
+)
 
 # The maximum length of a pattern, both as written and with its repetitions expanded. Such a pattern
 # takes about 5 MB when compiled.
@@ -25,9 +31,10 @@ RUN_ATOMS_MAX = 64
 _BARRIER = r"(?:\b|\B)"
 
 _ESCAPE = (
-    r"\\Q(?P<quoted>.*?)(?:\\E|\Z)|\\x\{(?P<hex>[0-9a-fA-F]+)\}|\\k<(?P<name>\w+)>"
-    r"|\\p\{java(?P<java>\w+)\}"
-    r"|\\(?P<escaped>[pPN]\{[^}]*\}|[pP].|x[0-9a-fA-F]{2}|u[0-9a-fA-F]{4}|U[0-9a-fA-F]{8}|\d+|.)"
+    r"\\Q(?P<quoted>.*?)(?:\\E|\Z)|\\k<(?P<name>\w+)>|\\[pP](?P<property>\{[^}]*\}|.)"
+    r"|\\(?P<escaped>N\{[^}]*\}|b\{g\}|c.|0[0-3][0-7]{2}|0[0-7]{1,2}|x[0-9a-fA-F]{2}"
+    r"|x\{[0-9a-fA-F]+\}|u[dD][89abAB][0-9a-fA-F]{2}\\u[dD][c-fC-F][0-9a-fA-F]{2}"
+    r"|u[0-9a-fA-F]{4}|.)"
 )
 _TOKEN = re.compile(
     _ESCAPE + r"|(?P<flags>\(\?(?P<on>[a-zA-Z]*)(?:-(?P<off>[a-zA-Z]+))?[:)])"
@@ -35,20 +42,21 @@ _TOKEN = re.compile(
     r"|(?P<repeat>(?:[*+?]|\{(?P<least>\d{1,9})(?:,\d{0,9})?\})[?+]?)|(?P<other>.)",
     re.DOTALL,
 )
-_CLASS_TOKEN = re.compile(_ESCAPE + r"|(?P<open>\[\^?)|(?P<other>.)", re.DOTALL)
-_LINE_COMMENT = re.compile(r"\s+|#.*")
-_ESCAPES = {"e": r"\x1B", "z": r"\Z", "Z": r"(?=\n?\Z)"}
-_ASCII_CLASSES = {
-    "d": "[0-9]",
-    "D": "[^0-9]",
-    "w": "[a-zA-Z0-9_]",
-    "W": "[^a-zA-Z0-9_]",
-    "s": r"[ \t\n\x0B\f\r]",
-    "S": r"[^ \t\n\x0B\f\r]",
+_CLASS_TOKEN = re.compile(_ESCAPE + r"|(?P<open>\[\^?)|(?P<both>&&)|(?P<other>.)", re.DOTALL)
+_GAP = re.compile(r"(?:[ \t-\r]|#[^\n\r\x85\u2028\u2029]*)*")  # what the flag x ignores
+_FLAGS = "dimsuUx"
+_CONTROLS = {"a": "\a", "e": "\x1b", "f": "\f", "n": "\n", "r": "\r", "t": "\t"}
+_ANCHORS = {"A": r"\A", "G": r"\G", "z": r"\Z"}
+_LINE_BREAK = r"(?:\r\n|[\n-\r\x85\u2028\u2029])"
+# Without the flag U, a word is ASCII, but it includes the accents that follow any letter or digit.
+# Unicode's stream-safe text has at most 30 of them in a row.
+_ACCENTED = r"[\p{L}\p{Nd}]\p{Mn}{1,30}"
+_WORD_BEFORE = rf"[a-zA-Z0-9_]|{_ACCENTED}"
+_WORD_AFTER = rf"[a-zA-Z0-9_]|\p{{Mn}}(?<={_ACCENTED})"
+_BOUNDARIES = {
+    "b": f"(?(?<={_WORD_BEFORE})(?!{_WORD_AFTER})|(?={_WORD_AFTER}))",
+    "B": f"(?(?<={_WORD_BEFORE})(?={_WORD_AFTER})|(?!{_WORD_AFTER}))",
 }
-_NO_LINE_END = r"[^\n\r\x85\u2028\u2029]"
-# Java's inline flags: those that the ``regex`` package applies, and those that we apply ourselves.
-_PASSED_FLAGS, _OTHER_FLAGS = "ims", "duUx"
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +64,6 @@ class Translation:
     """A pattern for ``regex.compile``, with figures that bound the cost of matching it."""
 
     text: str
-    flags: int
     # Whether a "{" starts no quantifier. Java rejects that, and we read it as a literal.
     has_stray_brace: bool
     steps: float  # the cost of one path through the pattern, times the number of such paths
@@ -103,14 +110,12 @@ class _Translator:
         self.previous = ""  # the kind of the last token: "atom", "group", "repeat" or ""
         self.atoms = self.size = self.repeats = 0
         self.ways = 1.0
-        self.is_unicode = self.has_stray_brace = False
+        self.captures = 0  # the number of capturing groups that have begun
+        self.has_stray_brace = False
 
     def run(self) -> Translation:
-        while self.at < len(self.pattern):
-            if "x" in self.groups[-1].flags and (gap := _LINE_COMMENT.match(self.pattern, self.at)):
-                self.at = gap.end()
-            else:
-                self.add_token(self.take(_TOKEN))
+        while self.skip_gap() < len(self.pattern):
+            self.add_token(self.take(_TOKEN))
             if max(self.size, len(self.pattern)) > SIZE_MAX:
                 raise ValueError(
                     f"with its repetitions expanded, it has more than {SIZE_MAX} characters"
@@ -119,9 +124,14 @@ class _Translator:
             raise ValueError("missing )")
         # Without full case-folding, so that "ß" does not match "ss".
         text = f"(?-f:{''.join(self.pieces)})"
-        flags = regex.VERSION1 | (regex.UNICODE if self.is_unicode else regex.ASCII)
         steps = self.ways * self.groups[0].alternatives * (1 + self.size)
-        return Translation(text, flags, self.has_stray_brace, steps, self.repeats)
+        return Translation(text, self.has_stray_brace, steps, self.repeats)
+
+    def skip_gap(self) -> int:
+        """Skip spaces and comments if the flag x is set, and return the position."""
+        if "x" in self.groups[-1].flags:
+            self.take(_GAP)
+        return self.at
 
     def take(self, tokens: re.Pattern[str]) -> re.Match[str]:
         token = tokens.match(self.pattern, self.at)
@@ -134,7 +144,7 @@ class _Translator:
         kind, flags = token.lastgroup, self.groups[-1].flags
         if kind == "quoted":
             for character in token["quoted"]:
-                self.add_atom(regex.escape(character))
+                self.add_literal(character)
         elif kind == "flags":
             self.set_flags(token["on"], token["off"] or "", opens=token[0].endswith(":"))
         elif kind == "group":
@@ -144,7 +154,7 @@ class _Translator:
         elif kind == "other":
             self.add_character(token[0], flags)
         elif kind != "comment":
-            self.add_atom(self.escape(token))
+            self.add_escape(token, flags)
 
     def add_character(self, character: str, flags: frozenset[str]) -> None:
         if character == "(":
@@ -157,16 +167,50 @@ class _Translator:
             self.previous = ""
         elif character == "[":
             self.at -= 1
-            self.add_atom(self.character_class())
-        elif character == ".":
-            self.add_atom("." if flags & {"s", "d"} else _NO_LINE_END)
+            self.add_atom(self.character_class(self.take(_CLASS_TOKEN)[0], flags))
+        elif character in ".^$":
+            self.add_atom(_by_line_ends(character, flags))
         elif character == "{":
             self.has_stray_brace |= not self.pattern[self.at : self.at + 1].isdigit()
             self.add_atom(r"\{")
         elif character == "\\":
             raise ValueError("it ends in a backslash")
         else:
-            self.add_atom(character)
+            self.add_literal(character)
+
+    def add_literal(self, character: str) -> None:
+        members = range_members(character, character, self.groups[-1].flags)
+        self.add_atom(members if members == literal(character) else f"[{members}]")
+
+    def add_escape(self, token: re.Match[str], flags: frozenset[str]) -> None:
+        """Translate an escape sequence outside of a class, other than a quotation."""
+        escaped = token["escaped"] or ""
+        if token["name"] or (escaped and escaped in "123456789"):
+            self.ways = inf  # the cost is unbounded, since this escape may match many characters
+            reference = rf"\g<{token['name'] or self.group_number(escaped)}>"
+            self.add_atom(f"(?i:{reference})" if "i" in flags else reference)
+        elif escaped in ("R", "X"):
+            self.ways = inf
+            self.add_atom(_LINE_BREAK if escaped == "R" else token[0])
+        elif escaped in _BOUNDARIES:
+            self.add_atom(token[0] if "U" in flags else _BOUNDARIES[escaped])
+        elif escaped in _ANCHORS:
+            self.add_atom(_ANCHORS[escaped])
+        elif escaped == "Z":
+            self.add_atom(_by_line_ends("$", flags - {"m"}))
+        elif named := _named_class(token, flags):
+            self.add_atom(named)
+        else:
+            self.add_literal(_escaped_character(token))
+
+    def group_number(self, digits: str) -> str:
+        """Read the further digits of a backreference, as long as they name a group."""
+        while (digit := self.pattern[self.at : self.at + 1]).isascii() and digit.isdigit():
+            if int(digits + digit) > self.captures:
+                break
+            digits += digit
+            self.at += 1
+        return digits
 
     def add_atom(self, text: str) -> None:
         self.atoms += 1
@@ -184,6 +228,10 @@ class _Translator:
         if not self.previous:
             raise ValueError(f"nothing to repeat at offset {self.at - len(text)}")
         start, size_before = self.operand
+        operand = self.pieces[start : start + 4]
+        if operand == [_LINE_BREAK] or operand[1:] == [_LINE_BREAK, ")"]:
+            # a repetition never counts CR LF as two
+            self.pieces[self.pieces.index(_LINE_BREAK, start)] = f"(?>{_LINE_BREAK})"
         if self.previous == "repeat":  # Java reads a{2}{3} as (?:a{2}){3}
             self.pieces[start] = "(?:" + self.pieces[start]
             self.pieces.append(")")
@@ -198,21 +246,19 @@ class _Translator:
         self.previous = "repeat"
 
     def set_flags(self, on: str, off: str, *, opens: bool) -> None:
-        if unknown := set(on + off) - set(_PASSED_FLAGS + _OTHER_FLAGS):
+        if unknown := set(on + off) - set(_FLAGS):
             raise ValueError(f"unknown flag {min(unknown)}")
-        self.is_unicode |= "u" in on.lower()
-        flags = (self.groups[-1].flags | set(on)) - set(off)
-        on, off = ("".join(f for f in given if f in _PASSED_FLAGS) for given in (on, off))
-        passed = f"{on}-{off}" if off else on
+        flags = self.groups[-1].flags.union(on.replace("U", "Uu")) - set(off.replace("U", "Uu"))
         if opens:
-            self.open_group(f"(?{passed}:", flags)
+            self.open_group("(?:", flags)
         else:
-            self.groups[-1].flags, self.previous = flags, ""
-            self.pieces.append(f"(?{passed})" if passed else "")
+            self.groups[-1].flags = flags
+            self.previous = ""
 
     def open_group(self, text: str, flags: frozenset[str]) -> None:
         if text.startswith("(?P="):  # a backreference
             self.ways = inf
+        self.captures += text == "(" or (text.endswith(">") and text != "(?>")
         self.groups.append(_RegexGroup(flags, len(self.pieces), self.size))
         self.pieces.append(text)
         self.size += 1
@@ -227,39 +273,90 @@ class _Translator:
         self.pieces.append(")")
         self.operand, self.previous = (group.start, group.size_before), "group"
 
-    def character_class(self) -> str:
-        """Parse and translate the character class at the current position, and any nested ones."""
-        pieces: list[str] = []
-        depth, is_first = 0, False
-        while depth or not pieces:
-            token = self.take(_CLASS_TOKEN)
-            text = token[0]
-            if token.lastgroup == "open":
-                depth += 1
-            elif token.lastgroup == "quoted":
-                text = regex.escape(token["quoted"])
-            elif token.lastgroup != "other":
-                text = self.escape(token)
-            elif text == "]" and not is_first:
-                depth -= 1
-            elif text in "]|~" or (text == "-" and (is_first or pieces[-1] == "-")):
-                text = "\\" + text
-            pieces.append(text)
-            is_first = token.lastgroup == "open"
-        return "".join(pieces)
+    def character_class(self, opening: str, flags: frozenset[str]) -> str:
+        """Translate the rest of a class that began with ``opening``: ``[`` or ``[^``."""
+        operands: list[list[str]] = [[]]  # the members between the operators &&
+        while (token := self.class_token())[0] != "]" or not any(operands):
+            if token["open"]:
+                operands[-1].append(self.character_class(token[0], flags))
+            elif token["both"]:
+                operands.append([])
+            elif named := _named_class(token, flags):
+                operands[-1].append(named)
+            elif characters := _class_characters(token):
+                operands[-1] += [range_members(one, one, flags) for one in characters[:-1]]
+                operands[-1].append(self.class_range(characters[-1], flags))
+        texts = ["".join(members) for members in operands if members]
+        return opening + ("&&".join(f"[{text}]" for text in texts) if texts[1:] else texts[0]) + "]"
 
-    def escape(self, token: re.Match[str]) -> str:
-        """Translate an escape sequence other than a quotation."""
-        kind, escaped = token.lastgroup, token["escaped"]
-        if kind == "hex":
-            return str(regex.escape(chr(int(token["hex"], 16))))
-        if kind == "name" or (kind == "escaped" and escaped[0] in "123456789gXR"):
-            self.ways = inf  # the cost is unbounded, since this escape may match many characters
-        if kind == "name":
-            return f"(?P={token['name']})"
-        self.is_unicode |= token[0][1] in "pP"
-        if kind == "java":
-            return rf"\p{{{token['java'].removesuffix('Case')}}}"
-        if escaped in _ASCII_CLASSES and "U" not in self.groups[-1].flags:
-            return _ASCII_CLASSES[escaped]
-        return _ESCAPES.get(escaped, token[0])
+    def class_token(self) -> re.Match[str]:
+        self.skip_gap()
+        return self.take(_CLASS_TOKEN)
+
+    def class_range(self, first: str, flags: frozenset[str]) -> str:
+        """Translate a character of a class, or the range that it begins."""
+        at = self.skip_gap()
+        if not self.pattern.startswith("-", at) or self.pattern.startswith(("-[", "-]"), at):
+            return range_members(first, first, flags)
+        self.at += 1
+        characters = _class_characters(self.class_token())
+        if characters[:1] < first:
+            raise ValueError(f"bad character range at offset {at}")
+        others = [range_members(one, one, flags) for one in characters[1:]]
+        return range_members(first, characters[0], flags) + "".join(others)
+
+
+def _by_line_ends(symbol: str, flags: frozenset[str]) -> str:
+    """Translate ``.``, ``^`` or ``$``. Unless the flag d is set, CR LF is one line end."""
+    ends = r"\n" if "d" in flags else r"\n\r\x85\u2028\u2029"
+    whole = "" if "d" in flags else r"(?!(?<=\r)\n)"
+    if symbol == ".":
+        return "(?s:.)" if "s" in flags else f"[^{ends}]"
+    if symbol == "^":
+        return rf"(?:(?<![^{ends}]){whole}(?!\Z))" if "m" in flags else r"\A"
+    if "m" in flags:
+        return f"(?:(?![^{ends}]){whole})"
+    last = r"\n" if "d" in flags else rf"\r\n|[{ends}]"
+    return rf"(?:(?=(?:{last})?\Z){whole})"
+
+
+def _named_class(token: re.Match[str], flags: frozenset[str]) -> str | None:
+    r"""Translate an escape such as ``\d`` or ``\p{L}``; None for any other token."""
+    if name := token["property"]:
+        members = property_members(name.removeprefix("{").removesuffix("}"), flags)
+    elif (letter := token["escaped"]) and letter.lower() in LETTER_CLASSES:
+        members = LETTER_CLASSES[letter.lower()]["U" in flags]
+    else:
+        return None
+    return f"[^{members}]" if token[0][1].isupper() else f"[{members}]"
+
+
+def _class_characters(token: re.Match[str]) -> str:
+    """The characters that a token in a class stands for."""
+    if token.lastgroup == "quoted":
+        return token["quoted"]
+    return token[0] if token.lastgroup in ("other", "both") else _escaped_character(token)
+
+
+def _escaped_character(token: re.Match[str]) -> str:
+    """The character that an escape stands for. Raises ``ValueError`` if it stands for none."""
+    escaped = token["escaped"] or "k"
+    letter = escaped[0]
+    rest = escaped[1:]
+    if not (letter.isascii() and letter.isalnum()):
+        return letter
+    if letter in _CONTROLS:
+        return _CONTROLS[letter]
+    if not rest or letter == "b":
+        raise ValueError(f"illegal or unsupported escape {token[0]}")
+    if letter == "c":
+        return chr(ord(rest) ^ 64)
+    if letter == "u":
+        return bytes.fromhex(rest.replace(r"\u", "")).decode("utf-16-be", "surrogatepass")
+    if letter != "N":
+        return chr(int(rest.strip("{}"), 8 if letter == "0" else 16))
+    try:
+        (character,) = unicodedata.lookup(rest[1:-1].strip())
+    except KeyError, ValueError:
+        raise ValueError(f"unknown character name {rest}") from None
+    return character

@@ -139,19 +139,19 @@ def _split(text: str, pattern: JavaPattern, limit: int, check: Callable[[], None
     """Split a text at a pattern as Java does, which drops some empty parts.
 
     An empty match at the beginning gives no part, and without a limit the empty parts at the end
-    are dropped.
+    are dropped. A text without a match is its only part, even if it is empty.
     """
     parts: list[str] = []
     at = 0
     for place in pattern.find(text, check):
         if limit > 0 and len(parts) == limit - 1:
             break
-        if place.end() == 0 or place.start() == place.end() == len(text):
+        if place.end() == 0:
             continue
         parts.append(text[at : place.start()])
         at = place.end()
     parts.append(text[at:])
-    while limit == 0 and len(parts) > 1 and not parts[-1]:
+    while limit == 0 and text and parts and not parts[-1]:
         parts.pop()
     return parts
 

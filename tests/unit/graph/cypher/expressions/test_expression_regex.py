@@ -193,6 +193,60 @@ JAVA = [
     ("a.b", "a\rb", False),
     ("a.b", "a\u2028b", False),
 ]
+# These answers, and those of the next two tables, are Java 25's.
+JAVA += [
+    (r"\p{Alpha}+", "café", False),
+    (r"(?U)\p{Alpha}+\p{IsAlpha}", "caféé", True),
+    (r"\p{Punct}+", "$+<=>^`|~", True),
+    (r"\p{Punct}", "¿", False),
+    (r"(?U)\p{Punct}", "$", False),
+    (r"[\P{Lower}&&\P{Upper}&&\P{Alnum}&&\P{Graph}&&\P{Print}]+", "éÉ", True),
+    (r"\p{Digit}|\p{XDigit}|\p{Space}|\p{Blank}|\p{Cntrl}", "٣", False),
+    (r"\p{Space}|\p{Blank}|\p{javaWhitespace}", "\xa0", False),
+    (r"\p{Sc}\p{IsGreek}\p{InCyrillic}\p{sc=Latn}\p{gc=Lu}\pL\p{L1}\p{LD}", "€αжaAbé1", True),
+    (r"\p{javaLetterOrDigit}\p{javaMirrored}\P{javaLowerCase}\p{IsEmoji}", "1(A😀", True),
+    (r"(?i)\p{Lower}\p{Lu}", "Aé", True),
+    (r"(?i)é\p{L}", "Éa", False),
+    (r"(?i:é)(?u)", "É", False),
+    (r"(?i)[^a-k]", "K", False),
+    (r"(?iu)[à-ÿ]σk", "Éς\u212a", True),
+    (r"(?iu)\w", "\u212a", False),
+    (r"\h\h\H\v\v\V", "\u180e\t\n\n\u2028 ", True),
+    (r"\cJ\0101\07\e\uD83D\uDE00\N{DIGIT ONE}", "\nA\a\x1b😀1", True),
+    (r"(a)\11", "aa1", True),
+    (r"\R{2}", "\r\n", False),
+    (r"\R\n", "\r\n", True),
+    ("[[:alpha:]]", "b", False),
+    (r"[\d-z][\Qa\E-c][a-[x]]", "-b-", True),
+    ("[^a[b]]", "b", False),
+    ("(?x)[a b]", " ", False),
+    ("(?x)a\xa0", "a\xa0", True),
+]
+MARKED = [
+    (r"\p{Punct}", "$5.00", "<$>5<.>00"),
+    ("$", "a\r\n", "a<>\r\n<>"),
+    (r"\Z", "a\u2028", "a<>\u2028<>"),
+    ("(?m)$", "a\r\nb\rc", "a<>\r\nb<>\rc<>"),
+    ("(?m)^", "a\r\nb\rc\n", "<>a\r\n<>b\r<>c\n"),
+    ("(?md)^.", "a\rb\nc", "<a>\rb\n<c>"),
+    (r"\b|\pN", "café", "<>caf<>é"),
+    (r"\b", "e\u0301 ", "<>e\u0301<> "),
+    (r"(?U)\b", "café", "<>café<>"),
+    ("|a", "aa", "<>a<>a<>"),
+    ("(?<=a)|a*?", "a" * 300, "<>a" * 300 + "<>"),
+]
+REFUSED = [r"\p{alpha}", r"\p{Greek}", r"\p{IsNothing}", r"\K", r"\m", r"[\b]", r"[a-\d]", r"\08"]
+
+
+@pytest.mark.parametrize(("pattern", "text", "expected"), MARKED, ids=range(len(MARKED)))
+def test_a_search_finds_what_java_finds(pattern, text, expected):
+    assert "".join(compile_pattern(pattern).replace(text, "<$0>", nothing)) == expected
+
+
+@pytest.mark.parametrize("pattern", REFUSED)
+def test_what_only_the_package_knows_is_refused(pattern):
+    with pytest.raises(CypherArgumentError, match="Invalid Regex"):
+        compile_pattern(pattern)
 
 
 @pytest.mark.parametrize(("pattern", "text", "expected"), JAVA)
