@@ -259,7 +259,7 @@ def _date_time(context: Context, value: Any) -> driver.DateTime:
     if value.keys() == _ZONE_FIELD:
         return _now(context, temporal_parse.zone_of(value["timezone"]))
     if "epochSeconds" in value or "epochMillis" in value:
-        return _from_epoch_fields(value)
+        return _from_epoch_fields(context, value)
     bases = frozenset({"date", "time", "datetime"})
     _check_fields("datetime", value, DATE_FIELDS, CLOCK_FIELDS, _ZONE_FIELD, bases)
     value = {name: by_installed_rules(field) for name, field in value.items()}
@@ -277,15 +277,17 @@ def _with_zone(clock: driver.Time, zone: native.tzinfo | None) -> driver.Time:
     return time_of_ticks(clock.ticks, zone)
 
 
-def _from_epoch_fields(fields: Fields) -> driver.DateTime:
-    allowed = frozenset({"epochSeconds", "epochMillis", "nanosecond", "timezone"})
-    _check_fields("datetime", fields, allowed)
+def _from_epoch_fields(context: Context, fields: Fields) -> driver.DateTime:
+    epoch_fields = frozenset({"epochSeconds", "epochMillis", "nanosecond", "timezone"})
+    _check_fields("datetime", fields, epoch_fields, DATE_FIELDS, CLOCK_FIELDS)
     if "epochSeconds" in fields:
         nanos = expect_int("datetime", fields["epochSeconds"]) * NANOS_PER_SECOND
     else:
         nanos = expect_int("datetime", fields["epochMillis"]) * 1_000_000
     nanos += nanosecond({"nanosecond": fields.get("nanosecond")}) or 0
-    return date_time_of_instant(nanos, _zone_in(fields) or UTC)
+    moment = date_time_of_instant(nanos, _zone_in(fields) or UTC)
+    others = {name: field for name, field in fields.items() if name not in epoch_fields}
+    return _date_time(context, {"datetime": moment, **others}) if others else moment
 
 
 def _local_now(moment: driver.DateTime) -> driver.DateTime:

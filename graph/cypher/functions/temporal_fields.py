@@ -2,7 +2,9 @@
 
 A date is given by one of four systems: calendar (year, month, day), week (year, week, dayOfWeek),
 quarter (year, quarter, dayOfQuarter), ordinal (year, ordinalDay). Missing fields come from a base
-date if there is one, read in the same system, else they are 1; the year cannot be missing.
+date if there is one, else they are 1; the year cannot be missing. As in ``java.time``, the fields
+change the base one after another, the largest first, and a day that the new month lacks becomes its
+last day.
 """
 
 import datetime as native
@@ -13,7 +15,15 @@ from rayft.graph import gql
 from rayft.graph.errors import CypherArgumentError, CypherTypeError
 from rayft.graph.values.lazy_driver import driver
 from rayft.graph.values.temporal.values import component, field_name
-from rayft.graph.values.temporal.wide_dates import YEAR_MAX, date_of_ordinal, ordinal_of, week_start
+from rayft.graph.values.temporal.wide_dates import (
+    YEAR_MAX,
+    date_of_ordinal,
+    days_in_month,
+    make_date,
+    ordinal_of,
+    week_of,
+    week_start,
+)
 
 _SYSTEMS: dict[str, tuple[str, ...]] = {
     "week": ("week", "dayOfWeek"),
@@ -85,21 +95,26 @@ def date_from_fields(fields: Mapping[str, Any], base: Any) -> driver.Date:
 
     if base is None and fields.get("year") is None:
         raise CypherArgumentError("`year` must be given.", diagnostics=gql.INVALID_TEMPORAL)
-    year = _field(fields, "year", default("weekYear" if system == "week" else "year"))
-    if system == "week":
-        return _week_date(
-            year,
-            _field(fields, "week", default("week")),
-            _field(fields, "dayOfWeek", default("dayOfWeek")),
-        )
-    if system == "quarter":
-        quarter = _field(fields, "quarter", default("quarter"))
-        day = _field(fields, "dayOfQuarter", default("dayOfQuarter"))
-        return _day_from(year, quarter * 3 - 2, day, quarter * 3 + 1, "dayOfQuarter")
+    is_by_week = system == "week" and (base is None or fields.get("week") is not None)
+    year = _field(fields, "year", default("weekYear" if is_by_week else "year"))
+    if is_by_week:
+        week = _field(fields, "week", 1)
+        return _week_date(year, week, _field(fields, "dayOfWeek", default("dayOfWeek")))
     if system == "ordinal":
         return _day_from(year, 1, _field(fields, "ordinalDay", 1), 13, "ordinalDay")
-    month = _field(fields, "month", default("month"))
-    day = _field(fields, "day", default("day"))
+    month = default("month")
+    day = min(default("day"), days_in_month(year, month))
+    if system == "week":
+        week_year, week, weekday = week_of(make_date(year, month, day))
+        return _week_date(week_year, week, _field(fields, "dayOfWeek", weekday))
+    if system == "quarter":
+        first_month = _field(fields, "quarter", default("quarter")) * 3 - 2
+        if fields.get("dayOfQuarter") is not None:
+            day = _field(fields, "dayOfQuarter", 1)
+            return _day_from(year, first_month, day, first_month + 3, "dayOfQuarter")
+        month = first_month + (month - 1) % 3
+    month = _field(fields, "month", month)
+    day = _field(fields, "day", min(day, days_in_month(year, month)))
     return _day_from(year, month, day, month + 1, "day")
 
 

@@ -1,6 +1,7 @@
 """``apoc.date`` (numbers of milliseconds and other units since 1970) and ``apoc.temporal``."""
 
 import datetime as native
+import re
 from typing import Any, Final
 
 from neo4j.time import Date, DateTime, Duration, Time
@@ -11,14 +12,18 @@ from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.apoc.support.simple_dates import format_millis, parse_millis, zone_of
 from rayft.graph.library.apoc.support.values import text_of
-from rayft.graph.values.temporal.arithmetic import plus
-from rayft.graph.values.temporal.patterns import Fields, date_pattern, fields_of, moment_of
-from rayft.graph.values.temporal.values import UTC, date_time_of_instant, epoch_nanos
+from rayft.graph.values.temporal.patterns import (
+    NAMED_PATTERNS,
+    Fields,
+    date_pattern,
+    fields_of,
+    moment_of,
+)
+from rayft.graph.values.temporal.values import UTC, component, date_time_of_instant, epoch_nanos
 from rayft.graph.values.temporal.wide_dates import week_of
 
 DATES = Namespace()
 _FORMAT: Final = "yyyy-MM-dd HH:mm:ss"
-_LEAP_YEAR: Final = 2000
 _MILLI: Final = 1_000_000
 _SECOND: Final = 1_000 * _MILLI
 # Maps each name of a time unit to the unit's length in nanoseconds.
@@ -46,6 +51,34 @@ _FIELDS: Final = {
         ("year years", "year"),
     )
     for name in names.split()
+}
+# The component of a duration that each pattern letter stands for.
+_DURATION_LETTERS: Final = {
+    letter: name
+    for letters, name in (
+        ("yYu", "years"),
+        ("qQ", "quartersOfYear"),
+        ("ML", "monthsOfYear"),
+        ("wW", "weeks"),
+        ("dD", "days"),
+        ("hHkK", "hours"),
+        ("m", "minutesOfHour"),
+        ("s", "secondsOfMinute"),
+        ("nSI", "nanosecondsOfSecond"),
+        ("A", "milliseconds"),
+        ("N", "nanoseconds"),
+    )
+    for letter in letters
+}
+_DURATION_TOKEN: Final = re.compile(rf"'([^']*)'?|([{''.join(_DURATION_LETTERS)}])\2*")
+# The named patterns whose form for dates has optional parts or a zone, which a duration lacks.
+_DURATION_PATTERNS: Final = {
+    "basic_iso_date": "yyyyMMdd",
+    "iso_date": "yyyy-MM-dd",
+    "iso_ordinal_date": "yyyy-DDD",
+    "iso_week_date": "YYYY-'W'ww-e",
+    **dict.fromkeys(("iso_date_time", "iso_local_date_time"), "yyyy-MM-dd'T'HH:mm:ssI"),
+    **dict.fromkeys(("iso_time", "iso_local_time"), "HH:mm:ssI"),
 }
 
 
@@ -214,16 +247,27 @@ def format_temporal(value: Any, format: str) -> str:
 
 @DATES.function(
     "apoc.temporal.formatDuration(input :: ANY, format :: STRING) :: STRING",
-    "A duration by a pattern, as if it were a date.",
+    "A duration by a pattern. Hours do not wrap into days, nor days into months.",
 )
 def format_duration(value: Any, format: str) -> str:
     if not isinstance(value, Duration):
         raise ValueError("the value is not a duration.")
-    moment = plus(DateTime(_LEAP_YEAR, 1, 1, 0, 0, 0), value)
-    found = fields_of(moment)
-    for name, first in (("year", _LEAP_YEAR), ("month", 1), ("day", 1)):
-        found[name] -= first
-    return date_pattern(format).write(found)
+    name = format.lower()
+    pattern = _DURATION_PATTERNS.get(name) or NAMED_PATTERNS.get(name, format)
+    return _DURATION_TOKEN.sub(lambda token: _duration_text(value, token), pattern)
+
+
+def _duration_text(value: Duration, token: re.Match[str]) -> str:
+    """The text for a run of one pattern letter, or for a quotation."""
+    if (letter := token[2]) is None:
+        return token[1]
+    number = component(value, _DURATION_LETTERS[letter])
+    width = len(token[0])
+    if letter == "I":
+        return f".{number:09}".rstrip("0").removesuffix(".")
+    if letter in "nS":  # APOC drops the leading zeros of a fraction, and so writes 0.05 as 0.5
+        return f"{number:09}".zfill(width)[:width]
+    return f"{number:0{width}}"
 
 
 @DATES.function(

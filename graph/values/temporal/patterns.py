@@ -54,7 +54,7 @@ _HALVES: Final = ("AM", "PM")
 
 _CLOCK, _OFFSET = "HH:mm[:ss[I]]", "XXXXX"
 # The predefined patterns of Java and Elasticsearch, keyed by name.
-_NAMED: Final[Mapping[str, str]] = {
+NAMED_PATTERNS: Final[Mapping[str, str]] = {
     "basic_iso_date": "uuuuMMdd[XXXX]",
     "iso_date": f"uuuu-MM-dd[{_OFFSET}]",
     "iso_date_time": f"uuuu-MM-dd'T'{_CLOCK}[{_OFFSET}[R]]",
@@ -74,6 +74,10 @@ _NAMED: Final[Mapping[str, str]] = {
     "basic_date_time": "yyyyMMdd'T'HHmmss.SSSZ",
     "basic_date_time_no_millis": "yyyyMMdd'T'HHmmssZ",
     "basic_ordinal_date": "yyyyDDD",
+    "basic_ordinal_date_time": "yyyyDDD'T'HHmmss.SSSZ",
+    "basic_ordinal_date_time_no_millis": "yyyyDDD'T'HHmmssZ",
+    "basic_t_time": "'T'HHmmss.SSSZ",
+    "basic_t_time_no_millis": "'T'HHmmssZ",
     "basic_time": "HHmmss.SSSZ",
     "basic_time_no_millis": "HHmmssZ",
     "date": "yyyy-MM-dd",
@@ -90,6 +94,10 @@ _NAMED: Final[Mapping[str, str]] = {
     "hour_minute_second_fraction": "HH:mm:ss.SSS",
     "hour_minute_second_millis": "HH:mm:ss.SSS",
     "ordinal_date": "yyyy-DDD",
+    "ordinal_date_time": "yyyy-DDD'T'HH:mm:ss.SSSZZ",
+    "ordinal_date_time_no_millis": "yyyy-DDD'T'HH:mm:ssZZ",
+    "t_time": "'T'HH:mm:ss.SSSZZ",
+    "t_time_no_millis": "'T'HH:mm:ssZZ",
     "time": "HH:mm:ss.SSSZZ",
     "time_no_millis": "HH:mm:ssZZ",
     "week_date": "YYYY-'W'ww-e",
@@ -220,7 +228,7 @@ class DatePattern:
     def __init__(self, pattern: str, strict: bool) -> None:
         if len(pattern) > TEXT_CHARS_MAX:  # compiling a long pattern cannot be interrupted
             raise ValueError(f"a pattern may have at most {TEXT_CHARS_MAX} characters.")
-        named = _NAMED.get(pattern.lower()) if not strict else None
+        named = NAMED_PATTERNS.get(pattern.lower()) if not strict else None
         self.strict = named is None
         self._instant = named is not None and pattern.lower() == "iso_instant"
         self._parts = _parts(named or pattern, self.strict)
