@@ -11,6 +11,9 @@ that reaches the piece, ``unfold`` rewrites the call to the equivalent
     CALL (n) { SET n.x = 1 } IN TRANSACTIONS OF 500 ROWS ON ERROR CONTINUE REPORT STATUS AS `@s`
     ...                                             gathers the rows of `@s` in one list
 
+An action that uses APOC's ``$_count`` or ``$_batch`` gets one row for each batch instead, which
+holds the batch's rows in a list (``_in_lists``).
+
 A summary procedure computes the call's result columns from that list. Batches run one after
 another, even if ``parallel`` is requested, and each is committed as a log entry.
 """
@@ -42,12 +45,13 @@ from rayft.graph.cypher.syntax import (
     Query,
     Return,
     SingleQuery,
+    Unwind,
     Variable,
     With,
 )
 from rayft.graph.cypher.syntax.dataclass_fields import field_names
 from rayft.graph.cypher.syntax.literals import quoted_name
-from rayft.graph.cypher.syntax.trees import aggregates
+from rayft.graph.cypher.syntax.trees import aggregates, all_nodes
 from rayft.graph.errors import CypherError
 from rayft.graph.library.apoc.support.definition import Namespace, failure
 from rayft.graph.library.apoc.support.statements import check_same_database
@@ -66,6 +70,10 @@ ITERATE_OF_MEMGRAPH, DELETE = "periodic.iterate", "periodic.delete"
 # The name prefixes of the hidden columns that hold a periodic call's arguments and outcome.
 _ARGUMENTS, _OUTCOME = "@arguments", "@outcome"
 _UPDATES: Final = "@updates"
+# The parameters that APOC gives to each batch, and the variables that stand for them.
+_OF_BATCH: Final = {"_count": "@count", "_batch": "@batch"}
+_BATCH: Final = Parameter("_batch")
+_BATCH_MODES: Final = ("BATCH", "SINGLE", "BATCH_SINGLE")
 _SIZE = 10_000
 _ROUNDS_MAX = LIST_ELEMENTS_MAX
 
@@ -213,20 +221,65 @@ def _iterate(reader: StatementReader, outer: Any, action: Any, config: Any = Non
         raise failure("batchSize parameter must be > 0")
     source = reader.query(outer)
     names = reader.columns_of(source)
-    body = _with_variables(_without_rows(reader.query(action)), frozenset(names))
-    batches = InTransactions(Literal(size), None, "continue", "@s")
-    imports = tuple(Variable(name) for name in names)
-    gathered = _clauses(
-        "WITH {} AS `@s` WITH `@s`.transactionId AS `@id`, `@s`.committed AS `@ok`,"
-        " `@s`.errorMessage AS `@message`, count(*) AS `@rows`"
-        " WITH collect([`@ok`, `@message`, `@rows`]) AS `@found` RETURN 1 AS x"
-    )[1:-1]
-    clauses = (
-        CallSubquery(_aliased(source), ()),
-        CallSubquery(body, imports, transactions=batches),
-        *gathered,
+    default_mode = "SINGLE" if given.get("iterateList") is False else "BATCH"
+    mode = str(given.get("batchMode", default_mode)).upper()
+    if mode not in _BATCH_MODES:
+        raise failure(f"batchMode must be one of {', '.join(_BATCH_MODES)}.")
+    body = _without_rows(reader.query(action))
+    nodes = list(all_nodes(body))
+    if mode == "BATCH" and any(isinstance(n, Unwind) and n.source == _BATCH for n in nodes):
+        mode = "BATCH_SINGLE"
+    used = {node.name for node in nodes if isinstance(node, Parameter)}
+    body = _with_variables(
+        body, {name: name for name in names if mode != "BATCH_SINGLE"} | _OF_BATCH
     )
+    batched: tuple[Clause, ...]
+    if mode == "BATCH_SINGLE" or used & _OF_BATCH.keys():
+        batched = _in_lists(body, names, size, mode)
+        rows = "sum(size(`@rows`))"
+    else:
+        batches = InTransactions(Literal(size), None, "continue", "@s")
+        batched = (CallSubquery(body, tuple(map(Variable, names)), transactions=batches),)
+        rows = "count(*)"
+    gathered = _clauses(
+        "WITH `@s`.transactionId AS `@id`, `@s`.committed AS `@ok`,"
+        f" `@s`.errorMessage AS `@message`, {rows} AS `@size`"
+        " WITH collect([`@ok`, `@message`, `@size`]) AS `@found` RETURN 1 AS x"
+    )[:-1]
+    clauses = (CallSubquery(_aliased(source), ()), *batched, *gathered)
     return clauses, _map(given.get("params"), "params"), None
+
+
+def _in_lists(body: Query, names: Sequence[str], size: int, mode: str) -> tuple[Clause, ...]:
+    """Clauses that cut the rows into lists of maps, and run an action in a transaction for each.
+
+    ``$_count`` is the number of rows before the batch, or in the mode SINGLE before the row. In the
+    mode BATCH_SINGLE the action runs once for the batch, and otherwise once for each of its rows.
+    """
+    quoted = [quoted_name(name) for name in names]
+    lists = _clauses(
+        f"WITH collect({{{', '.join(f'{name}: {name}' for name in quoted)}}}) AS `@all`"
+        f" UNWIND range(0, size(`@all`) - 1, {size}) AS `@first`"
+        f" WITH `@first`, `@all`[`@first`..`@first` + {size}] AS `@rows` RETURN 1 AS x"
+    )[:-1]
+    is_once = mode == "BATCH_SINGLE"
+    columns = "" if is_once else "".join(f", `@rows`[`@at`].{name} AS {name}" for name in quoted)
+    each_row = _clauses(
+        f"UNWIND range(0, {'0' if is_once else 'size(`@rows`) - 1'}) AS `@at`"
+        f" WITH `@first` + {'`@at`' if mode == 'SINGLE' else '0'} AS `@count`,"
+        f" `@rows` AS `@batch`{columns} RETURN 1 AS x"
+    )[:-1]
+    imports = tuple(map(Variable, (*_OF_BATCH.values(), *(() if is_once else names))))
+    batch = Query(
+        (SingleQuery((*each_row, CallSubquery(body, imports))),),
+        (),
+        version=body.version,
+        is_optimized=body.is_optimized,
+    )
+    each_list = InTransactions(Literal(1), None, "continue", "@s")
+    return *lists, CallSubquery(
+        batch, (Variable("@first"), Variable("@rows")), transactions=each_list
+    )
 
 
 def _delete(reader: StatementReader, config: Any) -> _Made:
@@ -301,10 +354,10 @@ def _evaluated(clause: Return) -> tuple[Clause, ...]:
     return (With(projection, None, position=clause.position), finish) if items else (finish,)
 
 
-def _with_variables(tree: Any, names: frozenset[str]) -> Any:
-    """Replace each ``$name`` in ``names`` by the variable ``name``. APOC accepts both forms."""
+def _with_variables(tree: Any, names: Mapping[str, str]) -> Any:
+    """Replace each parameter in ``names`` by its variable. APOC accepts a column in both forms."""
     if isinstance(tree, Parameter) and tree.name in names:
-        return Variable(tree.name, position=tree.position)
+        return Variable(names[tree.name], position=tree.position)
     if isinstance(tree, tuple):
         return tuple(_with_variables(item, names) for item in tree)
     changes = {}

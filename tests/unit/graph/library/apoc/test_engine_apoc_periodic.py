@@ -99,3 +99,34 @@ def test_an_action_has_its_own_version_of_cypher() -> None:
 def test_what_is_refused(statement: str, message: str) -> None:
     with pytest.raises(GraphError, match=message):
         Graph().run(statement)
+
+
+@pytest.mark.parametrize(
+    ("action", "config", "made"),
+    [
+        ("CREATE (:Z {v: [p.i, $_count]})", {}, [[1, 0], [2, 0], [3, 2]]),
+        ("CREATE (:Z {v: [$p.i, $_count]})", {"iterateList": False}, [[1, 0], [2, 1], [3, 2]]),
+        ("CREATE (:Z {v: [p.i, size($_batch)]})", {}, [[1, 2], [2, 2], [3, 1]]),
+        ("UNWIND $_batch AS p CREATE (:Z {v: p.p.i})", {}, [1, 2, 3]),
+        ("CREATE (:Z {v: [r IN $_batch | r.p.i]})", {"batchMode": "BATCH_SINGLE"}, [[1, 2], [3]]),
+        ("MATCH (p)-->(q) SET q:Z, q.v = $_count", {"batchMode": "SINGLE"}, [0, 1, 2]),
+    ],
+)
+def test_an_action_gets_its_batch_and_the_count_before_it(
+    action: str, config: dict[str, Any], made: list[Any]
+) -> None:
+    graph = Graph("UNWIND [1, 2, 3] AS i CREATE (:P {i: i})-[:R]->()")
+    assert graph.run(
+        "CALL apoc.periodic.iterate('MATCH (p:P) RETURN p ORDER BY p.i', $action, $config)"
+        " YIELD batches, total, errorMessages RETURN batches, total, errorMessages",
+        action=action,
+        config={"batchSize": 2, **config},
+    ) == [(2, 3, {})]
+    assert graph.column("MATCH (z:Z) RETURN z.v ORDER BY z.v") == made
+
+
+def test_a_failed_batch_with_a_count_reports_its_rows() -> None:
+    assert Graph().run(
+        "CALL apoc.periodic.iterate('UNWIND [1, 2, 3] AS i RETURN i', 'CREATE ({v: i / $_count})',"
+        " {batchSize: 2}) YIELD failedOperations, committedOperations RETURN *"
+    ) == [(1, 2)]
