@@ -287,7 +287,8 @@ def _strong_components(run: Invocation) -> AlgorithmResult:
 )
 def _label_propagation(run: Invocation) -> AlgorithmResult:
     weights = run.numbers("nodeWeightProperty", 1.0)
-    found = run.compute("community", seeds=run.seeds(), node_weights=weights)
+    graph = run.graph(both_ways=run.selection.is_merged)
+    found = run.compute("community", graph, seeds=run.seeds(), node_weights=weights)
     return _groups(run, found["community"], "community", **_convergence(found))
 
 
@@ -317,7 +318,10 @@ def _modularity(run: Invocation) -> AlgorithmResult:
         raise refusal(
             "`consecutiveIds` and `includeIntermediateCommunities` are mutually exclusive."
         )
-    found = run.compute("community levels" if intermediate else "community", seeds=run.seeds())
+    graph = run.graph(both_ways=run.selection.is_merged)  # modularity ignores the weights' scale
+    found = run.compute(
+        "community levels" if intermediate else "community", graph, seeds=run.seeds()
+    )
     summary = found["summary"]
     return _groups(
         run,
@@ -347,7 +351,11 @@ def _node_values(run: Invocation, column: str, values: Array, **more: Any) -> Al
     not_honoured={"labelFilter": []},
 )
 def _triangles(run: Invocation) -> AlgorithmResult:
-    found = run.compute("triangles")
+    limit = run.configuration["maxDegree"]
+    if limit and run.selection.is_merged:  # both directions double each degree
+        found = run.compute("triangles", run.graph(both_ways=True), degree_max=2 * limit)
+    else:
+        found = run.compute("triangles")
     total = found["summary"]["triangles"]
     return _node_values(run, "triangleCount", found["triangles"], globalTriangleCount=total)
 
@@ -371,7 +379,10 @@ def _clustering(run: Invocation) -> AlgorithmResult:
     "kcore", NodeResult, _NODE | {"coreValue": "integer"}, {"degeneracy": "integer"}, entry="kCore"
 )
 def _cores(run: Invocation) -> AlgorithmResult:
-    values = run.compute("core")["core"]
+    is_merged = run.selection.is_merged
+    values = run.compute("core", run.graph(both_ways=is_merged))["core"]
+    if is_merged:  # both directions double each degree
+        values = values // 2
     return _node_values(run, "coreValue", values, degeneracy=int(values.max(initial=0)))
 
 

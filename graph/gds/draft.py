@@ -95,7 +95,8 @@ def aggregated(given: Relationships, ways: Mapping[str, str], budget: Budget) ->
 
     ``ways`` maps properties to aggregations such as SUM. Any other property keeps its first value.
 
-    For COUNT, the values must be 1 or 0 already.
+    For COUNT, the values must be 1 or 0 already. GDS merges the two directions of an undirected
+    self-loop, so SUM and COUNT take it twice.
     """
     sources, targets = given.sources, given.targets
     if given.undirected:
@@ -112,4 +113,6 @@ def aggregated(given: Relationships, ways: Mapping[str, str], budget: Budget) ->
             properties[name] = values[first]
         else:
             properties[name] = reduction.reduceat(values[order], starts)
+            if given.undirected and reduction is np.add:
+                properties[name][sources[first] == targets[first]] *= 2
     return Relationships(sources[first], targets[first], properties, given.undirected, True)

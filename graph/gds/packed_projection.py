@@ -249,6 +249,8 @@ class ProjectionSubset:
         self.types = projection.chosen("relationship type", projection.types, types)
         headers = [projection.types[name].header for name in self.types]
         self.undirected = bool(headers) and all(header["undirected"] for header in headers)
+        # Whether an undirected self-loop may count once, which only both directions can express.
+        self.is_merged = self.undirected and any(header["aggregated"] for header in headers)
         self.members = projection.members(self.labels)
         self.count = int(np.count_nonzero(self.members))
         self._whole = self.count == projection.node_count

@@ -42,3 +42,39 @@ def test_the_values_of_gds(orientation, name, configuration, expected):
     )
     rows = sorted(database.tuples(f"CALL gds.{name}.stream('g', $c)", c=configuration))
     assert [round(row[-1], 3) for row in rows if len(row) == 2 or row[0] < row[1]] == expected
+
+
+def with_a_loop(aggregation):
+    """A loop of weight 3 at one end of a relationship of weight 1, projected as undirected."""
+    database = Database("CREATE (a:N)-[:R {w: 3}]->(a)-[:R {w: 1}]->(:N)")
+    database.run(
+        "CALL gds.graph.project('g', 'N',"
+        " {R: {orientation: 'UNDIRECTED', properties: {w: {aggregation: $a}}}})",
+        a=aggregation,
+    )
+    return database
+
+
+@pytest.mark.parametrize(
+    ("aggregation", "loop"), [("NONE", 6), ("SUM", 6), ("COUNT", 2), ("MAX", 3), ("SINGLE", 3)]
+)
+def test_an_aggregation_merges_both_directions_of_a_loop(aggregation, loop):
+    database = with_a_loop(aggregation)
+    assert database.tuples("CALL gds.degree.stream('g', $c)", c=WEIGHTED) == [(0, loop + 1), (1, 1)]
+    # So high a resolution leaves each node alone.
+    ((modularity,),) = database.tuples(
+        "CALL gds.leiden.stats('g', $c) YIELD modularity RETURN modularity",
+        c={**WEIGHTED, "gamma": 50.0},
+    )
+    total = loop + 2
+    assert modularity == pytest.approx(loop / total - 50 * ((loop + 1) ** 2 + 1) / total**2)
+
+
+@pytest.mark.parametrize(("aggregation", "core", "triangles"), [("NONE", 2, -1), ("SUM", 1, 0)])
+def test_a_merged_loop_is_one_relationship(aggregation, core, triangles):
+    database = with_a_loop(aggregation)
+    assert database.tuples("CALL gds.kcore.stream('g')")[0] == (0, core)
+    assert database.tuples("CALL gds.triangleCount.stream('g', {maxDegree: 2})")[0] == (
+        0,
+        triangles,
+    )
