@@ -14,15 +14,23 @@ from math import inf
 from typing import Any, Final
 
 from rayft.graph.storage.index.ranges import RangeShape
+from rayft.graph.storage.index.sort_keys import type_range
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import ANY_TYPE, NODE, RELATIONSHIP, TTL, IndexSpec, Schema
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.values.semantics import NUMBER, ZONED_DATETIME
+from rayft.graph.values.temporal.values import (
+    NANOS_PER_SECOND,
+    date_time_of_instant,
+    epoch_nanos,
+    fixed_zone,
+)
 
 INDEX_NAMES: Final = {NODE: "@ttl of nodes", RELATIONSHIP: "@ttl of relationships"}
-# A ``ttl`` is in microseconds since 1970, like Memgraph's ``timestamp()``. Rayft's ``timestamp()``
-# gives milliseconds, which would be misread as a time in January 1970. So a value below this
-# threshold (September 2001 in microseconds) is interpreted as milliseconds.
+# A ``ttl`` is a date-time with a zone, or microseconds since 1970, like Memgraph's ``timestamp()``.
+# Rayft's ``timestamp()`` gives milliseconds, which would be misread as a time in January 1970. So a
+# number below this threshold (September 2001 in microseconds) is interpreted as milliseconds.
 MICROSECONDS_MIN: Final = 10**15
 # The same moment in milliseconds. A smaller number is a duration, or a time in seconds, and nobody
 # means it to have expired decades ago.
@@ -31,6 +39,7 @@ MILLISECONDS_MIN: Final = 10**12
 _IMPLAUSIBLE: Final = ((-inf, MILLISECONDS_MIN), (10**18, 42 * 10**17))
 
 _BETWEEN: Final = RangeShape(low=True, low_inclusive=True, high=True)
+_BELOW: Final = RangeShape(high=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,9 +104,12 @@ def stop(root: Root) -> None:
 def expired(root: Root, entity: str, moment: int) -> Iterator[int]:
     """The nodes or relationships that expire before a moment, in seconds since 1970."""
     index = root.schema.indexes[INDEX_NAMES[entity]].info
+    # Date-times of one instant sort by their offsets, of which this is the least.
+    date_time = date_time_of_instant(moment * NANOS_PER_SECOND, fixed_zone(-18 * 3_600))
     return chain(
         root.index_walk(index, _BETWEEN, (MILLISECONDS_MIN, moment * 1_000)),
         root.index_walk(index, _BETWEEN, (MICROSECONDS_MIN, moment * 1_000_000)),
+        root.index_walk(index, _BELOW, (date_time,)),
     )
 
 
@@ -105,10 +117,10 @@ def implausible(root: GraphReads) -> Iterator[int]:
     """The nodes and relationships that never expire, since their ``ttl`` is no plausible time."""
     for name in INDEX_NAMES.values():
         index = root.schema.indexes[name].info
-        for entity in root.index_walk(index, RangeShape(), ()):
-            if type(root.indexed_values(index, entity)[0]) in (int, float):
-                break  # numbers come after all other values
-            yield entity
+        entries = root.range_entries(index)
+        low, high = type_range(ZONED_DATETIME)
+        yield from entries.walk(b"", low)
+        yield from entries.walk(high, type_range(NUMBER)[0])  # numbers sort last
         for bounds in _IMPLAUSIBLE:
             yield from root.index_walk(index, _BETWEEN, bounds)
 
@@ -124,4 +136,7 @@ def next_expiry(root: Root) -> float:
         ):
             if (first := next(root.index_walk(index, _BETWEEN, (low, high)), None)) is not None:
                 times.append(root.indexed_values(index, first)[0] / unit)
+        date_times = root.range_entries(index).walk(*type_range(ZONED_DATETIME))
+        if (first := next(date_times, None)) is not None:
+            times.append(epoch_nanos(root.indexed_values(index, first)[0]) // NANOS_PER_SECOND)
     return min(times)

@@ -208,7 +208,8 @@ def _stuck_expiry(state: DatabaseState) -> Iterator[str]:
     if state.stalls.mark(Cause.IMPLAUSIBLE_TTL) and ttl.is_running(state.root.schema):
         yield (
             "time to live keeps data whose `ttl` is no time in milliseconds or microseconds since "
-            "1970 (SHOW TTL counts it; convert the values, or rename the property)"
+            "1970, and no date-time with a zone (SHOW TTL counts it; convert the values, or rename "
+            "the property)"
         )
 
 

@@ -64,8 +64,8 @@ REFUSED_SECONDS = 0.1
 # from a client's deletion.
 _METADATA = Packer().pack({"rayft.ttl": True})
 _EXPIRED = (
-    f"x.ttl >= {ttl.MILLISECONDS_MIN} AND "
-    f"x.ttl < CASE WHEN x.ttl < {ttl.MICROSECONDS_MIN} THEN $ms ELSE $ms * 1000 END"
+    f"(x.ttl < datetime({{epochMillis: $ms}}) OR x.ttl >= {ttl.MILLISECONDS_MIN} AND "
+    f"x.ttl < CASE WHEN x.ttl < {ttl.MICROSECONDS_MIN} THEN $ms ELSE $ms * 1000 END)"
 )
 _NODES = f"UNWIND $ids AS i MATCH (x) WHERE id(x) = i AND x:TTL AND {_EXPIRED}"
 _DELETE_ATTACHED = f"{_NODES} MATCH (x)-[r]-() WITH r LIMIT $limit DELETE r"

@@ -340,3 +340,13 @@ def test_an_implausible_time_is_kept_and_reported(bench: Expiring, value: str) -
     bench.do("one", "MATCH (a)-[r]->() REMOVE a.ttl, r.ttl")
     bench.wait()
     assert not bench.leader.machine.stuck()
+
+
+def test_a_date_time_expires_at_its_moment(bench: Expiring) -> None:
+    soon = "datetime({timezone: 'Asia/Tokyo'}) + duration('PT1H')"
+    bench.do("one", f"CREATE (:TTL {{ttl: {soon}}}), (a)-[:R {{ttl: {soon}}}]->(a)")
+    bench.wait()
+    assert (bench.item("nodes_deleted"), bench.item("relationships_deleted")) == (0, 0)
+    assert not bench.leader.machine.stuck()
+    bench.wait(3_600)
+    assert (bench.item("nodes_deleted"), bench.item("relationships_deleted")) == (1, 1)

@@ -3,6 +3,7 @@
 from random import Random
 
 import pytest
+from neo4j.time import Date, DateTime
 
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.errors import CypherSyntaxError, LimitError, SchemaError
@@ -11,6 +12,7 @@ from rayft.graph.storage import ttl
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.schema import NODE, RELATIONSHIP
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
+from rayft.graph.values.temporal.values import date_time_of_instant, fixed_zone
 from tests.unit.graph.engine_support import NOW, Graph
 
 pytestmark = pytest.mark.drawn
@@ -89,7 +91,7 @@ def test_its_indexes_are_apart_from_those_of_users() -> None:
 
 # Durations, times in seconds and in nanoseconds, and what is no number.
 IMPLAUSIBLE = (-1, 0, 300, 3_600 * 10**6, MOMENT - 1, MOMENT + 3_600.5, MOMENT * 10**9)
-IMPLAUSIBLE += ("1", True, [1], NOW)
+IMPLAUSIBLE += ("1", True, [1], DateTime(2000, 1, 1), Date(2000, 1, 1))
 
 
 @pytest.mark.parametrize(
@@ -98,6 +100,9 @@ IMPLAUSIBLE += ("1", True, [1], NOW)
         *((value, True) for value in (10**12, 10**15, MOMENT * 10**6 - 1, MOMENT * 1e6 - 1)),
         *((value, False) for value in IMPLAUSIBLE),
         *((value, False) for value in (MOMENT * 10**6, 2**63 - 1, float("inf"), float("nan"))),
+        (date_time_of_instant(MOMENT * 10**9 - 1, fixed_zone(32_400)), True),
+        (date_time_of_instant(-1, fixed_zone(0)), True),
+        (date_time_of_instant(MOMENT * 10**9, fixed_zone(-32_400)), False),
         # Our timestamp() alone, and with an hour and ten years as a program for Memgraph adds them.
         (MOMENT * 10**3 - 1, True),
         *((MOMENT * 10**3 + later, False) for later in (0, 3_600 * 10**6, 315 * 10**12)),
