@@ -2,8 +2,12 @@
 
 Nodes get a temporary label and number, by which relationships find them. Each statement is yielded
 as soon as it is complete, so memory does not grow with the graph.
+
+A graph may have that label or key itself, as after an interrupted import. Such a name, with any
+underscores at its end, gets one more underscore while the script runs.
 """
 
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
@@ -32,12 +36,19 @@ class GraphScript:
         self._all_chars = 0
         self._nodes = 0
         self._nodes_open = True
+        # How many nodes have each label, and each key, that the script changes for a while.
+        self._escaped_labels: Counter[str] = Counter()
+        self._escaped_keys: Counter[str] = Counter()
 
     def begin(self) -> Iterator[str]:
         yield f"CREATE INDEX {_LABEL} FOR (n:{_LABEL}) ON (n.{_NUMBER})"
 
     def node(self, key: int, labels: Sequence[str], properties: Mapping[str, Any]) -> Iterator[str]:
         """Add a node, and yield finished statements. Raises ``LimitError`` if it is too large."""
+        labels = [_escaped(label, _LABEL, self._escaped_labels) for label in labels]
+        properties = {
+            _escaped(name, _NUMBER, self._escaped_keys): value for name, value in properties.items()
+        }
         names = "".join(f":{cypher_name(label)}" for label in (*labels, _LABEL))
         statement = f"CREATE (n{names} {{{_NUMBER}: row.i}}) SET n += row.p"
         self._nodes += 1
@@ -58,9 +69,15 @@ class GraphScript:
         """Yield the remaining statements, and those of ``schema`` for indexes and constraints."""
         yield from self._flush()
         remove = f"REMOVE n:{_LABEL}, n.{_NUMBER}"
+        for key in sorted(self._escaped_keys):
+            remove += f" SET n.{key} = n.{key}_ REMOVE n.{key}_"
         for _ in range(0, self._nodes, _REMOVED_ROWS):
             yield f"MATCH (n:{_LABEL}) WITH n LIMIT {_REMOVED_ROWS} {remove}"
         yield f"DROP INDEX {_LABEL}"
+        for label, count in sorted(self._escaped_labels.items()):
+            rename = f"SET n:{label} REMOVE n:{label}_"
+            for _ in range(0, count, _REMOVED_ROWS):
+                yield f"MATCH (n:{label}_) WITH n LIMIT {_REMOVED_ROWS} {rename}"
         yield from schema
 
     def _add(self, statement: str, row: str) -> Iterator[str]:
@@ -89,3 +106,11 @@ class GraphScript:
         self._rows -= len(rows)
         self._all_chars -= self._chars.pop(statement)
         return f"UNWIND [{', '.join(rows)}] AS row {statement}"
+
+
+def _escaped(name: str, temporary: str, counts: Counter[str]) -> str:
+    """The name that a node's label or key has while the script runs. Counts a changed one."""
+    if name.rstrip("_") != temporary:
+        return name
+    counts[name] += 1
+    return name + "_"

@@ -85,3 +85,14 @@ def test_what_no_statement_holds() -> None:
     graph.run("CREATE ({x: $x})", x="x" * 900_000)
     with pytest.raises(LimitError, match="too many for a Cypher statement"):
         graph.run("DUMP DATABASE")
+
+
+def test_a_graph_may_have_the_scripts_own_label_and_key() -> None:
+    graph = Graph(
+        "CREATE (a:RayftExport {key: 1, rayftExportId: 1, rayftExportId_: 'a'})"
+        "-[:R {rayftExportId: 5}]->(b:RayftExport_ {key: 2, rayftExportId: 0}),"
+        " (b)-[:R]->({key: 3, rayftExportId__: true})"
+    )
+    copy = Graph(*graph.column("DUMP DATABASE"))
+    for query in (NODES, ENDS):
+        assert copy.run(query) == graph.run(query)
