@@ -20,6 +20,7 @@ from rayft.graph.library.apoc.support.selection import ids_of
 from rayft.graph.library.apoc.support.statements import prepare_statement, rows_of
 from rayft.graph.library.apoc.support.values import check_chars, properties_from, text_of
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
+from rayft.graph.values.spreadsheets import guarded
 
 EXPORT = Namespace()
 Config = Mapping[str, Any]
@@ -183,13 +184,14 @@ class _ApocCsvWriter:
     """Writes CSV in APOC's format.
 
     With ``marks_nulls``, null is an unquoted empty cell, and an empty string is quoted unless
-    quoting is off.
+    quoting is off. Unless ``is_raw``, text that a spreadsheet would run gets an apostrophe.
     """
 
     context: Context
     delimiter: str
     quotes: str
     marks_nulls: bool
+    is_raw: bool
 
     def line(self, values: Any) -> str:
         return self.delimiter.join(map(self._cell, values)) + "\n"
@@ -200,6 +202,8 @@ class _ApocCsvWriter:
         nested = type(value) in (list, tuple, dict, NodeRef, RelationshipRef, PathRef, bytes)
         if nested or isinstance(value, Point):
             text = json_text(_in_cell(self.context, value))
+        elif isinstance(value, str) and not self.is_raw:
+            text = guarded(value)
         else:
             text = text_of(value)
         needed = any(part in text for part in (self.delimiter, '"', "\n", "\r"))
@@ -212,7 +216,7 @@ class _ApocCsvWriter:
 @EXPORT.procedure(
     f"apoc.export.csv.query(query :: STRING, file :: STRING, config :: MAP) :: {_PROGRESS}",
     "The rows of a statement that reads, as CSV in `data`, one row for each batch: "
-    "{stream: true, params: {}, batchSize: 20000, delim: ',', quotes: 'always'}.",
+    "{stream: true, params: {}, batchSize: 20000, delim: ',', quotes: 'always', raw: false}.",
 )
 def export_csv(call: Call, text: str | None, file: str | None, config: Any) -> Iterator[Any]:
     config = config or {}
@@ -223,7 +227,9 @@ def export_csv(call: Call, text: str | None, file: str | None, config: Any) -> I
         raise ValueError("`quotes` must be 'always', 'ifNeeded' or 'none'.")
     fields, rows = _run(call, text, file, config)
     delimiter, marks_nulls = str(config.get("delim") or ","), bool(config.get("differentiateNulls"))
-    writer = _ApocCsvWriter(call.execution.context, delimiter, _QUOTES[quotes], marks_nulls)
+    writer = _ApocCsvWriter(
+        call.execution.context, delimiter, _QUOTES[quotes], marks_nulls, config.get("raw") is True
+    )
     header, written = writer.line(fields), 0
     for batch in count(1):
         lines = list(_limited(writer.line(row.values()) for row in islice(rows, size)))

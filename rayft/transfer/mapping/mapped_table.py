@@ -9,6 +9,7 @@ from typing import Any, Final
 import numpy as np
 
 from rayft.frames.text_cells import TextCells, null_mask, taken
+from rayft.graph.values.spreadsheets import unguarded
 from rayft.graph.values.temporal.vector import TemporalVector
 from rayft.graph.values.vector import IntArray, Kind, Vector
 from rayft.transfer.entities import Origin, Skipped
@@ -24,7 +25,6 @@ from rayft.transfer.mapping.model import Reference, TableMapping, key_space
 from rayft.transfer.tables.csv_blocks import TableBlock, take_records
 from rayft.transfer.tables.csv_columns import NATIVE, ImportColumn
 from rayft.transfer.tables.footers import without_footers
-from rayft.transfer.tables.spreadsheets import unguarded
 from rayft.transfer.tables.table import BLOCK_ROWS, Table
 from rayft.transfer.typed_text import split_list
 

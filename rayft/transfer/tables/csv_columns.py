@@ -29,13 +29,13 @@ from rayft.frames.typed_cells import (
 from rayft.graph.values.arrow_texts import text_buffers
 from rayft.graph.values.driver_types import WideDate
 from rayft.graph.values.nested.lists import ListVector
+from rayft.graph.values.spreadsheets import unguarded
 from rayft.graph.values.temporal.vector import TemporalType, TemporalVector
 from rayft.graph.values.temporal.vector_parse import parsed_bytes
 from rayft.graph.values.vector import Kind, Vector
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.tables.cell_forms import PATTERNS, TEXT_NAMES, types_of_text
 from rayft.transfer.tables.native_values import native_value
-from rayft.transfer.tables.spreadsheets import unguarded
 from rayft.transfer.typed_text import (
     DEFAULT_READING,
     JSON,

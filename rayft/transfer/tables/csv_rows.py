@@ -22,6 +22,7 @@ from rayft.bolt.columns import ColumnKind, WireColumn, column_batches
 from rayft.frames.extras import arrow, compute
 from rayft.graph.values import Node, Path, Relationship
 from rayft.graph.values.arrow_texts import to_numpy
+from rayft.graph.values.spreadsheets import FORMULA, guarded
 from rayft.transfer.column_texts import (
     Array,
     encode_json,
@@ -37,7 +38,6 @@ from rayft.transfer.tables.cell_forms import PATTERNS, TEXT_NAMES, forms_of_text
 from rayft.transfer.tables.csv_columns import seems_typed
 from rayft.transfer.tables.csv_types import EMPTY_ROW, types_header
 from rayft.transfer.tables.footers import TOTAL
-from rayft.transfer.tables.spreadsheets import FORMULA, guarded
 from rayft.transfer.tables.type_guess import NULL_MARKS
 from rayft.transfer.typed_lists import json_form
 from rayft.transfer.typed_text import (

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from rayft.actors.base.csv_reader import BadRecord
 from rayft.frames.text_cells import Quoted, TextCells, in_utf8
+from rayft.graph.values.spreadsheets import unguarded
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.tables.csv_blocks import (
     NULL_WORDS,
@@ -28,7 +29,6 @@ from rayft.transfer.tables.csv_layouts import find_layout
 from rayft.transfer.tables.csv_types import is_types_header, parse_types_header
 from rayft.transfer.tables.gremlin_headers import is_gremlin_header
 from rayft.transfer.tables.part_names import table_name
-from rayft.transfer.tables.spreadsheets import unguarded
 from rayft.transfer.tables.table import ParsedFiles, Table
 from rayft.transfer.tables.type_guess import ZERO_DATES
 from rayft.transfer.text_files import TextFile

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import IO, Any, Final
 
 from rayft.frames.extras import compute
+from rayft.graph.values.spreadsheets import FORMULA, guarded
 from rayft.transfer.column_texts import (
     Array,
     joined,
@@ -24,7 +25,6 @@ from rayft.transfer.column_texts import (
 )
 from rayft.transfer.entities import EntityBlock
 from rayft.transfer.tables.csv_columns import ESCAPED
-from rayft.transfer.tables.spreadsheets import FORMULA, guarded
 from rayft.transfer.typed_lists import DELIMITER, json_notes, list_text
 from rayft.transfer.typed_text import TEMPORALS, text_of, type_of
 

@@ -14,7 +14,7 @@ from rayft.graph.cypher.syntax.literals import cypher_name, literal, shown
 from rayft.graph.engine import Engine, Transaction
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.values.number_vectors import NumberVector
-from rayft.transfer.tables.spreadsheets import guarded, unguarded
+from rayft.graph.values.spreadsheets import guarded, unguarded
 
 ENGINE = Engine()
 
