@@ -120,7 +120,9 @@ def _setter(choose: Callable[[Any, Any], Iterator[Any]]) -> Callable[..., Iterat
     def put(call: Call, chosen: Any, keys: Any, values: Any) -> Iterator[Any]:
         several = not isinstance(keys, str)
         names = _names(keys if several else [keys])
-        pairs = list(zip(names, values if several else [values], strict=False))
+        if several and (values is None or len(values) != len(names)):
+            raise ValueError("there must be as many values as keys.")
+        pairs = list(zip(names, values if several else [values], strict=True))
         for each in choose(_Later(call), chosen):
             call.changes.set_properties(each, dict(pairs))
             yield (each,)

@@ -17,7 +17,7 @@ from rayft.graph.library.apoc.support.selection import (
     relationships_of,
     steps_of,
 )
-from rayft.graph.library.apoc.support.values import properties_from, property_from
+from rayft.graph.library.apoc.support.values import is_true, properties_from, property_from
 from rayft.graph.storage.adjacency.hubs import HUB_ENTRIES
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.references import NodeRef, RelationshipRef
@@ -247,7 +247,7 @@ def rels(call: Call, relationships: Any) -> Iterator[Any]:
     writes=True,
 )
 def delete(call: Call, nodes: Any, size: int) -> Iterator[Any]:
-    found = list(nodes_of(call.changes.root, nodes))
+    found = set(nodes_of(call.changes.root, nodes))
     call.changes.delete(found)
     yield (len(found),)
 
@@ -258,7 +258,7 @@ def delete(call: Call, nodes: Any, size: int) -> Iterator[Any]:
     writes=True,
 )
 def link(call: Call, nodes: Any, type: str, config: Mapping[str, Any] | None) -> None:
-    once = bool((config or {}).get("avoidDuplicates"))
+    once = is_true((config or {}).get("avoidDuplicates"))
     for first, second in zip(nodes or (), (nodes or ())[1:], strict=False):
         if once:
             others = call.changes.root.expand(ids_of([first]), "out", (type,))[2]

@@ -8,16 +8,18 @@ from typing import Any
 import numpy as np
 
 from rayft.graph.cypher.runtime.procedure import Call
-from rayft.graph.errors import GraphError
+from rayft.graph.errors import ConstraintError
 from rayft.graph.library.apoc.support.definition import Namespace
+from rayft.graph.library.apoc.support.hidden_values import check_nothing_hidden
 from rayft.graph.library.apoc.support.selection import ids_of, nodes_of, relationships_of
-from rayft.graph.library.apoc.support.values import text_of
+from rayft.graph.library.apoc.support.values import is_true, text_of
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
 from rayft.graph.values.semantics import group_key
 
 REFACTORING = Namespace()
 Map = Mapping[str, Any]
+_MODES = ("combine", "discard", "overwrite", "override")
 _PAGE = 4_096  # drawn: 1..16
 
 
@@ -40,21 +42,28 @@ class MergeOptions:
         properties = given.get("properties")
         if isinstance(properties, str):
             properties = {".*": properties}
+        for mode in (properties or {}).values():
+            if mode not in _MODES:
+                raise ValueError(
+                    f"`{mode}` is no way to merge properties: use combine, discard or overwrite."
+                )
         return MergeOptions(
             properties,
-            _true(given.get("mergeRels")),
-            _true(given.get("produceSelfRel", True)),
-            _true(given.get("preserveExistingSelfRels", True)),
-            _true(given.get("singleElementAsArray")),
+            is_true(given.get("mergeRels")),
+            is_true(given.get("produceSelfRel", True)),
+            is_true(given.get("preserveExistingSelfRels", True)),
+            is_true(given.get("singleElementAsArray")),
         )
 
     def mode(self, key: str, relationship: bool) -> str:
         if self.properties is None:
             return "combine" if relationship else "overwrite"
+        if key in self.properties:
+            return self.properties[key]
         for pattern, mode in self.properties.items():
             if pattern != ".*" and re.fullmatch(pattern, key):
                 return mode
-        return self.properties.get(key, self.properties.get(".*", "overwrite"))
+        return self.properties.get(".*", "overwrite")
 
     def merged(self, held: Map, added: Map, relationship: bool) -> dict[str, Any]:
         """The properties to set in order to merge ``added`` into ``held``."""
@@ -77,10 +86,6 @@ class MergeOptions:
             return items[0]
         same = len({type(item) for item in items}) == 1
         return items if same else [text_of(item) for item in items]
-
-
-def _true(value: Any) -> bool:
-    return value.lower() not in ("", "false", "no", "0") if isinstance(value, str) else bool(value)
 
 
 # ----------------------------------------------------------------------------- relationships
@@ -112,6 +117,16 @@ def _links(root: GraphReads, ids: Iterable[int]) -> list[_RelationshipCopy]:
 
 def attached_links(root: GraphReads, node: NodeRef) -> list[_RelationshipCopy]:
     return _links(root, root.expand(ids_of([node]), "both")[1].tolist())
+
+
+def _check_carried(call: Call, links: Iterable[_RelationshipCopy]) -> None:
+    """Raise ``GraphError`` unless these copies are whole, and so can replace their originals."""
+    check_nothing_hidden(call, (link.id for link in links), of_nodes=False)
+
+
+def _set_unless_hidden(call: Call, entity: NodeRef | RelationshipRef, properties: Map) -> None:
+    check_nothing_hidden(call, [entity.id], of_nodes=type(entity) is NodeRef, keys=properties)
+    call.changes.set_properties(entity, properties)
 
 
 def _put(
@@ -151,12 +166,16 @@ def _merge_into(
     if not root.nodes_alive(ids_of([other]))[0]:
         return
     properties, labels = root.node_properties(other.id), root.labels_of(other.id)
-    links = attached_links(root, other)
+    links = [
+        link
+        for link in attached_links(root, other)
+        if link.source != link.target or options.new_loops
+    ]
+    check_nothing_hidden(call, [other.id], of_nodes=True)
+    _check_carried(call, links)
     # Delete ``other`` before its values are copied, or they could violate a uniqueness constraint.
     call.changes.delete([other])
     for link in links:
-        if link.source == link.target and not options.new_loops:
-            continue
         source, target = (
             first.id if end == other.id else end for end in (link.source, link.target)
         )
@@ -165,7 +184,7 @@ def _merge_into(
         _merge_alike(call, first, options, loops)
     call.changes.add_labels(first, labels)
     held = call.changes.root.node_properties(first.id)
-    call.changes.set_properties(first, options.merged(held, properties, False))
+    _set_unless_hidden(call, first, options.merged(held, properties, False))
 
 
 def _merge_alike(call: Call, node: NodeRef, options: MergeOptions, loops: set[int]) -> None:
@@ -186,11 +205,12 @@ def _merge_links(
     call: Call, links: Sequence[_RelationshipCopy], options: MergeOptions
 ) -> RelationshipRef:
     first, *others = links
+    _check_carried(call, others)
     held = dict(first.properties)
     for link in others:
         held.update(options.merged(held, link.properties, True))
     call.changes.delete(relationships=[RelationshipRef(link.id) for link in others])
-    call.changes.set_properties(RelationshipRef(first.id), held)
+    _set_unless_hidden(call, RelationshipRef(first.id), held)
     return RelationshipRef(first.id)
 
 
@@ -222,7 +242,7 @@ def _moved(
     """Declare a procedure that replaces a relationship by a changed copy."""
 
     def run(call: Call, rel: Any, *rest: Any) -> Iterator[Any]:
-        if rel is None or (rest and rest[0] is None):
+        if rel is None or (name in ("to", "from") and rest[0] is None):
             return
         found = _links(call.changes.root, [rel.id])
         if not found:
@@ -230,6 +250,10 @@ def _moved(
             return
         (link,) = found
         source, target, type = place(link, *rest)
+        if not type:
+            yield rel.id, None, "The type of a relationship must not be empty or null."
+            return
+        _check_carried(call, found)
         call.changes.delete(relationships=[rel])
         yield rel.id, _put(call, link, source, target, type), None
 
@@ -248,19 +272,19 @@ _moved(
     "to",
     "endNode :: NODE, config = {} :: MAP",
     "Lets a relationship end at another node.",
-    lambda link, node, config: (link.source, node.id, None),
+    lambda link, node, config: (link.source, node.id, link.type),
 )
 _moved(
     "from",
     "newNode :: NODE, config = {} :: MAP",
     "Lets a relationship begin at another node.",
-    lambda link, node, config: (node.id, link.target, None),
+    lambda link, node, config: (node.id, link.target, link.type),
 )
 _moved(
     "invert",
     "config = {} :: MAP",
     "Turns a relationship round.",
-    lambda link, config: (link.target, link.source, None),
+    lambda link, config: (link.target, link.source, link.type),
 )
 
 
@@ -269,12 +293,17 @@ _moved(
 _COPIED = "(input :: INTEGER, output :: NODE, error :: STRING)"
 
 
-def _copy(call: Call, node: NodeRef, skipped: Iterable[str]) -> NodeRef:
+def _copy(call: Call, node: NodeRef, skipped: Iterable[str]) -> tuple[NodeRef | None, str | None]:
+    """Copy a node. Returns the copy, or else the error of the constraint that it violates."""
     root = call.changes.root
     held = root.node_properties(node.id)
     properties = {key: value for key, value in held.items() if key not in skipped}
-    copied: NodeRef = call.changes.create_node(root.labels_of(node.id), properties)
-    return copied
+    try:
+        copied = call.changes.create_node(root.labels_of(node.id), properties)
+        call.changes.flush(checks_unique=True)
+    except ConstraintError as error:
+        return None, str(error.message)
+    return copied, None
 
 
 @REFACTORING.procedure(
@@ -285,12 +314,9 @@ def _copy(call: Call, node: NodeRef, skipped: Iterable[str]) -> NodeRef:
 )
 def clone_nodes(call: Call, nodes: Any, whole: bool, skipped: Any) -> Iterator[Any]:
     for node in nodes or ():
-        call.changes.flush()
-        try:
-            copied = _copy(call, node, skipped or ())
-            call.changes.flush(checks_unique=True)
-        except GraphError as error:  # the copy violates a constraint
-            yield node.id, None, str(error.message)
+        copied, error = _copy(call, node, skipped or ())
+        if copied is None:
+            yield node.id, None, error
             continue
         for link in attached_links(call.changes.root, node) if whole else ():
             source = copied.id if link.source == node.id else link.source
@@ -314,13 +340,15 @@ def clone_subgraph(call: Call, nodes: Any, rels: Any, config: Map | None) -> Ite
     places = dict(stand_ins)
     for node in chosen:
         if node.id not in stand_ins:
-            copied = _copy(call, node, skipped)
-            places[node.id] = copied.id
-            yield node.id, copied, None
+            copied, error = _copy(call, node, skipped)
+            if copied is not None:
+                places[node.id] = copied.id
+            yield node.id, copied, error
     root = call.changes.root
     ids = [rel.id for rel in rels or () if rel is not None]
     if not ids and chosen:
-        ids = root.expand(ids_of(chosen), "out")[1].tolist()
+        _, leaving, targets = root.expand(ids_of(chosen), "out")
+        ids = leaving[np.isin(targets, ids_of(chosen))].tolist()
     for link in _links(root, ids):
         if link.source in places and link.target in places:
             held = {key: v for key, v in link.properties.items() if key not in skipped}
@@ -351,7 +379,9 @@ def clone_paths(call: Call, paths: Any, config: Map | None) -> Iterator[Any]:
 )
 def extract_node(call: Call, rels: Any, labels: Any, out_type: str, in_type: str) -> Iterator[Any]:
     chosen = [rel.id for rel in relationships_of(call.changes.root, rels)]
-    for link in _links(call.changes.root, chosen):
+    links = _links(call.changes.root, chosen)
+    _check_carried(call, links)
+    for link in links:
         node = call.changes.create_node(labels or (), link.properties)
         call.changes.create_relationship(node, out_type, NodeRef(link.target), {})
         call.changes.create_relationship(NodeRef(link.source), in_type, node, {})
@@ -373,6 +403,8 @@ def collapse_node(call: Call, nodes: Any, type: str) -> Iterator[Any]:
             counts = f"outgoing {len(leaving)} or incoming {len(entering)}"
             yield node.id, None, f"Node {node.id} has more that 1 {counts} relationships"
             continue
+        check_nothing_hidden(call, [node.id], of_nodes=True)
+        _check_carried(call, links)
         held = call.changes.root.node_properties(node.id)
         properties = {**leaving[0].properties, **entering[0].properties, **held}
         call.changes.delete([node])
@@ -396,44 +428,48 @@ def delete_and_reconnect(
     if strategy not in ("incoming", "outgoing", "merge"):
         raise ValueError(f"`{strategy}` is not a valid strategy: use incoming, outgoing or merge.")
     options = MergeOptions.of({"properties": "combine", **given})
-    by_id = {link.id: link for link in _links(call.changes.root, path.relationships)}
-    if not by_id.keys() >= set(path.relationships):
+    links = _links(call.changes.root, path.relationships)
+    if len(links) < len(set(path.relationships)):
         raise ValueError("a relationship of the path has been deleted in this transaction.")
-    links = [by_id[id] for id in path.relationships]
-    places = list(path.nodes)
-    for node in dict.fromkeys(nodes):
-        if node.id not in places:
-            continue
-        place = places.index(node.id)
-        joined = []
-        if 0 < place < len(places) - 1:
-            ends = places[place - 1], places[place + 1]
-            joined = [_joint(links[place - 1], links[place], strategy, options, *ends)]
-        links[max(place - 1, 0) : place + 1] = joined
-        del places[place]
-    call.changes.delete([node for node in nodes if node.id in path.nodes])
-    kept = [RelationshipRef(link.id) for link in links if link.id >= 0]
+    removed = dict.fromkeys(node.id for node in nodes)
+    if not removed.keys() <= set(path.nodes):
+        return
+    # Directions are those of the relationships, whichever way the path was matched.
+    into = {link.target: link for link in links if link.source != link.target}
+    out_of = {link.source: link for link in links if link.source != link.target}
+    gone: set[int] = set()
+    for id in removed:
+        call.budget.check()
+        entering = into.get(id)
+        leaving = out_of.get(id)
+        if entering and leaving and gone.isdisjoint((entering.source, leaving.target)):
+            joint = _joint(call, entering, leaving, strategy, options)
+            into[joint.target] = out_of[joint.source] = joint
+            links.append(joint)
+        gone.add(id)
+    call.changes.delete(nodes)
+    links = [link for link in links if gone.isdisjoint((link.source, link.target))]
+    remaining = {link.id for link in links}
+    kept = [RelationshipRef(id) for id in path.relationships if id in remaining]
     made = [_put(call, link, link.source, link.target) for link in links if link.id < 0]
-    yield [NodeRef(id) for id in places], kept + made
+    yield [NodeRef(id) for id in path.nodes if id not in removed], kept + made
 
 
 def _joint(
-    before: _RelationshipCopy,
-    after: _RelationshipCopy,
+    call: Call,
+    entering: _RelationshipCopy,
+    leaving: _RelationshipCopy,
     strategy: str,
     options: MergeOptions,
-    source: int,
-    target: int,
 ) -> _RelationshipCopy:
-    """Build the relationship that bypasses a removed node. It has no id yet.
-
-    It replaces ``before`` and ``after``, the relationships on either side of that node.
-    """
-    if strategy == "merge":
-        held = {**before.properties, **options.merged(before.properties, after.properties, True)}
-        return _RelationshipCopy(-1, f"{before.type}_{after.type}", source, target, held)
-    like = before if strategy == "incoming" else after
-    return _RelationshipCopy(-1, like.type, source, target, like.properties)
+    """Build the relationship that bypasses the node between two others. It has no id yet."""
+    copied = {"incoming": [entering], "outgoing": [leaving], "merge": [entering, leaving]}[strategy]
+    _check_carried(call, [link for link in copied if link.id >= 0])
+    held: dict[str, Any] = {}
+    for link in copied:
+        held |= options.merged(held, link.properties, True)
+    type = "_".join(link.type for link in copied)
+    return _RelationshipCopy(-1, type, entering.source, leaving.target, held)
 
 
 @REFACTORING.procedure(
@@ -443,14 +479,16 @@ def _joint(
     writes=True,
 )
 def as_boolean(call: Call, entity: Any, key: str, yes: Any, no: Any) -> None:
+    if type(entity) not in (NodeRef, RelationshipRef):
+        return
     root = call.changes.root
     node = type(entity) is NodeRef
     held = (root.node_properties if node else root.relationship_properties)(entity.id)
     if key in held:
         value = group_key(held[key])
-        is_true, is_false = (value in map(group_key, values) for values in (yes, no))
-        if is_true != is_false or not is_true:
-            call.changes.set_property(entity, key, is_true if is_true != is_false else None)
+        is_yes, is_no = (value in map(group_key, values) for values in (yes, no))
+        if not (is_yes and is_no):
+            call.changes.set_property(entity, key, is_yes if is_yes != is_no else None)
 
 
 @REFACTORING.procedure(
@@ -468,14 +506,30 @@ def categorize(
         made[group_key(value)] = NodeRef(id)
     for id, value in list(_holding(call, root, None, key)):
         held = call.changes.root.node_properties(id)
-        moved = {name: held[name] for name in copied or () if name in held and name != target}
         category = made.get(group_key(value))
+        between = call.changes.root.connector("out" if outgoing else "in", (type,))
+        is_joined = category is not None and between(id, category.id)[0]
         if category is None:
-            category = call.changes.create_node([label], {target: value, **moved})
-            made[group_key(value)] = category
-        ends = (NodeRef(id), category) if outgoing else (category, NodeRef(id))
-        call.changes.create_relationship(ends[0], type, ends[1], {})
+            category = made[group_key(value)] = call.changes.create_node([label], {target: value})
+        if not is_joined:
+            ends = (NodeRef(id), category) if outgoing else (category, NodeRef(id))
+            call.changes.create_relationship(ends[0], type, ends[1], {})
+        offered = {name: held[name] for name in copied or () if name in held and name != target}
+        moved = _move_to_category(call, category, offered) if offered else []
         call.changes.set_properties(NodeRef(id), dict.fromkeys((key, *moved)))
+
+
+def _move_to_category(call: Call, category: NodeRef, offered: Map) -> list[str]:
+    """Give a category the values that it lacks, and return the keys whose values it has now.
+
+    A value that differs from the category's stays with its node. So does an equal list, as in APOC.
+    """
+    check_nothing_hidden(call, [category.id], of_nodes=True, keys=offered)
+    shared = call.changes.root.node_properties(category.id)
+    lacking = {key: value for key, value in offered.items() if key not in shared}
+    call.changes.set_properties(category, lacking)
+    comparable = (key for key in offered if type(shared.get(key)) is type(offered[key]) is not list)
+    return [*lacking, *(key for key in comparable if shared[key] == offered[key])]
 
 
 # ----------------------------------------------------------------------------- new names
@@ -573,11 +627,11 @@ def rename_label(call: Call, old: str, new: str, chosen: Any) -> Iterator[Any]:
     writes=True,
 )
 def rename_property(call: Call, old: str, new: str, chosen: Any, config: Any) -> Iterator[Any]:
-    total = 0
-    for id, value in list(_holding(call, call.changes.root, chosen, old)):
+    found = dict(_holding(call, call.changes.root, chosen, old))
+    check_nothing_hidden(call, found, of_nodes=True, keys=[new])
+    for id, value in found.items():
         call.changes.set_properties(NodeRef(id), {old: None, new: value})
-        total += 1
-    yield _renamed(call, total, old)
+    yield _renamed(call, len(found), old)
 
 
 def _relationships(call: Call, chosen: Any, type: str | None) -> Iterator[_RelationshipCopy]:
@@ -599,7 +653,10 @@ def _relationships(call: Call, chosen: Any, type: str | None) -> Iterator[_Relat
     writes=True,
 )
 def rename_type(call: Call, old: str, new: str, chosen: Any, config: Any) -> Iterator[Any]:
+    if not new:
+        raise ValueError("the type of a relationship must not be empty or null.")
     links = [link for link in _relationships(call, chosen, old) if link.type == old]
+    _check_carried(call, links)
     for link in links:
         _put(call, link, link.source, link.target, new)
     call.changes.delete(relationships=[RelationshipRef(link.id) for link in links])
@@ -614,6 +671,7 @@ def rename_type(call: Call, old: str, new: str, chosen: Any, config: Any) -> Ite
 )
 def rename_type_property(call: Call, old: str, new: str, chosen: Any, config: Any) -> Iterator[Any]:
     links = [link for link in _relationships(call, chosen, None) if old in link.properties]
+    check_nothing_hidden(call, (link.id for link in links), of_nodes=False, keys=[new])
     for link in links:
         held = {old: None, new: link.properties[old]}
         call.changes.set_properties(RelationshipRef(link.id), held)

@@ -86,3 +86,8 @@ def check_chars(count: int) -> int:
     if count > STRING_CHARS_MAX:
         raise too_large(f"A string may hold at most {STRING_CHARS_MAX} characters.")
     return count
+
+
+def is_true(value: Any) -> bool:
+    """Read a setting as APOC does, which also takes a text."""
+    return value.lower() not in ("", "false", "no", "0") if isinstance(value, str) else bool(value)
