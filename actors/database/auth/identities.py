@@ -3,6 +3,7 @@
 ===========================  =======================================================================
 a branch or a projection     has the ``User.identity`` of its owner, which no other user ever gets
 a privilege on a database    has the database's number (``roles.py``)
+a denial on a database       also stays with the database's names (``kept_denials.py``)
 a privilege about a user     stores a name, which may be a token user's. RENAME USER updates it
 a home                       is a name, since its database need not exist yet. It follows a rename
 a role in a token            is a name. A renamed role's denials still hold for its former names

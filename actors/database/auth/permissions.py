@@ -13,6 +13,7 @@ from typing import Final
 from rayft.actors.database.auth.memgraph_privileges import may_manage, translated
 from rayft.actors.database.auth.roles import (
     EVERY_DATABASE,
+    FREE_NAME,
     HOME_DATABASE,
     OWNER,
     RESTRICTED_OWNER,
@@ -144,7 +145,7 @@ class Permissions:
         self._home_dropped = home_dropped
         self._own = own
         self._roles = [*roles, UserRole(own)]
-        self._places = {place for role in self._roles for place in role.by_database}
+        self._places = {place for role in self._roles for place in role.by_database} - {FREE_NAME}
         self._allowed: dict[tuple[int, bool], Allowed] = {}
         self.has_home_privileges = HOME_DATABASE in self._places
         # The permissions on the DBMS, and in each database that no privilege names.

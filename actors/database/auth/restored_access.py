@@ -27,7 +27,13 @@ from rayft.actors.database.auth.roles import (
     RolePrivilege,
     UserRole,
 )
-from rayft.actors.database.auth.saved_access import decode_access, denials_of, renumbered
+from rayft.actors.database.auth.saved_access import (
+    decode_access,
+    denials_of,
+    denials_on_names,
+    placed,
+    renumbered,
+)
 from rayft.actors.database.auth.user_changes import ROLES_BYTES_MAX
 from rayft.actors.database.auth.users import (
     USERS_MAX,
@@ -218,11 +224,12 @@ class _AccessMerge:
     def originals(
         self, record: DatabaseRecord, target: DatabaseRecord, directory: DatabaseDirectory
     ) -> list[DatabaseRecord]:
-        """The other databases of this cluster that a backup's graph may have come from."""
+        """The other databases here that a backup's graph may be from, or that have its names."""
         # The database may have been dropped, but privileges on its number remain.
         numbered = directory.numbered(record.number) or record
         if self._is_same_cluster and numbered.created_ms == record.created_ms:
-            found = [numbered]
+            heirs = filter(None, map(directory.named, {*record.names, *numbered.names}))
+            found = [*dict.fromkeys([numbered, *sorted(heirs, key=lambda one: one.number)])]
         elif (target.uuid, target.name) == (record.uuid, record.name):
             found = []
         else:
@@ -239,7 +246,7 @@ class _AccessMerge:
             places = [record.number, EVERY_DATABASE]
             if name in left_home or DEFAULT_DATABASE in homes:
                 places.append(HOME_DATABASE)
-            if denials := denials_of(role, places):
+            if denials := [*denials_of(role, places), *denials_on_names(role, record.names)]:
                 holders = [name] if source is self._present else self._roles_called(name)
                 self.report.absent += [] if holders else [name]
                 for holder in holders:
@@ -247,7 +254,9 @@ class _AccessMerge:
                     if self._give(holder, _moved(denials, held, target)):
                         self.report.denied.append(holder)
         for user in (one for one in source if one.privileges):
-            if denials := denials_of(UserRole(user.privileges), (record.number, EVERY_DATABASE)):
+            role = UserRole(user.privileges)
+            denials = denials_of(role, (record.number, EVERY_DATABASE))
+            if denials := [*denials, *denials_on_names(role, record.names)]:
                 if (own := self._user_for(user)) is None:
                     self.report.absent.append(user.name)
                 elif self._extend(own, (), _moved(denials, own.privileges, target)):
@@ -384,8 +393,8 @@ def _moved(
 ) -> Iterator[RolePrivilege]:
     """Yield the denials rewritten for ``target``, except those already held on all databases."""
     for denial in denials:
-        if structs.replace(denial, database=EVERY_DATABASE) not in held:
-            yield structs.replace(denial, database=target.number)
+        if placed(denial, EVERY_DATABASE) not in held:
+            yield placed(denial, target.number)
 
 
 def _check(before: Users, after: Users) -> None:

@@ -25,6 +25,7 @@ from rayft.actors.database.auth.roles import (
     RolePrivilege,
     UserRole,
 )
+from rayft.actors.database.auth.saved_access import placed
 from rayft.actors.database.auth.users import User, UserChange, Users, name_problem
 from rayft.actors.database.databases.directory import SYSTEM_DATABASE, DatabaseDirectory
 from rayft.bolt import status as codes
@@ -176,7 +177,7 @@ def _members(users: Users, role: str, *instead: str) -> tuple[User, ...]:
 def _change_privileges(
     change: ChangePrivileges, users: Users, directory: DatabaseDirectory
 ) -> UserChange | None:
-    named = _privileges_of(change, directory)
+    named = _privileges_of(change, users, directory)
     roles, changed_users = [], []
     for name in dict.fromkeys(change.grantees):
         user = _user_meant(change, users, name)
@@ -336,7 +337,7 @@ def _user_meant(change: ChangePrivileges, users: Users, name: str) -> User | Non
 
 
 def _privileges_of(
-    change: ChangePrivileges, directory: DatabaseDirectory
+    change: ChangePrivileges, users: Users, directory: DatabaseDirectory
 ) -> tuple[RolePrivilege, ...]:
     """Expand a statement into one privilege per database, element kind, name and property key."""
     action = PrivilegeAction(change.action)
@@ -348,7 +349,7 @@ def _privileges_of(
     kinds = (False, True) if change.verb == "REVOKE" else (change.verb.endswith("DENY"),)
     parts: list[Any] = [
         kinds,
-        _numbers(change, directory),
+        _places(change, users, directory),
         *(each or ("",) for each in (change.elements, names, change.keys)),
         [_digest(names) if change.is_label_set else ""],
         [change.condition],
@@ -358,25 +359,36 @@ def _privileges_of(
             f"One statement can name {AT_ONCE_MAX} privileges at most. Divide it into several "
             "statements"
         )
-    return tuple(dict.fromkeys(RolePrivilege(action, *values) for values in product(*parts)))
+    named = (
+        placed(RolePrivilege(action, denied, EVERY_DATABASE, *rest), place)
+        for denied, place, *rest in product(*parts)
+    )
+    return tuple(dict.fromkeys(named))
 
 
 def _digest(names: Iterable[str]) -> str:
     return blake2b(json.dumps(sorted(set(names))).encode(), digest_size=8).hexdigest()
 
 
-def _numbers(change: ChangePrivileges, directory: DatabaseDirectory) -> list[int]:
+def _places(
+    change: ChangePrivileges, users: Users, directory: DatabaseDirectory
+) -> list[int | str]:
+    """The numbers of the databases that a statement names, and the free names of a REVOKE."""
     if not change.databases:
         return [HOME_DATABASE if change.home else EVERY_DATABASE]
-    numbers = []
+    places: list[int | str] = []
     for name in change.databases:
+        if is_free := change.verb.startswith("REVOKE") and name.lower() in users.free_names:
+            places.append(name.lower())
         if (record := directory.named(name)) is not None:
             if record.is_branch:
                 raise refused(
                     f"'{record.name}' is a branch, and has the privileges of its parent. Name "
                     f"'{record.parent_names[0]}' instead"
                 )
-            numbers.append(record.number)
+            places.append(record.number)
+        elif is_free:
+            continue
         elif name.lower() != SYSTEM_DATABASE:
             raise refused(f"There is no database '{name:.100}'", codes.DATABASE_NOT_FOUND)
         elif (change.verb, change.action) != ("GRANT", PrivilegeAction.ACCESS):
@@ -384,7 +396,7 @@ def _numbers(change: ChangePrivileges, directory: DatabaseDirectory) -> list[int
                 "The database 'system' has no privileges of its own: every user has ACCESS to it, "
                 "and its commands need privileges ON DBMS"
             )
-    return numbers
+    return places
 
 
 def _living(

@@ -1,7 +1,7 @@
 """Roles and their privileges, as the replicated state holds them.
 
-A privilege names its database by number, and numbers are never used again. So the privileges on a
-dropped database mean nothing, and do not pass to a new database of the same name.
+A privilege names its database by number, and numbers are never used again. So the grants on a
+dropped database mean nothing. Its denials pass to the next one of its name (``kept_denials.py``).
 
 Five roles are built in and cannot be changed. Every user also has ``PUBLIC``, whose privileges can
 be changed.
@@ -27,6 +27,7 @@ PUBLIC: Final = "PUBLIC"
 # Special values for a database number; -1 is the number of ``system``.
 EVERY_DATABASE: Final = -2
 HOME_DATABASE: Final = -3
+FREE_NAME: Final = -4  # whichever database gets the name ``RolePrivilege.free_name``
 
 
 class RolePrivilege(Struct, frozen=True, array_like=True, gc=False):
@@ -46,6 +47,7 @@ class RolePrivilege(Struct, frozen=True, array_like=True, gc=False):
     # enforces the same rights.
     label_set: str = ""
     condition: str = ""  # an encoded ``PropertyCondition``, if the privilege is property-based
+    free_name: str = ""  # of a denial on ``FREE_NAME``: a name or alias that no database has now
 
 
 class RoleChange(Struct, frozen=True, array_like=True, gc=False):
@@ -88,7 +90,7 @@ class UserRole:
 
     @cached_property
     def by_database(self) -> Mapping[int, list[RolePrivilege]]:
-        """The privileges, keyed by database number, ``EVERY_DATABASE`` or ``HOME_DATABASE``."""
+        """The privileges, keyed by database number or by one of its special values."""
         found: dict[int, list[RolePrivilege]] = {}
         for privilege in self.privileges:
             found.setdefault(privilege.database, []).append(privilege)

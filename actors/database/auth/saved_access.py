@@ -13,7 +13,13 @@ from msgspec import structs
 
 from rayft.actors.database.auth.memgraph_privileges import NO_DEFAULT_DATABASE
 from rayft.actors.database.auth.passwords import blank_hashes
-from rayft.actors.database.auth.roles import EVERY_DATABASE, HOME_DATABASE, RolePrivilege, UserRole
+from rayft.actors.database.auth.roles import (
+    EVERY_DATABASE,
+    FREE_NAME,
+    HOME_DATABASE,
+    RolePrivilege,
+    UserRole,
+)
 from rayft.actors.database.auth.users import User, Users
 from rayft.actors.database.databases.directory import DatabaseRecord
 from rayft.graph.cypher.syntax.privileges import DEFINITIONS, PrivilegeScope
@@ -62,13 +68,26 @@ def denials_of(role: UserRole, places: Iterable[int]) -> list[RolePrivilege]:
     ]
 
 
+def denials_on_names(role: UserRole, names: Collection[str]) -> list[RolePrivilege]:
+    """A role's denials that wait for a database to get one of these names."""
+    return [one for one in role.by_database.get(FREE_NAME, ()) if one.free_name in names]
+
+
+def placed(denial: RolePrivilege, place: int | str) -> RolePrivilege:
+    """The same denial on the database with a number, or on a name that no database has."""
+    if isinstance(place, str):
+        return structs.replace(denial, database=FREE_NAME, free_name=place)
+    return structs.replace(denial, database=place, free_name="")
+
+
 def denials_on(users: Users, databases: Collection[DatabaseRecord]) -> Users:
     """Reduce ``users`` to the denials that apply to ``databases``, without grants or passwords.
 
     The result includes the users with such denials of their own, and those whose home is among the
-    databases. It also includes renamed users, so that their triggers find a successor.
+    databases. It also includes renamed users, so that their triggers find a successor, and the
+    denials on free names, which a database may get in the archived log.
     """
-    places = {EVERY_DATABASE, HOME_DATABASE, *(record.number for record in databases)}
+    places = {EVERY_DATABASE, HOME_DATABASE, FREE_NAME, *(record.number for record in databases)}
     names = {name for record in databases for name in record.names}
 
     def denials(role: UserRole) -> tuple[RolePrivilege, ...]:

@@ -25,6 +25,7 @@ from rayft.actors.database.auth.passwords import is_hash
 from rayft.actors.database.auth.permissions import Permissions
 from rayft.actors.database.auth.roles import (
     FIRST_ROLES,
+    FREE_NAME,
     PUBLIC,
     RoleChange,
     RolePrivilege,
@@ -281,6 +282,13 @@ class Users:
     def condition_keys(self) -> frozenset[str]:
         """The property keys that occur in the conditions of property-based privileges."""
         return frozenset(each.key for role in self.roles.values() for each in role.conditions)
+
+    @cached_property
+    def free_names(self) -> frozenset[str]:
+        """The names on which denials wait for a database (``kept_denials.py``)."""
+        of_roles = (role.by_database.get(FREE_NAME, ()) for role in self.roles.values())
+        lists = *of_roles, *(user.privileges for user in self)
+        return frozenset(each.free_name for held in lists for each in held if each.free_name)
 
     @cached_property
     def _personal_operands(self) -> frozenset[str]:

@@ -79,6 +79,7 @@ class OpenTransaction(Struct, eq=False):
     position: PastPosition | None = None  # set only for a time-travel read
     # For a time-travel read: the graph that was current when the transaction began.
     present: Root | None = None
+    parent_view: View | None = None  # ``View.parent`` of the view with which it began
     work: Transaction | None = None  # runs its statements, and holds their writes
     recording: Recording | None = None  # set if the transaction may write
     statements: int = 0  # the number of statements answered so far

@@ -42,6 +42,7 @@ from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.roots import StoredRoot, opened
 from rayft.actors.database.storage.uploaded_blocks import ARRIVAL, UPLOAD
 from rayft.bolt import status as codes
+from rayft.graph.authorization.privileges import Restrictions
 from rayft.graph.branches.root_sharing import index_from, unfilled_index
 from rayft.graph.errors import ErrorText, GraphError
 from rayft.graph.storage.cdc.change_log import OFF, LogSettings
@@ -70,6 +71,7 @@ class View(Struct, frozen=True):
     term: int = 0
     version: int = 0
     ids: IdAllocator | None = None
+    parent: View | None = None  # of a branch, where ``leader_view`` cannot stand for its parent
 
 
 class ProposedGraph(Struct, frozen=True):
@@ -158,6 +160,9 @@ class ServerDatabase:
     # Set only for a branch: the state at which it was forked. The base's number is the branch's
     # number with all bits inverted.
     base: ServerDatabase | None = None
+    # Of a branch: the log index of a state of its parent, and the users from whom that state hides
+    # nothing that the base shows (``older_branches.py``). Any thread may replace it.
+    checked_users: tuple[int, frozenset[Restrictions]] = (0, frozenset())
     # The first node id and relationship id that no branch of this database has ever committed.
     branch_ids = (0, 0)
     dropped = False

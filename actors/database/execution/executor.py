@@ -48,6 +48,7 @@ from rayft.actors.database.execution.isolation.recording import Recording
 from rayft.actors.database.execution.isolation.refreshing import Next, Refresher
 from rayft.actors.database.execution.jobs import refusal
 from rayft.actors.database.execution.memory_pool import MemoryPool
+from rayft.actors.database.execution.older_branches import check_branch
 from rayft.actors.database.execution.open_transactions import OpenTransactions
 from rayft.actors.database.execution.projections import caller_of, check_catalog_access
 from rayft.actors.database.execution.query_log import QueryLog
@@ -305,6 +306,7 @@ class Executor:
             self.responder.reply(context, context.reply(Status.NOT_LEADER, view.term))
             return
         transaction.view = view
+        transaction.parent_view = view.parent
         self.scheduler.run(self.set_up, context)
 
     def run(self, context: RequestContext) -> None:
@@ -556,6 +558,8 @@ class Executor:
             workers=self.runtime.workers,
         )
         found = replace(found, limits=own, staleness_seconds=self._staleness_seconds(transaction))
+        if record.is_branch and (hiding := self.guard.past_restrictions(found.user, record)):
+            found = replace(found, check_start=partial(check_branch, transaction, hiding))
         # Cache the context only while the transaction is alive. The two refer to each other, and
         # nothing would break that cycle after the transaction has closed.
         if transaction.aborted is None:

@@ -314,6 +314,13 @@ class PrivilegeGuard:
             return None
         return self._allowed(request, database).restrictions
 
+    def past_restrictions(self, request: Request, database: DatabaseRecord) -> Restrictions | None:
+        """The user's restrictions if they hide data, and the user may not read the past."""
+        if _is_cluster(request):
+            return None
+        allowed = self._allowed(request, database)
+        return None if allowed.sees_all or allowed.reads_past else allowed.restrictions
+
     def may(
         self,
         request: Request,

@@ -36,6 +36,7 @@ class StatementContext(Struct, frozen=True, eq=False):
     runtime: Runtime  # provides the wall clock and random numbers
     limits: QueryLimits  # the user's rights, the deadline, the cancellation and the memory
     staleness_seconds: float = 0.0  # the maximum age of the data read; 0 means linearizable
+    check_start: Callable[[], None] | None = None  # raises if the graph may not be read
 
     @classmethod
     def unbound(
@@ -71,6 +72,8 @@ class StatementContext(Struct, frozen=True, eq=False):
         clock: Callable[[], Moment] | None = None,
     ) -> Transaction:
         """Begin a ``Transaction`` of the engine on ``root``. Without ``ids`` it can only read."""
+        if self.check_start is not None:
+            self.check_start()
         runtime = self.runtime
         return Transaction(
             self.engine,

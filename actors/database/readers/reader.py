@@ -285,6 +285,7 @@ class Reader(Keeper):
             if is_fit := self._may_begin(context, transaction):
                 root = context.database.view()
                 transaction.view = View(root, replica.applied_index, 0, 0, _NO_IDS)
+                transaction.parent_view = replica.parent_view(context.database)
         except Exception:  # the server finds the error, too, and logs it
             is_fit = False
         if not is_fit:

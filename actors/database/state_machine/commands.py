@@ -14,7 +14,9 @@ from typing import TYPE_CHECKING
 from uuid import UUID
 
 from rayft._lazy_modules import LazyModule
+from rayft.actors.base import formats
 from rayft.actors.base.confinement import MACHINE, confined_to
+from rayft.actors.database.auth.kept_denials import passes_denials
 from rayft.actors.database.auth.restored_access import AccessRequest
 from rayft.actors.database.databases.catalog import FIRST_GROUP
 from rayft.actors.database.databases.changes import (
@@ -290,7 +292,7 @@ class CommandQueue:
         elif isinstance(statement, DenialsWanted):
             self._steps.denials(context, statement.contents, replica.users, replica.functions)
         elif isinstance(statement, AccessRequest):
-            self._steps.access(context, statement, replica.users, replica.standby)
+            self._steps.access(context, statement, replica.users, replica.standby, replica.format)
         else:
             self._restorer.execute(context, statement)
 
@@ -330,7 +332,12 @@ class CommandQueue:
         fits = all(record.group != FIRST_GROUP and room.has_disk_reserve() for record in new)
         if room.disk_refusal and not fits and not decided.dropped:
             raise no_room(room.disk_refusal)
-        self._propose_directory(context, DatabasesChanged(decided, transaction_id(context)))
+        keeps_denials = passes_denials(self._replica.users, directory, decided)
+        if keeps_denials:
+            what = "A change of a name that has denials"
+            formats.require(formats.KEPT_DENIALS, self._replica.format, what)
+        changed = DatabasesChanged(decided, transaction_id(context), keeps_denials)
+        self._propose_directory(context, changed)
 
     def _propose_directory(self, context: RequestContext, command: log_commands.Command) -> None:
         payload = log_commands.encode(command)

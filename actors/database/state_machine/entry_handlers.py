@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from msgspec import structs
 
+from rayft.actors.database.auth.kept_denials import kept_denials
 from rayft.actors.database.databases.catalog import numbers_of
 from rayft.actors.database.databases.directory import (
     DirectoryChange,
@@ -62,6 +63,13 @@ def _change_users(replica: Replica, command: UsersChanged, _ours: bool) -> None:
     replica.users = replica.users.changed(command.change, replica.applied_index)
 
 
+def _change_databases(replica: Replica, command: DatabasesChanged, _ours: bool) -> None:
+    if command.keeps_denials:
+        kept = kept_denials(replica.users, replica.databases.directory, command.change)
+        replica.users = replica.users.changed(kept, replica.applied_index)
+    replica.change_databases(command.change)
+
+
 def _change_language(replica: Replica, command: LanguageChanged, _ours: bool) -> None:
     record = structs.replace(replica.numbered(0).record, language=command.version)
     replica.databases.change(DirectoryChange((record,)))
@@ -108,7 +116,7 @@ HANDLERS: Mapping[type[Command], Callable[[Replica, Any, bool], None]] = {
     FunctionChanged: _change_function,
     UsersChanged: _change_users,
     LanguageChanged: _change_language,
-    DatabasesChanged: lambda replica, command, _: replica.change_databases(command.change),
+    DatabasesChanged: _change_databases,
     StateCopied: _take_copy,
     RestorePart: lambda replica, part, _: replica.restore_parts.add(part),
     RestoreDropped: lambda replica, *_: replica.restore_parts.clear(),

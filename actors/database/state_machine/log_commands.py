@@ -61,6 +61,7 @@ _KIND_IN_DATABASES = 15
 _KIND_STAGED = 22
 _KIND_RESTORED_BRANCHES = 23
 _KIND_AUTHORS = 51
+_KIND_KEPT_DENIALS = 55
 _WITH_AUTHORS = bytes((VERSION, _KIND_AUTHORS))
 _TIMED = bytes((VERSION, _KIND_TIMED))  # the prefix of a payload that has a timestamp
 _STAGED = bytes((VERSION, _KIND_STAGED))
@@ -69,7 +70,9 @@ _TRANSACTIONS = tuple(
     for kind in (_KIND_TRANSACTIONS, _KIND_NAMED, _KIND_IN_DATABASES, _KIND_STAGED)
 )
 # The format that introduced each kind of entry, if it is newer than ``formats.OLDEST_PEER``.
-FIRST_FORMATS: dict[int, int] = {}
+FIRST_FORMATS: dict[int, int] = {
+    _KIND_KEPT_DENIALS: formats.KEPT_DENIALS,
+}
 _HEAD = struct.Struct("<BB")
 _COUNT = struct.Struct("<I")
 _COUNTED = struct.Struct("<BBI")
@@ -216,6 +219,7 @@ class DatabasesChanged(Struct, frozen=True):
 
     change: DirectoryChange
     transaction: TransactionId
+    keeps_denials: bool = False  # whether denials pass on with names (``auth/kept_denials.py``)
 
 
 class StateCopied(Struct, frozen=True):
@@ -436,6 +440,10 @@ _LAYOUTS: dict[int, tuple[Any, dict[str, _PayloadField]]] = {
     46: (ZoneRulesFixed, {"graphs": _packed(tuple[int, ...]), "rules": _BYTES}),
     47: (ZonesMigrated, {**_MIGRATED, "with_triggers": _packed(bool)}),
     50: (BranchUpdated, {"renewal": _RENEWAL, "write_sets": _WRITE_SETS}),
+    _KIND_KEPT_DENIALS: (
+        DatabasesChanged,
+        {"transaction": _WHO, "keeps_denials": _packed(bool), "change": _change(DirectoryChange)},
+    ),
 }
 
 

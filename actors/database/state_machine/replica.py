@@ -181,7 +181,15 @@ class Replica:
             self.leading_term,
             database.view_version,
             database.ids,
+            self.parent_view(database),
         )
+
+    def parent_view(self, database: ServerDatabase) -> View | None:
+        """The committed graph of a branch's parent, unless it is damaged or this server leads."""
+        if database.parent is not None and not self.leading_term:
+            with suppress(DamageError):
+                return View(database.parent.view(), self.unchanged_since(database.parent))
+        return None
 
     def unchanged_since(self, database: ServerDatabase) -> int:
         """A log index after which a database has not been written.

@@ -9,7 +9,7 @@ from rayft.graph.storage.schema import NODE, RANGE, UNIQUE, ConstraintInfo, Inde
 class ReadRules:
     """The rules for TRAVERSE and READ. ``of_nodes`` chooses between nodes and relationships."""
 
-    __slots__ = ("_keys", "condition_keys", "hides_keys", "nodes", "relationships")
+    __slots__ = ("_keys", "condition_keys", "hides_keys", "nodes", "relationships", "tested_labels")
 
     def __init__(self, restrictions: Restrictions) -> None:
         self.nodes = restrictions.rule(GraphAction.TRAVERSE, of_nodes=True)
@@ -28,6 +28,10 @@ class ReadRules:
         rules = (self.nodes, self.relationships, *filter(None, self._keys.values()))
         # The properties whose values decide what is visible.
         self.condition_keys = frozenset(key for rule in rules for key in rule.condition_keys)
+        # The labels that decide it.
+        on_nodes = (self.nodes, *(rule for (of_nodes, _), rule in self._keys.items() if of_nodes))
+        cases = (case for rule in filter(None, on_nodes) for case in (*rule.grants, *rule.denials))
+        self.tested_labels = frozenset(name for name, _ in cases if name is not None)
 
     def may_reveal(self, key: str, of_nodes: bool) -> bool:
         """Whether a change of this property can reveal another property of a visible entity."""

@@ -161,7 +161,7 @@ def of_users(listing: _RoleListing, names: list[str]) -> Iterator[HeldPrivilege]
 def _decoded(
     listing: _RoleListing, text: str, role: str | None, user: str | None
 ) -> Iterator[HeldPrivilege]:
-    """Decode and yield the privileges in ``text``, skipping those on dropped databases."""
+    """Decode and yield the privileges in ``text``, without the grants on dropped databases."""
     places = {EVERY_DATABASE: "*", HOME_DATABASE: "HOME"}
     privileges, label_sets = decode_privileges(text), dict[str, set[str]]()
     for privilege in privileges:
@@ -169,7 +169,7 @@ def _decoded(
             label_sets.setdefault(privilege.label_set, set()).add(privilege.name)
     for privilege in privileges:
         graph = places.get(privilege.database) or listing.databases.get(str(privilege.database))
-        if graph is not None:
+        if graph := graph or privilege.free_name:
             yield HeldPrivilege(
                 privilege, graph, role, user, label_sets.get(privilege.label_set, ())
             )
@@ -183,6 +183,8 @@ async def _table(
     # recreate a role.
     if form in ("", "REVOKE"):
         held = (one for one in held if one.privilege != NO_DEFAULT_DATABASE)
+    else:  # no statement can deny anything on a name that no database has
+        held = (one for one in held if not one.privilege.free_name)
     if not form:
         fields = [*_COLUMNS, "user"] if for_users else _COLUMNS
         return fields, await asyncio.to_thread(lambda: [_row(one)[: len(fields)] for one in held])

@@ -72,7 +72,9 @@ class WriteRunner:
             transaction, prepared = context.transaction, context.prepared
             assert transaction is not None and prepared is not None, "it is prepared"
             own = self._context_of(transaction)
-            if work is not None and own.limits.restrictions != work.limits.restrictions:
+            if work is not None and (
+                own.check_start or own.limits.restrictions != work.limits.restrictions
+            ):
                 break
             if work is None:
                 # Check required properties after each statement. Otherwise a later statement could

@@ -1,0 +1,128 @@
+"""Keeps the denials on a database with its names, when those pass to another database.
+
+Clients reach data by a name, and a grant ON GRAPH * opens whatever has it. So a database that gets
+a name, or an alias, also gets the denials of the database that last had it. That covers a
+replacement, the switch of an alias, and any sequence of drops and renames. While no database has
+the name, its denials are held on ``FREE_NAME``, where they can be listed and revoked.
+
+A denial ON HOME is kept in the same way where a database, or one of its names, ceases to be a
+user's home. It then holds for all members of its role.
+
+Each server computes this itself when it applies the change of the directory, so changing this logic
+requires a new format version.
+"""
+
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from typing import Final, NamedTuple
+
+from rayft.actors.database.auth.identities import moved_homes
+from rayft.actors.database.auth.role_changes import refused, without_dropped_databases
+from rayft.actors.database.auth.roles import (
+    HOME_DATABASE,
+    PUBLIC,
+    RoleChange,
+    RolePrivilege,
+    UserRole,
+)
+from rayft.actors.database.auth.saved_access import denials_of, denials_on_names, placed
+from rayft.actors.database.auth.user_changes import ROLES_BYTES_MAX
+from rayft.actors.database.auth.users import UserChange, Users
+from rayft.actors.database.databases.directory import (
+    DEFAULT_DATABASE,
+    DatabaseDirectory,
+    DirectoryChange,
+)
+
+# Denials on a dropped database serve a restore of its backup. A role keeps only so many of them,
+# since a database that is replaced for each test leaves some behind each time.
+_ON_DROPPED_MAX: Final = 1_000
+
+
+class _Succession(NamedTuple):
+    """Says that ``heir`` gets the denials on ``former``. Either may be a number or a free name."""
+
+    former: int | str
+    heir: int | str
+    roles_leaving_home: frozenset[str] = frozenset()  # whose denials ON HOME it gets, too
+
+
+def kept_denials(users: Users, before: DatabaseDirectory, change: DirectoryChange) -> UserChange:
+    """The change of privileges that goes with a change of the directory. Homes are not moved."""
+    after = before.changed(change)
+    successions = list(_successions(users, before, after, change))
+    if not successions:
+        return UserChange()
+    roles = (_change_of(name, role, successions, after) for name, role in users.roles.items())
+    changed_users = []
+    for user in (one for one in users if one.privileges):
+        own = UserRole(user.privileges)
+        if (difference := _change_of("", own, successions, after)) is not None:
+            privileges = tuple(own.changed(difference).privileges)
+            changed_users.append(replace(user, privileges=privileges))
+    return UserChange(tuple(changed_users), roles=tuple(filter(None, roles)))
+
+
+def passes_denials(users: Users, before: DatabaseDirectory, change: DirectoryChange) -> bool:
+    """Whether ``kept_denials`` changes anything. Raises ``GraphError`` if they have no room."""
+    kept = kept_denials(users, before, change)
+    if kept == UserChange():
+        return False
+    after = users.changed(kept, 0)
+    if after.roles_bytes > ROLES_BYTES_MAX:
+        after = after.changed(without_dropped_databases(after, before.changed(change)), 0)
+    if after.roles_bytes > max(ROLES_BYTES_MAX, users.roles_bytes):
+        raise refused(
+            "With the denials that stay with this name, roles and their privileges would take "
+            f"more than {ROLES_BYTES_MAX >> 20} MiB, which is the maximum. Revoke those denials, "
+            "or drop roles that are not needed"
+        )
+    return True
+
+
+def _successions(
+    users: Users, before: DatabaseDirectory, after: DatabaseDirectory, change: DirectoryChange
+) -> Iterator[_Succession]:
+    stored = [record for record in change.stored if not record.is_branch]
+    for record in stored:
+        taken = (name for name in record.names if name in users.free_names)
+        yield from (_Succession(name, record.number) for name in taken if not before.named(name))
+    numbers = (*change.dropped, *(record.number for record in stored))
+    for old in filter(None, map(before.numbered, numbers)):
+        kept = after.numbered(old.number)
+        lost = [name for name in old.names if kept is None or name not in kept.names]
+        if old.is_branch or not lost:
+            continue
+        moved = moved_homes(users, before, change)
+        # Users with a token may have any role, and their home is the default database.
+        residents = [(DEFAULT_DATABASE, tuple(users.roles))] * (old.name == DEFAULT_DATABASE)
+        for user in (one for one in users if one.home in old.names):
+            residents.append(((moved.named(user.name) or user).home, (PUBLIC, *user.roles)))
+        heirs: dict[int | str, tuple[str, ...]] = {kept.number: kept.names} if kept else {}
+        for name in lost:
+            holder = after.named(name)
+            heirs |= {holder.number: holder.names} if holder else {name: (name,)}
+        for heir, names in heirs.items():
+            leaving = (role for home, roles in residents if home not in names for role in roles)
+            yield _Succession(old.number, heir, frozenset(leaving))
+
+
+def _change_of(
+    name: str, role: UserRole, successions: Iterable[_Succession], after: DatabaseDirectory
+) -> RoleChange | None:
+    """The change of one role, or of a user's own privileges; None if there is none."""
+    added: list[RolePrivilege] = []
+    removed: list[RolePrivilege] = []
+    for former, heir, roles_leaving_home in successions:
+        if isinstance(former, str):
+            denials = denials_on_names(role, [former])
+            removed += denials
+        else:
+            denials = denials_of(role, [former, *[HOME_DATABASE] * (name in roles_leaving_home)])
+        added += (placed(denial, heir) for denial in denials)
+    new = tuple(dict.fromkeys(one for one in added if one not in role.privileges))
+    if not (new or removed):
+        return None
+    dropped = [one for one in role.by_database if one >= 0 and after.numbered(one) is None]
+    removed += denials_of(role, sorted(dropped))[:-_ON_DROPPED_MAX]
+    return RoleChange(name, new, tuple(removed))
