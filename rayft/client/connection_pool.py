@@ -20,7 +20,6 @@ from rayft.actors.base.addresses import parse_address
 from rayft.actors.base.config import ConfigurationError
 from rayft.actors.base.errors import RayftError
 from rayft.actors.database.rpc.local_sockets import port_of
-from rayft.client.begun import Begun
 from rayft.client.bolt_connection import (
     BoltConnection,
     ConnectionLost,
@@ -28,6 +27,7 @@ from rayft.client.bolt_connection import (
     Refused,
 )
 from rayft.client.discovery import AnyOf, Fixed, Place, refused
+from rayft.client.enclosing import Registry
 from rayft.client.errors import NotReachable
 from rayft.client.handle_result import RowStream
 from rayft.client.seen_states import SeenStates
@@ -62,7 +62,7 @@ class ConnectionPool:
         self.place = place
         self.closed = False
         self.seen = SeenStates()
-        self.begun = Begun()
+        self.registry = Registry()
         self.transactions: WeakSet[object] = WeakSet()  # the open transactions
         self.handle: Callable[[], object] | None = None  # a weak reference to the pool's owner
         self._idle: deque[BoltConnection] = deque()
@@ -116,7 +116,7 @@ class ConnectionPool:
     def close(self) -> None:
         """Close the idle connections. Those in use are closed when they are returned."""
         self.closed = True
-        self.begun.roll_back()
+        self.registry.roll_back()
         while self._idle:
             self._idle.pop().close()
 

@@ -196,6 +196,21 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
         other._runner.metadata = checked_metadata({**self._runner.metadata, **added})
         return other
 
+    def independent(self) -> Database:
+        """Return a handle whose calls stay outside this one's transactions, wherever they are made.
+
+        ::
+
+            with db.transaction():
+                db.independent().query("CREATE (:Attempt)")  # this survives a rollback
+
+        Like ``use``, this call contacts no server.
+        """
+        other = self.use(self.name)
+        other._default = self._default
+        other._runner = self._runner.independent()
+        return other
+
     def _sharing[D: Database](self, kind: type[D], name: str | None) -> D:
         self.check_open()
         other = kind()
@@ -203,6 +218,7 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
         user = self._runner.impersonated
         metadata = self._runner.metadata
         other._runner = QueryRunner(self._pool, self._aside, checked_name(name), user, metadata)
+        other._runner.registry = self._runner.registry
         return other
 
     def as_of(self, position: datetime | int | str) -> Database:
@@ -326,7 +342,7 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
         transaction_id: str | None = None,
         **more: Any,
     ) -> Result:
-        """Run a query in a transaction of its own, and return its result.
+        """Run a query in the enclosing transaction or one of its own, and return its result.
 
         If the connection is lost, the query is sent again to another server, and is still executed
         only once.
@@ -375,9 +391,10 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
         """
         self.check_open()
         runner = self._runner if metadata is None else self.with_metadata(metadata)._runner
-        return Transaction._made(
-            runner, QueryOptions(read, max_staleness, timeout, transaction_id, isolation)
-        )
+        options = QueryOptions(read, max_staleness, timeout, transaction_id, isolation)
+        transaction = Transaction._made(runner, options)
+        transaction._encloses = True
+        return transaction
 
     def execute_write[**P, T](
         self, work: Callable[Concatenate[Transaction, P], T], *args: P.args, **kwargs: P.kwargs
@@ -639,7 +656,7 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
             QueryError: capturing is off, or ``since`` is not valid or too old.
         """
 
-        query = partial(self.query, read=True)
+        query = partial(self.independent().query, read=True)
         return Changes._made(query, self._aside, since, selectors, wait)
 
     def _chosen_database(self) -> str:

@@ -220,7 +220,7 @@ class RowStream:
         self._settle()
         if not self.done:
             self.connection.discard(self._qid)
-            self.connection.succeeded()
+            self.summary = with_notifications(self.connection.succeeded())
 
     def detach(self) -> None:
         """Stop using the connection, because the transaction has ended and others may reuse it."""

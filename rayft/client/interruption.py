@@ -21,9 +21,9 @@ from rayft.bolt import status as codes
 from rayft.bolt.errors import BoltError
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
-from rayft.client.begun import Scope
 from rayft.client.bolt_connection import BoltConnection, ConnectionLost, Refused
 from rayft.client.connection_pool import ConnectionPool
+from rayft.client.enclosing import Scope
 from rayft.client.parameters import packed
 
 # How long an interrupted call may take to end its statement. A second interrupt ends the wait.

@@ -9,8 +9,8 @@ never left this process.
 A transaction is tied to its connection. If that breaks before COMMIT, nothing of it was done; if it
 breaks during COMMIT, the handle looks up the outcome by the transaction's key.
 
-The statement BEGIN opens such a transaction, too (``begun.py``), so that no connection goes back to
-the pool with an open one.
+The statement BEGIN opens such a transaction, too (``enclosing.py``), so that no connection goes
+back to the pool with an open one.
 
 ``interruption.py`` says what happens after Ctrl-C, and when a coroutine is cancelled.
 """
@@ -24,6 +24,7 @@ import secrets
 import threading
 import time
 from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from functools import partial
 from math import inf, isinf
 from typing import Any, NamedTuple, NoReturn
@@ -41,7 +42,6 @@ from rayft.actors.database.statements.classification import (
 )
 from rayft.bolt import status as codes
 from rayft.client.asynchronous import Aside
-from rayft.client.begun import Begun, BegunTransaction, Caller, Scope, refusal
 from rayft.client.bolt_connection import (
     BoltConnection,
     ConnectionLost,
@@ -50,6 +50,7 @@ from rayft.client.bolt_connection import (
 )
 from rayft.client.cancellation import attach, check_not_given_up, detach
 from rayft.client.connection_pool import ConnectionPool
+from rayft.client.enclosing import Begun, Enclosing, Place, Registry, Scope, refusal
 from rayft.client.errors import NotReachable, QueryError
 from rayft.client.handle_result import FIRST_ROWS, Result, RowStream, ThreadRunner
 from rayft.client.interruption import ROLLED_BACK, STOPPED, await_command, end_write
@@ -122,7 +123,7 @@ class QueryRunner:
         metadata: Mapping[str, Any] | None = None,
     ) -> None:
         self.pool = pool
-        self.begun = pool.begun
+        self.registry = pool.registry
         self.database = database
         self.impersonated = impersonated  # the name that the requests impersonate, if any
         self.metadata = metadata or {}  # is sent with each transaction
@@ -146,101 +147,128 @@ class QueryRunner:
         return self.pool.seen.newest(self._group)
 
     def run(self, text: str, parameters: Mapping[str, Any], options: QueryOptions) -> Result:
-        """Run a query in autocommit mode, or in the transaction that the caller's BEGIN opened.
+        """Run a query in autocommit mode, or in the transaction that encloses the caller.
 
         Raises ``QueryError`` or ``NotReachable``.
         """
         command = classify(text)
-        begun = self.begun
         keyword = _keyword_of(command)
-        if not (begun.is_used or keyword):
+        if options.part is not None or (self.registry.is_idle and not keyword):
             return self._run_outside(text, parameters, options, command)
-        caller = begun.caller()
-        try:
-            return self._run_for(caller, text, parameters, options)
-        finally:
-            if keyword:
-                begun.adopt(caller, is_awaited=False)
+        place = self.registry.place()
+        if not keyword:
+            return self._run_at(place, text, parameters, options)
+        with self._entering(place) as opened:
+            return self._control(place, keyword, options, opened)
 
     async def arun(self, text: str, parameters: Mapping[str, Any], options: QueryOptions) -> Result:
         """Run a query as ``run`` does, in a thread."""
-        begun = self.begun
         lane = self.asynchronous.lane()
         # Parsing a long text would block the event loop, and no such text is a BEGIN.
         keyword = _keyword_of(classify(text)) if len(text) <= _BEGIN_CHARS_MAX else ""
-        if not (begun.is_used or keyword):
+        if self.registry.is_idle and not keyword:
             return await lane.aside(partial(self.run, text, parameters, options))
-        caller = begun.caller()
-        if keyword == "BEGIN" and _is_one_query(caller):
+        place = self.registry.place()
+        if keyword == "BEGIN" and _is_one_query(place):
             raise refusal(_BEGIN_ALONE)
-        if (transaction := caller.transaction_in(self.scope)) is not None:
+        if (transaction := place.transaction_in(self.scope)) is not None:
             lane = transaction.lane = transaction.lane or lane.for_transaction()
-        try:
-            work = partial(self._run_for, caller, text, parameters, options)
-            return await lane.aside(work, at_once=transaction is None and bool(caller.inside))
-        finally:
-            if keyword or caller.inside:
-                begun.adopt(caller, is_awaited=True)
+        if not keyword:
+            is_nested = transaction is None and any(type(one) is Begun for one in place.inside)
+            work = partial(self._run_at, place, text, parameters, options)
+            return await lane.aside(work, at_once=is_nested)
+        with self._entering(place) as opened:
+            return await lane.aside(partial(self._control, place, keyword, options, opened))
 
     @property
     def is_in_transaction(self) -> bool:
-        """Whether the caller's statements belong to a transaction that BEGIN has opened."""
-        return self.begun.is_used and self.begun.caller().transaction_in(self.scope) is not None
+        """Whether the caller's statements belong to an enclosing transaction."""
+        return self.registry.place().transaction_in(self.scope) is not None
 
-    def apart(self, what: str) -> QueryRunner:
-        """Return a runner for a job that commits by itself, whoever sends BEGIN meanwhile.
-
-        Raises ``QueryError`` if the caller is, or may be, inside such a transaction.
-        """
-        if self.begun.is_used:
-            self.begun.caller().await_freedom(what)
+    def independent(self) -> QueryRunner:
+        """Return a runner to which the transactions of this one mean nothing."""
         other = QueryRunner(
             self.pool, self.asynchronous, self.database, self.impersonated, self.metadata
         )
-        other.begun = Begun()
+        other.registry = Registry()
         other._group = self._group
         return other
 
-    def _run_for(
-        self, caller: Caller, text: str, parameters: Mapping[str, Any], options: QueryOptions
+    def apart(self, what: str) -> QueryRunner:
+        """Return a runner for a job that commits by itself, whatever is begun meanwhile.
+
+        Raises ``QueryError`` if the caller is, or may be, inside a transaction that writes.
+        """
+        self.registry.place().check_free(what)
+        return self.independent()
+
+    def _run_at(
+        self, place: Place, text: str, parameters: Mapping[str, Any], options: QueryOptions
     ) -> Result:
-        """Run a statement on a handle that has seen BEGIN."""
+        """Run a statement other than BEGIN, COMMIT or ROLLBACK beside open transactions."""
         command = classify(text)
-        keyword = _keyword_of(command)
-        transaction = caller.transaction_in(self.scope)
-        if keyword == "BEGIN":
-            return self._begin(caller, transaction, options)
-        if transaction is not None and keyword:
-            transaction.end(caller, commit=keyword == "COMMIT")
-            return transaction.session.empty_result()
-        if transaction is not None:
-            if self.metadata and self.metadata != transaction.session.metadata:
-                transaction.session.fail(refusal(_OTHER_METADATA))
-            # A failed transaction refuses all statements, which would otherwise commit alone.
-            return transaction.session.run(text, parameters)
         rules = () if command is None else rules_of(command)
         is_harmless = bool(rules) and all(rule.read_mode for rule in rules)
-        if not (caller.is_free or options.only_reads or is_harmless):
+        if (transaction := place.transaction_in(self.scope)) is not None:
+            session = transaction.session
+            if any(session.metadata.get(key) != value for key, value in self.metadata.items()):
+                session.fail(refusal(_OTHER_METADATA))
+            if options.transaction_id is not None:
+                session.fail(refusal(_OWN_KEY))
+            if options.only_reads and not all(rule.read_mode for rule in rules):
+                session.fail(QueryError(codes.STATEMENT_ACCESS_MODE, _WRITES))
+            # A failed transaction refuses all statements, which would otherwise commit alone.
+            return session.run(text, parameters, only_reads=options.only_reads and not rules)
+        if (place.objection or place.is_inside_write) and not (options.only_reads or is_harmless):
             try:  # only the server knows whether a statement writes
                 reading = options._replace(read="linearizable", transaction_id=None)
                 return self._run_outside(text, parameters, reading, command)
             except QueryError as error:
                 if error.code != codes.STATEMENT_ACCESS_MODE:
                     raise
-            caller.await_freedom("A write to another database, or as another user,")
+            place.check_free("A write to another database, or as another user,")
         return self._run_outside(text, parameters, options, command)
 
-    def _begin(
-        self, caller: Caller, current: BegunTransaction | None, options: QueryOptions
+    @contextmanager
+    def _entering(self, place: Place) -> Iterator[list[TransactionSession]]:
+        """Update the caller's own context after ``_control``, which may run in another thread."""
+        opened: list[TransactionSession] = []
+        try:
+            yield opened
+        except BaseException:
+            for session in opened:
+                session.abort()
+            raise
+        finally:
+            self.registry.leave(place)
+        for session in opened:
+            Begun(self.registry, self.scope, session, place.task).enter()
+
+    def _control(
+        self, place: Place, keyword: str, options: QueryOptions, opened: list[TransactionSession]
     ) -> Result:
-        """Open a transaction. It replaces the caller's own one if that has failed."""
-        if current is not None and current.is_owned_by(caller.thread, caller.task):
-            if current.session.failed is None:
-                current.session.fail(QueryError(codes.REQUEST_INVALID, _BEGUN_ALREADY))
-            current.end(caller, commit=False)
-        session = TransactionSession(self, options, is_begun=True)
-        self.begun.add(caller, self.scope, session)
-        return session.empty_result()
+        """Run BEGIN, COMMIT or ROLLBACK. The transaction of a BEGIN is added to ``opened``."""
+        current: Enclosing | None = place.transaction_in(self.scope)
+        if current is not None and not isinstance(current, Begun):
+            current.session.fail(refusal(f"{keyword} {_IN_BLOCK}"))
+        if keyword == "BEGIN":
+            if current is not None:  # it is replaced if it has failed
+                if current.session.failed is None:
+                    current.session.fail(QueryError(codes.REQUEST_INVALID, _BEGUN_ALREADY))
+                current.end(commit=False)
+            opened.append(TransactionSession(self, options, is_begun=True))
+            return opened[0].empty_result()
+        if current is not None:
+            current.end(commit=keyword == "COMMIT")
+            return current.session.empty_result()
+        if left := [one for one in place.left if one.scope == self.scope]:
+            if keyword == "COMMIT":
+                left[0].session.fail(refusal(_SENDER_GONE))
+            left[0].end(commit=False)
+            return left[0].session.empty_result()
+        if keyword == "ROLLBACK" and (session := self.registry.rolled_back()) is not None:
+            return session.empty_result()
+        return self._run_outside(keyword, {}, options, classify(keyword))  # the server refuses it
 
     def _run_outside(
         self,
@@ -445,25 +473,25 @@ class TransactionSession:
 
         Raises ``QueryError`` or ``NotReachable``, and then nothing was done.
         """
-        if runner.begun.is_used and not (is_begun or options.only_reads):
-            caller = runner.begun.caller()
-            if caller.inside:
-                caller.await_freedom("A second transaction")
+        if not (runner.registry.is_idle or is_begun or options.only_reads):
+            runner.registry.place().check_not_inside("A second transaction")
+        self._process = os.getpid()
         self._is_begun = is_begun
         self.metadata = runner.metadata
-        self.idle_since = time.monotonic()  # ``inf`` while a statement runs
         self._runner = runner
         self._lane = lane or runner.asynchronous
         self._lock = threading.RLock()
         self._summary: dict[str, Any] = {}  # the commit's metadata
         self.failed: QueryError | None = None
-        self._ended = False
+        self.has_ended = False
+        self.is_committed = False
         self.queries = 0  # the number of queries run so far
         self._since = runner.bookmark
         self._name = options.transaction_id or runner.new_name()
         self._own_key = "" if options.transaction_id else self._name
         self.only_reads = options.only_reads
         self._open: list[RowStream] = []  # results that have rows left
+        self._reading: list[RowStream] = []  # those of them whose statements must not write
         if not options.only_reads:
             options = options._replace(transaction_id=self._name)
         deadline = time.monotonic() + (options.timeout or RECONNECT_SECONDS_MAX)
@@ -491,21 +519,25 @@ class TransactionSession:
                 raise
         raise NotReachable(f"{_KEEPS_BREAKING}. Nothing was done.")
 
-    def run(self, text: str, parameters: Mapping[str, Any]) -> Result:
+    @property
+    def is_own(self) -> bool:
+        """False in a forked process, which must leave its parent's connection alone."""
+        return self._process == os.getpid()
+
+    def run(self, text: str, parameters: Mapping[str, Any], *, only_reads: bool = False) -> Result:
         """Run a query in the transaction. Raises ``QueryError``."""
         with self._lock:
-            if self._ended:
+            if self.has_ended:
                 raise RayftError(_ENDED if self._is_begun else NOT_OPEN)
             self._check()
             self.queries += 1
-            self.idle_since = inf
             try:
                 attach(self._connection)
                 # The idempotency key cannot tell the outcome of USE or of an administration
                 # command.
                 if use_clauses(text) or classify(text):
                     self._own_key = ""
-                return self._run(text, parameters)
+                return self._run(text, parameters, only_reads)
             except RayftError:
                 raise
             except BaseException as interrupt:
@@ -514,17 +546,16 @@ class TransactionSession:
                 raise
             finally:
                 detach(self._connection)
-                self.idle_since = time.monotonic()
 
     def abort(self) -> None:
         """Roll back by closing the connection, even during a query. Any thread may call this."""
         self.failed = self.failed or QueryError(codes.TRANSACTION_TERMINATED, _INTERRUPTED)
-        if not self._ended:
+        if not self.has_ended:
             self._connection.abort()
         for rows in self._open:
             rows.detach()
 
-    def _run(self, text: str, parameters: Mapping[str, Any]) -> Result:
+    def _run(self, text: str, parameters: Mapping[str, Any], only_reads: bool) -> Result:
         connection = self._connection
         values = packed(parameters, connection.dialect)
         answers = 0
@@ -538,7 +569,16 @@ class TransactionSession:
         except (Refused, ConnectionLost) as error:
             raise self._fail(error, answers) from None
         self._open = [one for one in (*self._open, rows) if not one.done]
+        self._reading += [rows] * only_reads
+        self._check_reading()
         return Result._made(head["fields"], rows, self._lane, self._fail, self._lock)
+
+    def _check_reading(self) -> None:
+        """Roll back if a statement that may only read has written. Its summary tells that."""
+        if any(rows.summary.get("type", "r") != "r" for rows in self._reading):
+            self._connection.abort()
+            self.fail(QueryError(codes.STATEMENT_ACCESS_MODE, _WRITES))
+        self._reading = [rows for rows in self._reading if not rows.done]
 
     def empty_result(self) -> Result:
         """Build the empty result that a BEGIN, COMMIT or ROLLBACK statement returns."""
@@ -555,7 +595,7 @@ class TransactionSession:
     def _check(self) -> None:
         if self.failed is not None:
             error = self.failed
-            remedy = " Send ROLLBACK to end it." if self._is_begun and not self._ended else ""
+            remedy = " Send ROLLBACK to end it." if self._is_begun and not self.has_ended else ""
             raise QueryError(
                 error.code,
                 "Nothing of this transaction was done, because one of its queries failed: "
@@ -581,10 +621,9 @@ class TransactionSession:
     def end(self, *, commit: bool) -> None:
         """Commit or roll back. Raises ``QueryError``, whose ``outcome`` tells what is done."""
         with self._lock:
-            if self._ended:  # tasks that share the transaction have both ended it
+            if self.has_ended:  # tasks that share the transaction have both ended it
                 raise RayftError(_ENDED)
-            self._ended = True
-            self.idle_since = inf
+            self.has_ended = True
             self._end(commit)
 
     def _end(self, commit: bool) -> None:
@@ -592,6 +631,7 @@ class TransactionSession:
             if commit:
                 self._check()
                 self._commit()
+                self.is_committed = True
             elif self.failed is None:
                 attach(self._connection)
                 self._connection.rollback()
@@ -622,6 +662,7 @@ class TransactionSession:
         try:
             for rows in self._open:
                 rows.discard()
+            self._check_reading()
             self._connection.commit()
             self._summary = self._connection.succeeded()
             self._runner.saw(self._summary)
@@ -656,8 +697,15 @@ _BEGUN_ALREADY = (
     "BEGIN was run inside a transaction, which is rolled back now. Transactions cannot be nested."
 )
 _OTHER_METADATA = (
-    "This handle's metadata would be lost, because another handle has begun the transaction. Send "
-    "BEGIN through this one."
+    "This handle's metadata would be lost, because another handle has begun the transaction. Open "
+    "the transaction through this one."
+)
+_OWN_KEY = "A statement inside a transaction has no transaction_id. Give it to the transaction."
+_WRITES = "A statement with read=True may not write, so its transaction is rolled back."
+_IN_BLOCK = "was run inside a with block or a managed function, which ends its transaction itself."
+_SENDER_GONE = (
+    "The task or call that has sent BEGIN has ended, so nothing can be committed. Send ROLLBACK. "
+    "To share a transaction, pass on the tx of `with db.transaction() as tx`."
 )
 _ENDED = "The transaction has ended before this statement had its turn. Nothing was done."
 _BEGIN_ALONE = (
@@ -677,9 +725,9 @@ def _keyword_of(command: Command | None) -> str:
     return action.keyword if isinstance(action, TransactionControl) else ""
 
 
-def _is_one_query(caller: Caller) -> bool:
+def _is_one_query(place: Place) -> bool:
     """Whether the calling task consists of nothing but one call of ``aquery``."""
-    coroutine = caller.task and caller.task.get_coro()
+    coroutine = place.task and place.task.get_coro()
     return getattr(coroutine, "__qualname__", "") == "Database.aquery"
 
 

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+import sys
 from collections.abc import Callable, Mapping
+from types import FrameType
 from typing import Any
 
 from rayft.actors.base.errors import RayftError
 from rayft.client.asynchronous import ConcurrencyLimit
+from rayft.client.enclosing import Enclosing, Note, generator_at
 from rayft.client.feedback import with_feedback
 from rayft.client.handle_result import Result
 from rayft.client.interruption import ROLLED_BACK
@@ -26,7 +29,8 @@ class Transaction:
     It commits at the end of the block and rolls back if the block raises. Its queries see its own
     writes; others see them when it is committed. A conflict with another transaction, or the loss
     of the leader, raises ``QueryError`` whose ``retryable`` is true: run the whole block again, or
-    let ``Database.execute_write`` do that.
+    let ``Database.execute_write`` do that. The handle's own ``query`` inside the block belongs to
+    the transaction, too.
     """
 
     _runner: QueryRunner
@@ -35,6 +39,8 @@ class Transaction:
     _lane: ConcurrencyLimit | None = None  # runs this transaction's async calls one at a time
     _nested: ConcurrencyLimit | None = None
     _has_turn = False  # if set, ``async with`` does not wait for a concurrency slot
+    _encloses = False  # whether the handle's calls inside the block belong to this transaction
+    _note: Note | None = None
 
     @classmethod
     def _made(cls, runner: QueryRunner, options: QueryOptions) -> Transaction:
@@ -96,22 +102,47 @@ class Transaction:
         if session is not None:
             session.end(commit=commit)
 
-    def __enter__(self) -> Transaction:
+    def _begin(self) -> None:
         self._session = TransactionSession(self._runner, self._options, self._lane)
+
+    def _enter(self, generator: FrameType | None) -> None:
+        """Put the caller's context inside, which a thread of ``_aside`` could not do."""
+        if self._encloses and self._session is not None:
+            enclosing = Enclosing(self._runner.registry, self._runner.scope, self._session)
+            enclosing.lane = self._lane
+            enclosing.generator = generator
+            self._note = enclosing.enter()
+
+    def _leave(self) -> None:
+        if self._note is not None:
+            self._note.leave()
+            self._note = None
+
+    def __enter__(self) -> Transaction:
+        self._begin()
+        self._enter(generator_at(sys._getframe(1)))
         return self
 
     def __exit__(self, kind: Any, error: Any, trace: Any) -> None:
-        self._end(commit=kind is None)
+        try:
+            self._end(commit=kind is None)
+        finally:
+            self._leave()
 
     async def __aenter__(self) -> Transaction:
+        generator = generator_at(sys._getframe(1))
         lane = self._runner.asynchronous.lane()
         self._lane = lane.for_transaction()
         async with lane.turn(at_once=self._has_turn):
-            await self._aside(self.__enter__)
+            await self._aside(self._begin)
+        self._enter(generator)
         self._nested = lane.open_nested()
         return self
 
     async def __aexit__(self, kind: Any, error: Any, trace: Any) -> None:
         if self._nested is not None:
             self._nested.close()
-        await self._aside(lambda: self._end(commit=kind is None))
+        try:
+            await self._aside(lambda: self._end(commit=kind is None))
+        finally:
+            self._leave()

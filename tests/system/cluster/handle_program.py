@@ -110,7 +110,7 @@ def check_transactions_commit(db: Database) -> None:
         tx.query("CREATE (:Committed {x: $x})", x=1)
         tx.query("MATCH (n:Committed) CREATE (:Committed {x: n.x + 1})")
         assert tx.query("MATCH (n:Committed) RETURN count(n)").single()[0] == 2
-        assert count(db, "Committed") == 0
+        assert count(db.independent(), "Committed") == 0
     assert count(db, "Committed") == 2
 
 
@@ -126,7 +126,7 @@ def check_transactions_roll_back(db: Database) -> None:
 
 def check_a_conflict_can_be_retried(db: Database) -> None:
     db.query("CREATE (:Contended {x: 0})")
-    second = db.transaction()
+    second = db.independent().transaction()
     second.__enter__()
     second.query("MATCH (n:Contended) SET n.x = n.x + 2 RETURN n.x")
     with db.transaction() as first:
@@ -146,7 +146,7 @@ def check_a_serializable_transaction_fails_if_what_it_read_has_changed(db: Datab
         with db.transaction(isolation="serializable") as tx:
             assert tx.query("MATCH (s:Seat) RETURN count(s)").single()[0] == 0
             tx.query("CREATE (:Seat)")
-            db.query("CREATE (:Seat)")
+            db.independent().query("CREATE (:Seat)")
 
     assert expect_error("Neo.TransientError.Transaction.Outdated", book).retryable
     assert count(db, "Seat") == 1

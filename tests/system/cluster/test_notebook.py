@@ -45,6 +45,8 @@ def test_a_notebook(tmp_path: Path) -> None:
         shown = cell("db.import_files('people.csv')")
         assert "<progress value=" in shown and "30,000 rows as (:Person)" in shown
         assert "Person 7" in cell("await db.aquery('MATCH (p:Person {id: 7}) RETURN p.name')")
+        for code in ("db.query('BEGIN')", "await db.aquery('CREATE ()')", "db.query('ROLLBACK')"):
+            assert "Error" not in cell(code)
         shown = cell(FIRST_CELL)
         assert "30,000 nodes" in shown
         threading.Thread(target=press_stop, args=re.findall(r"bolt://[\d.:]+", shown)[:1]).start()

@@ -80,7 +80,7 @@ def test_a_server_that_closes_lets_its_guests_finish(root, other, monkeypatch):
     monkeypatch.setattr("rayft.actors.base.limits.DRAIN_SECONDS_MAX", 50.0)
     db = rayft.open(root, shared=True)
     other.open()
-    other.ask("(tx := db.transaction().__enter__()).query('CREATE ()').consume()")
+    other.ask("(tx := db.independent().transaction().__enter__()).query('CREATE ()').consume()")
     other.ask("bool(result := db.query('UNWIND range(1, 200000) AS x RETURN x'))")
     with ThreadPoolExecutor(1) as thread:
         closing = thread.submit(db.close)
@@ -126,7 +126,7 @@ def test_a_guest_never_reaches_or_makes_another_database(root, other, tmp_path):
 
 def test_a_forked_child_holds_nothing_of_its_parent(root, other):
     other.open()
-    with rayft.open(root, shared=True) as db, db.transaction() as unfinished:
+    with rayft.open(root, shared=True) as db, db.independent().transaction() as unfinished:
         # The child writes, says who it is, and stays until the test ends.
         stay = "db.query('CREATE ()'), print(os.getpid(), flush=True), time.sleep(120), os._exit(0)"
         other.tell(f"os.fork() and time.sleep(120) or ({stay})")

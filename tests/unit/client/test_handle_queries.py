@@ -212,7 +212,7 @@ def test_transaction_functions_for_await(db: rayft.Database) -> None:
         found = await asyncio.gather(*(tx.aquery("MATCH (n:N) RETURN n.x") for _ in range(8)))
         (before,) = {result.single()[0] for result in found}
         if len(attempts) == 1:  # a conflict
-            await db.aquery("MATCH (n:N) SET n.x = 100")
+            await db.independent().aquery("MATCH (n:N) SET n.x = 100")
         await tx.aquery("MATCH (n:N) SET n.x = $x", x=before + amount)
         return before + amount
 

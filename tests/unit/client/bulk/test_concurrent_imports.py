@@ -137,7 +137,7 @@ def test_a_rival_that_commits_a_lower_id_later(
     db.query("MATCH (n:!N) DELETE n")
     with ExitStack() as stack:
         if place == "transaction":
-            rival = stack.enter_context(db.transaction())
+            rival = stack.enter_context(db.independent().transaction())
             commit = stack.close
         else:
             rival = db.branch(f"b{uuid4().hex}")

@@ -56,7 +56,7 @@ def test_such_a_transaction_does_not_move(
     ],
 )
 def test_such_a_statement_runs_once_on_the_newest_state(db, tmp_path, first, merge, calls):
-    with db.transaction() as tx:
+    with db.independent().transaction() as tx:
         list(tx.query(first))
         for _ in range(2):
             db.query("MATCH (t:Tag) DELETE t")
@@ -68,7 +68,7 @@ def test_such_a_statement_runs_once_on_the_newest_state(db, tmp_path, first, mer
 
 
 def test_such_an_autocommit_write_goes_ahead_of_a_lock(db: rayft.Database, tmp_path: Path) -> None:
-    with db.transaction() as tx:
+    with db.independent().transaction() as tx:
         tx.query("MATCH (c:Counter) SET c.n = c.n + 10")
         db.query(ADD + ", my.ring()")
     assert (tmp_path / "calls.csv").read_text() == "x!"
@@ -83,7 +83,7 @@ def test_rows_that_travel_as_columns_are_compared(
     db: rayft.Database, rows: int, last: str, error: str
 ) -> None:
     def work() -> None:
-        with db.transaction() as tx:
+        with db.independent().transaction() as tx:
             value = f"CASE i WHEN {rows} THEN {last} END"
             list(tx.query(f"MATCH (c:Counter) UNWIND range(1, {rows}) AS i RETURN i, {value}"))
             db.query(ADD)
