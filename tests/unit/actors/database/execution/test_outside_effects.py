@@ -40,7 +40,10 @@ def test_such_a_transaction_does_not_move(
     db: rayft.Database, tmp_path: Path, first: str, second: str, calls: int
 ) -> None:
     for _ in range(13):  # also as generated code
-        with pytest.raises(rayft.QueryError, match="must not run twice"), db.transaction() as tx:
+        with (
+            pytest.raises(rayft.QueryError, match="must not run twice"),
+            db.independent().transaction() as tx,
+        ):
             list(tx.query(first))
             db.query(ADD)
             tx.query(second)
