@@ -39,7 +39,9 @@ def test_the_command_runs_twice_and_the_examples_work() -> None:
     examples = re.findall(r"^```python\n(.*?)^```$", README, re.DOTALL | re.MULTILINE)
     assert any("rayft.connect(" in example for example in examples)
     first_time = [("python", "-c", example) for example in examples]
-    second_time = [("rayft", "shell", "-c", "MATCH (p:Person) RETURN p.name")]
+    query, failover = re.findall(r"command:(?:query|failover) -->\n```sh\n([^`]*)```", README)
+    first_time.insert(0, ("bash", "-ec", query))
+    second_time = [("bash", "-ec", failover)]
     with new_place() as place:
         copy_of_checkout(place.path / "clone")
         if os.getuid() == 0:
@@ -50,6 +52,7 @@ def test_the_command_runs_twice_and_the_examples_work() -> None:
             for words in programs:
                 program = in_a_terminal(place, f'{activate} && "$@"', *words)
                 assert program.wait() == 0 and "Ada" in program.output, program.output
+            assert programs is first_time or "Grace" in program.output
             os.killpg(database.process.pid, signal.SIGINT)
             assert database.wait() == 0, database.output
             place.wait_until_empty()
