@@ -1,7 +1,41 @@
-"""``python -m rayft.actors.cli``, which the boot entries and running supervisors of 0.12.0 call."""
+"""Forwards from the command's place in 0.12.0 to ``python -m rayft``.
+
+The boot scripts of 0.12.0 call this module, and so do its daemons and supervisors, which still run
+when the new version is installed. Their first call also corrects the boot script. This module goes
+when 0.12.0 is no longer the last release; ``test_at_boot.py`` fails then. A daemon that is still
+that old then needs ``rayft stop`` and ``rayft start``.
+"""
 
 import os
+import shlex
 import sys
+from contextlib import suppress
+from pathlib import Path
+
+_BOOT_SCRIPT = "~/.rayft_last_start/at_boot.sh"
+
+
+def main() -> None:
+    """Replace this process by the command, with the same arguments."""
+    if "--check_only" not in sys.argv:
+        with suppress(OSError):  # the next ``rayft start`` writes it anew
+            _correct_boot_script(Path(os.path.expanduser(_BOOT_SCRIPT)))
+    os.execv(sys.executable, [sys.executable, "-P", "-m", "rayft", *sys.argv[1:]])  # noqa: S606
+
+
+def _correct_boot_script(script: Path) -> None:
+    call = os.fsencode(f"\nexec {shlex.quote(sys.executable)} -P -m rayft")
+    text = script.read_bytes()
+    corrected = text.replace(call + b".actors.cli start ", call + b" start ")
+    if corrected == text:
+        return
+    new = script.with_suffix(f".{os.getpid()}")
+    with open(os.open(new, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
+        file.write(corrected)
+        file.flush()
+        os.fsync(file.fileno())
+    os.replace(new, script)
+
 
 if __name__ == "__main__":
-    os.execv(sys.executable, [sys.executable, "-P", "-m", "rayft", *sys.argv[1:]])  # noqa: S606
+    main()
