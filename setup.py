@@ -6,20 +6,11 @@ checkout that has no symbolic links.
 """
 
 import shutil
-from pathlib import Path
 
 from setuptools import find_packages, setup
 from setuptools.command.build_py import build_py
 
 FOLDERS = ("actors", "bolt", "graph")
-
-# "ray up" copies a directory over its former copy. A server imports every module that is installed,
-# and would not start with those that a release has removed, such as this one of 0.11.0.
-if Path("graph/storage/old_zones.py").exists():
-    raise SystemExit(
-        "This directory also has files of an earlier release of Rayft, so nothing was installed. "
-        'To upgrade hosts, follow "Upgrade Python and Ray" in docs/guides/upkeep.md.'
-    )
 
 
 class BuildAfresh(build_py):

@@ -47,7 +47,7 @@ available_node_types:
     node_config:
       <<: &machine
         InstanceType: m7i.large
-        ImageId: ami-0000000000000000  # Ubuntu 26.04 in your region, which has Python 3.14
+        ImageId: ami-0000000000000000  # Ubuntu in your region
         BlockDeviceMappings:
           - {DeviceName: /dev/sda1, Ebs: {VolumeSize: 100, VolumeType: gp3}}
       SubnetIds: [subnet-0000000000000000a]  # in eu-central-1a
@@ -73,15 +73,23 @@ available_node_types:
 # From here on as in cluster.yaml, except for --zone.
 # This directory, on every host.
 file_mounts:
-  ~/rayft/files: .
+  ~/rayft/upload: .
 
 rsync_exclude: [".git", ".venv", "__pycache__", "/rayft_data", "/tests", "/benchmarks"]
 
-# Hosts need Python 3.14 and its module venv, at best the same patch release. Leave this out
-# if rayft is installed already, and "ray" and "rayft" are found in a login shell.
+# Ray deletes no old files. So its copy moves on to ~/rayft/files, and replaces the source there.
+initialization_commands:
+  - >-
+    test ! -d ~/rayft/upload || { rsync -a ~/rayft/upload/ ~/rayft/files/
+    --delete '--filter=R_/actors/***' '--filter=R_/bolt/***' '--filter=R_/graph/***' '--filter=R_/rayft/***' '--filter=P_*'
+    && rm -rf ~/rayft/upload; }
+
+# A host without Python 3.14 fetches it. Leave this out if rayft is installed already, and
+# "ray" and "rayft" are found in a login shell.
 setup_commands:
-  - sudo apt-get update -qq && sudo apt-get install -y -qq python3.14-venv
-  - test -x ~/rayft/venv/bin/pip || python3.14 -m venv ~/rayft/venv
+  - >-
+    test -x ~/rayft/venv/bin/pip ||
+    python3 ~/rayft/files/rayft/cli/deployment/host_environment.py ~/rayft/venv
   - ~/rayft/venv/bin/pip install --quiet --upgrade ~/rayft/files boto3
   - >-
     grep -qs rayft/venv ~/.bashrc ||

@@ -9,7 +9,6 @@ each problem.
 import importlib.util
 import json
 import os
-import re
 import shlex
 import subprocess
 from collections.abc import Mapping, Sequence
@@ -24,13 +23,8 @@ import yaml
 from rayft.actors.base.config import ConfigurationError, Coordination, Member, load_coordination
 from rayft.actors.base.errors import RayftError
 from rayft.actors.launch.channel_ports import channel_port
-from rayft.cli.deployment.host_facts import (
-    PYTHON_COMMAND,
-    PYTHON_VERSION,
-    HostFacts,
-    Problem,
-    differences,
-)
+from rayft.cli.deployment.host_environment import PYTHON_COMMAND, PYTHON_VERSION
+from rayft.cli.deployment.host_facts import HostFacts, Problem, differences
 from rayft.cli.deployment.hosts import Launch, Shell
 from rayft.cli.subcommand import COMMAND_NAMES, Subcommand
 
@@ -38,6 +32,10 @@ PROBE_SECONDS_MAX = 60.0
 _CLOSED = (
     "open it in the firewall for the cluster's hosts; otherwise queries take some milliseconds "
     "longer"
+)
+_COPIES_OVER = (
+    "copies the source over a host's earlier one, from which a new release may not start: write "
+    "it anew with rayft config --force"
 )
 
 
@@ -69,19 +67,17 @@ def start_flags(launch: Launch, file: str) -> dict[str, str]:
     for command in launch.start:
         words = shlex.split(command)
         if "start" in words and os.path.basename(words[words.index("start") - 1]) in COMMAND_NAMES:
-            flags = " ".join(words).split(" --")[1:]
-            pairs = (re.split("[= ]", flag, maxsplit=1) for flag in flags)
-            return {pair[0].replace("-", "_"): "".join(pair[1:]) for pair in pairs}
+            flags = {}
+            for word, following in zip(words, [*words[1:], ""], strict=True):
+                name, equals, value = word.removeprefix("--").partition("=")
+                if word.startswith("--"):
+                    is_apart = not equals and not following.startswith("--")
+                    flags[name.replace("-", "_")] = following if is_apart else value
+            return flags
     raise RayftError(
         f"{file}: worker_start_ray_commands does not run rayft start. Use the line that "
         "rayft config writes."
     )
-
-
-def setup_python(launch: Launch) -> str:
-    """The Python command with which the setup commands make a host's environment."""
-    found = re.search(r"('[^']+'|[^\s']+) -m venv ", "\n".join(launch.setup))
-    return found[1].strip("'") if found else PYTHON_COMMAND
 
 
 def _here(path: Path, mounts: Mapping[str, str]) -> Path:
@@ -146,7 +142,7 @@ def _look(
         return shell.run(command, given=program, seconds=PROBE_SECONDS_MAX)
 
     try:
-        facts = HostFacts.ask(run, [member.host], directory, ports, setup_python(launch))
+        facts = HostFacts.ask(run, [member.host], directory, ports, PYTHON_COMMAND)
     except (RayftError, subprocess.TimeoutExpired) as error:
         return _ProbeResult(member, None, str(error))
     # Without rayft, the host's own python3 is of no interest.
@@ -154,20 +150,17 @@ def _look(
 
 
 def _python_problems(facts: HostFacts, *, installs: bool) -> list[Problem]:
-    """Why this version of rayft cannot be installed on a host. It is fatal if ``ray up`` tries."""
+    """What a host lacks for this version of rayft. ``ray up`` replaces no environment."""
     if facts.python.startswith(f"{PYTHON_VERSION}."):
         return []
-    if facts.setup_python.startswith(f"{PYTHON_VERSION}."):
+    if facts.rayft:
         text = (
             f"its environment has Python {facts.python}, and this version of rayft needs "
             f"{PYTHON_VERSION}: make a new environment, as docs/guides/upkeep.md says"
         )
-    else:
-        text = (
-            f"it lacks Python {PYTHON_VERSION}, or setup_commands use another one: install "
-            f"{PYTHON_COMMAND} with its module venv, and name it there"
-        )
-    return [Problem(text, fatal=installs)]
+        return [Problem(text, fatal=installs)]
+    text = f"it lacks {PYTHON_COMMAND}, which the setup commands of rayft config fetch"
+    return [Problem(text, fatal=False)]
 
 
 def compare_hosts(
@@ -181,6 +174,8 @@ def compare_hosts(
     problems: dict[int, list[Problem]] = {}
     if not found:
         return problems
+    for member, facts in found:
+        problems[member.server_id] = _python_problems(facts, installs=installs)
     if installs:
         ready = (facts for _, facts in found if facts.rayft)
         model = next(ready, replace(found[0][1], ray="to come", rayft="to come"))
@@ -196,8 +191,7 @@ def compare_hosts(
     known = next((c for c in clusters.values() if c), "")
     seen = {member.host for member, _ in found}
     for member, facts in found:
-        mine = problems.setdefault(member.server_id, [])
-        mine += _python_problems(facts, installs=installs)
+        mine = problems[member.server_id]
         if member is not first_member:
             mine += differences(first, facts)
         mine += [
@@ -247,6 +241,8 @@ def check(file: str) -> None:
     problems = ([f"{file}: {wrong}"] if wrong else []) + compare_files(launch, coordination)
     for problem in problems:
         click.echo(problem)
+    if launch.setup and not launch.replaces_source and (local.parent / "setup.py").exists():
+        click.echo(f"warning: {file} {_COPIES_OVER}")
     directory = flags.get("durability_directory", "rayft_data")
 
     def look(member: Member) -> _ProbeResult:

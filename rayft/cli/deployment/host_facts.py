@@ -7,7 +7,6 @@ clock: clocks decide nothing in Raft, but ``datetime()`` and the logs follow the
 
 import json
 import shlex
-import sysconfig
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -21,9 +20,6 @@ from rayft.cli.deployment import host_probe
 # The tolerated clock skew. It exceeds network delays, and the skew of a host that uses a time
 # server.
 CLOCK_SECONDS_MAX = 2.0
-# Rayft runs under one minor version of Python, so every host needs the one that runs here.
-PYTHON_VERSION = sysconfig.get_python_version()
-PYTHON_COMMAND = f"python{PYTHON_VERSION}"
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,6 +11,10 @@ The command is idempotent: a host that runs is left alone, and setup is skipped 
 files nor the commands have changed. A host that cannot be reached, or must not be started
 (``host_facts.py``), does not prevent the others from starting.
 
+Ray copies files over those of an earlier copy, and a server would import the modules that a release
+has removed. So Ray copies into ``UPLOAD``, which the first command moves into ``FILES``. That move
+and the copy to a worker both replace the folders of the source, and delete no other file.
+
 ``ray down`` runs ``ray stop`` on the head's host and nothing else. The daemon there notices
 (``daemon.py``) and has ``stop-workers`` run the same on the others.
 """
@@ -52,6 +56,14 @@ SHOWN_LINES_MAX = 12
 MARK = "~/.rayft_setup"
 LOCK = "~/.rayft_workers.lock"  # on the head's host
 TOKEN = "~/.ray/auth_token"  # noqa: S105  # a path
+UPLOAD = "~/rayft/upload"
+FILES = "~/rayft/files"
+# The options with which rsync deletes outdated files, but only in the folders of the source.
+REPLACING_SOURCE = (
+    "--delete",
+    *(f"--filter=R_/{folder}/***" for folder in ("actors", "bolt", "graph", "rayft")),
+    "--filter=P_*",
+)
 _REMEDY = "Correct that, or let rayft config write the file."
 
 
@@ -95,6 +107,7 @@ class Launch:
     rsync_exclude: tuple[str, ...]
     setup: tuple[str, ...]
     start: tuple[str, ...]
+    replaces_source: bool = False  # whether ``FILES`` comes by way of ``UPLOAD``
 
     @staticmethod
     def read(file: Path, find: Callable[[dict[str, Any]], tuple[str, ...]] | None = None) -> Launch:
@@ -135,16 +148,20 @@ class Launch:
         setup = given.worker_setup_commands or ()
         if setup[: len(common)] != common:  # ``ray up`` has not yet merged the two lists
             setup = common + setup
+        # Always copy Ray's token. Ray adds it to the mounts itself only from 2.61 on.
+        mounts = {TOKEN: TOKEN, **(given.file_mounts or {})}
+        if uploaded := mounts.pop(UPLOAD, ""):
+            mounts[FILES] = FILES if uploaded == UPLOAD else uploaded
         return Launch(
             head=provider.head_ip if provider.type == "local" else "",
             workers=workers,
             user=given.auth.ssh_user,
             key=given.auth.ssh_private_key or "",
-            # Always copy Ray's token. Ray adds it to the mounts itself only from 2.61 on.
-            file_mounts={TOKEN: TOKEN, **(given.file_mounts or {})},
+            file_mounts=mounts,
             rsync_exclude=given.rsync_exclude or (),
             setup=(*(given.initialization_commands or ()), *setup),
             start=given.worker_start_ray_commands or (),
+            replaces_source=bool(uploaded),
         )
 
 
@@ -202,16 +219,15 @@ class Shell:
             raise HostFailed(_last_words(lines) or f"{shlex.split(command)[0]}: status {status}")
         return "\n".join(lines)
 
-    def copy(self, source: str, target: str, exclude: Sequence[str] = ()) -> bool:
-        """Copy ``source`` to ``target`` on the host, and return whether anything changed."""
+    def copy(self, source: str, target: str, options: Sequence[str] = ()) -> bool:
+        """Copy ``source`` to ``target`` on the host by rsync; return whether anything changed."""
         local = os.path.expanduser(source)
         if os.path.isdir(local):
             local, target = local.rstrip("/") + "/", target.rstrip("/") + "/"
-        options = ["-a", "--itemize-changes", *(f"--exclude={e}" for e in exclude)]
         remote = f"{self.place}:{target.removeprefix('~/')}"
         by_ssh = [_program("rsync"), "--rsh", shlex.join(["ssh", *self.options()])]
         done = subprocess.run(  # noqa: S603  # our own argument list, no shell
-            [*by_ssh, *options, local, remote],
+            [*by_ssh, "-a", "--itemize-changes", *options, local, remote],
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,
@@ -219,9 +235,9 @@ class Shell:
         )
         if done.returncode:
             raise HostFailed(f"cannot copy {source}: {_last_words(done.stderr.splitlines())}")
-        # These codes of rsync mean a file sent, a directory created and a link created. Other lines
-        # only concern times and owners.
-        return any(line[:2] in ("<f", "cd", "cL") for line in done.stdout.splitlines())
+        # These codes of rsync mean a file sent, a directory or a link created, and a deletion.
+        # Other lines only concern times and owners.
+        return any(line[:2] in ("<f", "cd", "cL", "*d") for line in done.stdout.splitlines())
 
     @property
     def place(self) -> str:
@@ -308,8 +324,10 @@ def _set_up(launch: Launch, shell: Shell, report: Callable[[str], None]) -> None
     commands = hashlib.sha256(json.dumps(launch.setup).encode()).hexdigest()
     parents = {shlex.quote(os.path.dirname(p).replace("~", ".", 1)) for p in launch.file_mounts}
     done = shell.run(f"mkdir -p . {' '.join(sorted(parents))}; cat {MARK} 2>/dev/null || true")
+    excluding = [f"--exclude={pattern}" for pattern in launch.rsync_exclude]
+    options = {FILES: [*REPLACING_SOURCE, *excluding]} if launch.replaces_source else {}
     changed = [
-        shell.copy(source, target, launch.rsync_exclude)
+        shell.copy(source, target, options.get(target, excluding))
         for target, source in launch.file_mounts.items()
         if source != TOKEN or os.path.exists(os.path.expanduser(TOKEN))
     ]

@@ -17,7 +17,8 @@ from rayft.actors.base.config import (
     load_raft,
 )
 from rayft.actors.base.output_paths import check_no_database
-from rayft.cli.deployment.host_facts import PYTHON_COMMAND, PYTHON_VERSION
+from rayft.cli.deployment.host_environment import PYTHON_VERSION
+from rayft.cli.deployment.hosts import FILES, REPLACING_SOURCE, UPLOAD
 from rayft.cli.subcommand import Subcommand
 
 _TEMPLATE = """\
@@ -44,7 +45,7 @@ auth:
 
 # This directory, on every host.
 file_mounts:
-  ~/rayft/files: .
+  {mount}: .
 
 rsync_exclude: [".git", ".venv", "__pycache__", "/rayft_data", "/tests", "/benchmarks"]
 
@@ -69,11 +70,21 @@ head_start_ray_commands:
   - echo 'log on as the file ~/rayft/files/administrator on this host says'
 """
 
+_MAKE_ENVIRONMENT = "python3 ~/rayft/files/rayft/cli/deployment/host_environment.py"
 _INSTALL = """\
-# Hosts need Python {version} and its module venv, at best the same patch release. Leave this out
-# if rayft is installed already, and "ray" and "rayft" are found in a login shell.
+# Ray deletes no old files. So its copy moves on to ~/rayft/files, and replaces the source there.
+initialization_commands:
+  - >-
+    test ! -d ~/rayft/upload || {{ rsync -a ~/rayft/upload/ ~/rayft/files/
+    {replacing}
+    && rm -rf ~/rayft/upload; }}
+
+# A host without Python {version} fetches it. Leave this out if rayft is installed already, and
+# "ray" and "rayft" are found in a login shell.
 setup_commands:
-  - test -x ~/rayft/venv/bin/pip || {python} -m venv ~/rayft/venv
+  - >-
+    test -x ~/rayft/venv/bin/pip ||
+    {make_environment} ~/rayft/venv
   - ~/rayft/venv/bin/pip install --quiet --upgrade ~/rayft/files
   - >-
     grep -qs rayft/venv ~/.bashrc ||
@@ -92,7 +103,7 @@ def cluster_yaml(
     user: str = "ubuntu",
     key: str = "",
     installed: bool = False,
-    python: str = PYTHON_COMMAND,
+    python: str = "",
 ) -> str:
     """The text of a cluster.yaml. ``installed`` says that the hosts have rayft already."""
     hosts = list(dict.fromkeys(m.host for m in coordination.members))
@@ -106,7 +117,11 @@ def cluster_yaml(
     )
     if coordination.is_changed:
         start += "\n    --join"  # so a host with an empty disk never founds a second cluster
-    install = _INSTALL.format(version=PYTHON_VERSION, python=shlex.quote(python))
+    install = _INSTALL.format(
+        replacing=shlex.join(REPLACING_SOURCE),
+        version=PYTHON_VERSION,
+        make_environment=f"{shlex.quote(python)} -m venv" if python else _MAKE_ENVIRONMENT,
+    )
     return _TEMPLATE.format(
         count=len(hosts),
         coordination=file,
@@ -115,6 +130,7 @@ def cluster_yaml(
         workers=", ".join(hosts[1:]),
         user=user,
         key=f"ssh_private_key: {key}" if key else "# ssh_private_key: ~/.ssh/id_ed25519",
+        mount=FILES if installed else UPLOAD,
         setup=_INSTALLED if installed else install,
         start=start,
     )
@@ -140,9 +156,8 @@ def cluster_yaml(
 @click.option("--installed", is_flag=True, help="Do not install rayft: the hosts have it already.")
 @click.option(
     "--python",
-    default=PYTHON_COMMAND,
-    show_default=True,
-    help="Python with which a new host installs rayft.",
+    default="",
+    help="Python with which a new host installs rayft. By default, it is found or fetched.",
 )
 def config(
     coordination: str,

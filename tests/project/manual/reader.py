@@ -218,6 +218,7 @@ ELSEWHERE = {
     ("upkeep.md", "renew_certificates"): (1, "tests/system/hosts/test_upkeep.py"),
     ("upkeep.md", "replace_host"): (1, "tests/system/hosts/test_upkeep.py"),
     ("upkeep.md", "switch_environment"): (1, "tests/system/hosts/test_upkeep.py"),
+    ("upkeep.md", "upgrade"): (1, "tests/system/hosts/test_upkeep.py"),
     ("upkeep.md", "unite"): (1, "tests/system/hosts/test_upkeep.py"),
     ("upkeep.md", "yours"): (2, "tests/system/hosts/test_upkeep.py"),
     ("web-service.md", "service"): (2, "tests/project/manual/test_integrations.py"),

@@ -14,7 +14,7 @@ ROOT = Path(__file__).parents[3]
 FOLDERS = ("actors", "benchmarks", "bolt", "docs", "examples", "graph", "rayft", "tests")
 TEXTS = (".py", ".md", ".yaml", ".toml", ".service", ".js", "Makefile", "Dockerfile")
 # Names of files that users, other projects or the last release have.
-NOT_OURS = {"actors.py", "bolt.py", "graph.py", "graph/storage/old_zones.py"}
+NOT_OURS = {"actors.py", "bolt.py", "graph.py"}
 
 
 @cache

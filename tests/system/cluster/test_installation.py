@@ -15,6 +15,8 @@ from installed import (
 )
 from running import ROOT
 
+from tests.queries.regression.versions import LAST_RELEASE
+
 pytestmark = pytest.mark.slow  # each test builds packages
 
 
@@ -78,7 +80,7 @@ def test_from_a_git_url(tmp_path: Path) -> None:
 
 def test_an_editable_installation_of_a_release_after_git_pull(tmp_path: Path) -> None:
     python = new_environment(tmp_path)
-    source = copy_of_release("ef4ce92e8", tmp_path / "source")
+    source = copy_of_release(LAST_RELEASE, tmp_path / "source")
     pip_install(python, "--editable", source)
     source.rename(tmp_path / "former")
     copy_of_checkout(source)
@@ -86,11 +88,3 @@ def test_an_editable_installation_of_a_release_after_git_pull(tmp_path: Path) ->
     pip_install(python, "--editable", source)
     assert "--server_id" in run(python.with_name("rayft"), "--help", directory=tmp_path)
     check_commands(python, tmp_path / "elsewhere")
-
-
-def test_a_copy_over_the_last_release_is_not_built(tmp_path: Path) -> None:
-    """That is what ``ray up`` leaves on a host, and no server would start from it."""
-    source = copy_of_release("ef4ce92e8", tmp_path / "source")
-    run("cp", "-a", f"{copy_of_checkout(tmp_path / 'new')}/.", source, directory=tmp_path)
-    with pytest.raises(AssertionError, match="files of an earlier release"):
-        build_wheel(source)

@@ -1,8 +1,8 @@
 """Virtual environments on a host: of the last release, or of the checkout.
 
-The hosts reach no package index. So an environment points at packages outside, and its ``pip`` is a
-stand-in. The checkout has the tests' own packages. The last release runs under the system's Python
-with an older Ray, and its packages are installed once in ``build/upkeep``.
+The hosts reach no package index. So an environment has the tests' own packages, and a link to
+Rayft. Its ``pip`` is a stand-in that turns this link to the checkout. As after a real installation,
+the files of a running release are then gone. The last release is built once, in ``build/upkeep``.
 """
 
 import os
@@ -17,14 +17,13 @@ from tests.queries.regression.versions import LAST_RELEASE
 from tests.system.cluster.running import ROOT
 from tests.system.hosts.rig import Host
 
-__all__ = ["OLDER_RAY", "install"]
+__all__ = ["install", "released_package"]
 
-OLDER_RAY = "2.58.0"
-_SYSTEM_PYTHON = "/usr/bin/python3"
-# It fills the environment $1 with the packages that the path file $2 names.
+# It gives the environment $1 the Rayft in the folder $2, whose command is in the module $3.
 _FILL = r"""#!/bin/sh -e
-cp "$2" "$1"/lib/python*/site-packages
-for script in ray:ray.scripts.scripts rayft:rayft.cli; do
+ln -sfn "$2" "$1/installed"
+(cd "$1"/lib/python*/site-packages && echo "$1/installed" | cat - ~/packages.pth > rayft.pth)
+for script in ray:ray.scripts.scripts rayft:$3; do
   file="$1/bin/${script%:*}"
   printf '#!%s\nfrom %s import main\nmain()\n' "$1/bin/python" "${script#*:}" > "$file"
   chmod +x "$file"
@@ -33,7 +32,7 @@ done
 _PYTHON = f"""#!/bin/sh -e
 [ "$2" = venv ] || exec {sys.executable} "$@"
 {sys.executable} "$@" --without-pip
-echo "fill $3 ~/checkout.pth" > "$3/bin/pip"
+echo "fill $3 {ROOT} rayft.cli" > "$3/bin/pip"
 chmod +x "$3/bin/pip"
 """
 
@@ -45,32 +44,28 @@ def install(host: Host, *, released: bool = False) -> None:
     _write_program(home / "bin/fill", _FILL)
     _write_program(home / "bin" / python, _PYTHON)
     packages = f"import site; site.addsitedir({sysconfig.get_path('purelib')!r})"
-    (home / "checkout.pth").write_text(f"{ROOT}\n{packages}\n")
+    (home / "packages.pth").write_text(f"{packages}\n")
+    fill = "~/rayft/venv/bin/pip"
     if released:
-        (home / "released.pth").write_text(f"{_released_packages()}\n")
-        make = f"{_SYSTEM_PYTHON} -m venv --without-pip ~/rayft/venv"
-        host.run("sh", "-c", f"{make} && fill ~/rayft/venv ~/released.pth")
-    else:
-        host.run("sh", "-c", f"{python} -m venv ~/rayft/venv && ~/rayft/venv/bin/pip")
+        fill = f"fill ~/rayft/venv {released_package()} rayft.actors.cli"
+    host.run("sh", "-c", f"{python} -m venv ~/rayft/venv && {fill}")
     for name in (".bashrc", ".bash_profile"):
         with (home / name).open("a") as file:
             file.write('export PATH="$HOME/rayft/venv/bin:$PATH"\nunset PYTHONPATH\n')
 
 
-def _released_packages() -> Path:
-    system = Path(_SYSTEM_PYTHON).resolve().name
-    folder = ROOT / "build" / "upkeep" / f"{LAST_RELEASE}-{system}-ray-{OLDER_RAY}"
+def released_package() -> Path:
+    """A folder with the package of the last release, without its dependencies."""
+    folder = ROOT / "build" / "upkeep" / LAST_RELEASE
     if not folder.exists():
-        python = f"--python={_SYSTEM_PYTHON}"
-        pip = [sys.executable, "-m", "pip", python, "install", "--no-compile"]
+        pip = [sys.executable, "-m", "pip", "install"]
         if shutil.which("uv"):
-            pip = ["uv", "pip", "install", python]
+            pip = ["uv", "pip", "install", f"--python={sys.executable}"]
         new = folder.with_name(f"{folder.name}.{os.getpid()}")
         with tempfile.TemporaryDirectory() as source:
             archive = subprocess.check_output(["git", "archive", LAST_RELEASE], cwd=ROOT)
             subprocess.run(["tar", "-x"], input=archive, cwd=source, check=True)
-            wanted = [source, f"ray=={OLDER_RAY}"]
-            subprocess.run([*pip, "--quiet", f"--target={new}", *wanted], check=True)
+            subprocess.run([*pip, "--quiet", "--no-deps", f"--target={new}", source], check=True)
         new.rename(folder)
     return folder
 

@@ -135,7 +135,7 @@ def test_an_upgrade_a_power_cut_and_a_new_first_host() -> None:
     with operated(hosts=4, released=True) as operator:
         rig = operator.rig
         cluster = operator.cluster
-        with operator.step("from the last release, with an older Python and Ray"):
+        with operator.step("from the last release"):
             operator.upgrade()
         server = cluster.processes(rig[2])["ray::ServerActo"]
         assert ("jemalloc" in rig[2].run("cat", f"/proc/{server}/maps")) == can_fork_workers()

@@ -41,9 +41,12 @@ def change_secret(operator: Operator, secret: str, rebooted: int) -> None:
 def test_every_recipe() -> None:
     with operated(hosts=6, released=True) as operator:
         rig = operator.rig
-        with operator.step("from the last release, with an older Python and Ray"):
-            operator.upgrade(with_return=True)
+        with operator.step("from the last release"):
+            operator.upgrade()
             operator.reboot(rig[1])
+        with operator.step("new environments"):
+            operator.renew_environments()
+            operator.reboot(rig[2])
 
         for secret, rebooted in zip(TRANSITIONS, (3, 1, 2), strict=True):
             change_secret(operator, secret, rebooted)
@@ -64,6 +67,26 @@ def test_every_recipe() -> None:
         count = operator.cluster.ask(6, "MATCH (w:Write) RETURN count(w)")
         assert count == f"[[{operator.client.acknowledged}]]"
         operator.cluster.down()
+
+
+def test_the_boot_script_daemon_and_supervisor_of_the_last_release_start_this_one() -> None:
+    with operated(hosts=3, released=True) as operator:
+        first, second, _ = operator.members
+        for host in operator.members:
+            host.run("sh", "-c", "rayft/venv/bin/pip")
+            assert " -m rayft.actors.cli start " in host.run("cat", "rayft/data/at_boot.sh")
+        with operator.step("a host reboots before its restart"):
+            operator.reboot(first)
+            assert "The versions differ" in operator.status()["summary"]
+        with operator.step("a daemon starts its server again"):
+            before = operator.servers()[2]
+            daemon = operator.cluster.processes(second)["ray::rayft"]
+            second.run("sh", "-c", f"kill -9 $(ps -o pid= --ppid {daemon})")
+            eventually(lambda: operator.servers()[2] not in (None, before), "it is back", 240)
+        with operator.step("a supervisor restarts, and its host reboots"):
+            operator.type("healthy; rayft restart 3")
+            operator.check_upgraded()
+            operator.reboot(operator.rig[3])
 
 
 def test_no_head_ends_the_server_of_another_host() -> None:

@@ -13,13 +13,14 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from importlib.metadata import version
+from pathlib import Path
 from typing import Any
 
 import neo4j
 
 from rayft.bolt.status import COMMIT_OUTCOME_UNKNOWN
 from tests.project.manual.examples import examples
-from tests.system.cluster.running import connect, eventually
+from tests.system.cluster.running import ROOT, connect, eventually
 from tests.system.hosts import Host, Rig, environments
 from tests.system.hosts.cluster import BOLT_PORT, CONFIG, RPC_PORT, RayCluster
 
@@ -27,7 +28,8 @@ __all__ = ["Operator", "operated"]
 
 PAUSE_SECONDS = 0.1  # between two writes
 RECIPE_SECONDS = 900.0
-_FURTHER_FLAGS = "--allow_user_functions --auth_enabled"
+_EDIT = "sed -i 's/--auth_enabled/--allow_user_functions &/' cluster.yaml"
+_ENVIRONMENT_PROGRAM = "rayft/cli/deployment/host_environment.py"
 _REGISTER = "import rayft; rayft.connect().register(lambda number: 2 * number, 'twice')"
 # Runs a user's task on each node of the host's Ray cluster.
 _ON_ALL_NODES = """
@@ -127,8 +129,10 @@ class Operator:
         self.members = rig.hosts[:3]
         for host in rig.hosts:
             environments.install(host, released=released and host in self.members)
-        file = self.cluster.directory / "cluster.yaml"
-        file.write_text(file.read_text().replace("--auth_enabled", _FURTHER_FLAGS))
+        if released:
+            program = f"PYTHONPATH={environments.released_package()}", "python3", "-m", "rayft"
+            self.cluster.run(*program, "config", *CONFIG, "--force")
+        self.cluster.run("sh", "-c", _EDIT)
         assert "all 3 hosts run" in self.cluster.up()
         self.login = self.cluster.login()
         self.client = Client(self)
@@ -171,35 +175,53 @@ class Operator:
             flush=True,
         )
 
-    def upgrade(self, *, with_return: bool = False) -> None:
-        """Go from the last release to the checkout, with a registered function.
-
-        ``with_return`` first takes one host there and back again.
-        """
+    def upgrade(self) -> None:
+        """Go from the last release to the checkout, with a registered function."""
         first = self.members[0]
         first.run("bash", "-lc", f"python3 -c {shlex.quote(_REGISTER)}")
-        # The hosts' pip reads no source, so empty files stand in for it.
-        self.type(
-            "mkdir -p actors bolt graph rayft; touch pyproject.toml setup.py README.md LICENSE"
-        )
-        removed = first.disk / "rayft/rayft/files/graph/removed.py"
-        removed.parent.mkdir(exist_ok=True)
-        removed.touch()
-        new = self.type(recipe("new_environment") + "echo $NEW").split()[-1]
-        assert not removed.exists()
-        python = f"rayft/{new}/bin/python"
-        first.run(python, "-c", _REGISTER)
-        name = f"NEW={new}\n"
-        if with_return:
-            self.type(f"HOSTS={first.address}\n" + name + recipe("switch_environment"))
-            self.type(f"host={first.address}\n" + name + recipe("former_environment"))
-        said = self.type(name + recipe("switch_environment"))
-        assert f"and this host Ray {environments.OLDER_RAY}" in said, said
-        self.wait_until_united()
-        assert self.versions_of_tasks() == {(version("ray"), platform.python_version())}
+        before = self.servers()
+        installing = "CONFIG=${CONFIG/--installed}\n"
+        install, _, restart = recipe("upgrade").partition("rayft restart")
+        with self._new_source():
+            self.type(installing + install.replace("ray up", f"{_EDIT}\nray up"))
+        assert self.servers() == before
+        self.type(f"rayft restart{restart}")
+        self.check_upgraded()
         assert self.cluster.ask(first.number, "RETURN twice(21)") == "[[42]]"
         # Later hosts get the flags of ``rayft config``, which allow no functions.
-        first.run(python, "-c", "import rayft; rayft.connect().unregister('twice')")
+        unregister = "import rayft; rayft.connect().unregister('twice')"
+        first.run("rayft/venv/bin/python", "-c", unregister)
+
+    def check_upgraded(self) -> None:
+        """All servers run the checkout, and no boot script needs the last release's command."""
+        self.wait_until_united()
+        assert {server["version"] for server in self.status()["servers"]} == {version("rayft")}
+        for host in self.members:
+            assert " -m rayft start " in host.run("cat", "rayft/data/at_boot.sh")
+
+    def renew_environments(self) -> None:
+        """Give each host a new environment, after one host has gone there and back again."""
+        first = self.members[0]
+        with self._new_source():
+            name = f"NEW={self.type(recipe('new_environment') + 'echo $NEW').split()[-1]}\n"
+        self.type(f"HOSTS={first.address}\n" + name + recipe("switch_environment"))
+        self.type(f"host={first.address}\n" + name + recipe("former_environment"))
+        self.type(name + recipe("switch_environment"))
+        self.wait_until_united()
+        assert self.versions_of_tasks() == {(version("ray"), platform.python_version())}
+
+    @contextmanager
+    def _new_source(self) -> Iterator[None]:
+        """Put a source beside cluster.yaml, and check that it then replaces the hosts' source."""
+        # The hosts' pip reads no source, so empty files stand in for it.
+        self.type("mkdir -p actors bolt graph; touch pyproject.toml setup.py README.md LICENSE")
+        self.type(f"install -D {ROOT}/{_ENVIRONMENT_PROGRAM} {_ENVIRONMENT_PROGRAM}")
+        removed = [host.disk / "rayft/rayft/files/graph/removed.py" for host in self.members]
+        for file in removed:
+            file.parent.mkdir(exist_ok=True)
+            file.touch()
+        yield
+        assert not any(map(Path.exists, removed))
 
     def status(self) -> dict[str, Any]:
         """What ``rayft status --json`` prints."""

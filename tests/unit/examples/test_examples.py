@@ -30,7 +30,8 @@ def test_a_cloud_starts_servers_as_own_hosts_do() -> None:
     ours, cloud = (
         yaml.safe_load((ROOT / p).read_text("utf-8")) for p in ("cluster.yaml", "examples/aws.yaml")
     )
-    assert cloud["file_mounts"] == ours["file_mounts"]
+    for part in ("file_mounts", "initialization_commands"):
+        assert cloud[part] == ours[part]
     zones = " --zone=1=eu-central-1a,2=eu-central-1b,3=eu-central-1c"
     for part in ("head_start_ray_commands", "worker_start_ray_commands"):
         assert cloud[part] == [line + zones * ("--at-boot" in line) for line in ours[part]]

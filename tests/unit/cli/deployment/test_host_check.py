@@ -17,7 +17,6 @@ from rayft.cli.deployment import host_probe
 from rayft.cli.deployment.host_check import (
     compare_files,
     compare_hosts,
-    setup_python,
     start_flags,
 )
 from rayft.cli.deployment.host_facts import HostFacts, differences
@@ -111,31 +110,16 @@ def test_what_ray_up_will_install_is_not_missed(first: HostFacts, second: HostFa
 
 
 @pytest.mark.parametrize("installs", [False, True])
-@pytest.mark.parametrize(
-    ("host", "said"),
-    [
-        (replace(BARE, python=""), "it lacks Python 3.14"),
-        (replace(BARE, python="3.15.1", setup_python="3.15.1"), "it lacks Python 3.14"),
-        (replace(HOST, python="3.11.2"), "it lacks Python 3.14"),
-        (replace(HOST, python="3.11.2", setup_python="3.14.2"), "environment has Python 3.11.2"),
-    ],
-)
-def test_a_host_without_the_right_python_is_named(host, said, installs) -> None:
-    (problem,) = compare_hosts([(MEMBERS[0], host)], installs=installs)[1]
-    assert said in problem.text
+def test_an_environment_with_another_python_is_named(installs) -> None:
+    (problem,) = compare_hosts([(MEMBERS[0], replace(HOST, python="3.11.2"))], installs=installs)[1]
+    assert "environment has Python 3.11.2" in problem.text
     assert problem.fatal is installs
 
 
-@pytest.mark.parametrize(
-    ("setup", "command"),
-    [
-        ((), "python3.14"),
-        (("date", "test -x venv/bin/pip || ~/bin/python -m venv venv"), "~/bin/python"),
-        (("test -x venv/bin/pip || '/opt/a b/python' -m venv venv",), "/opt/a b/python"),
-    ],
-)
-def test_the_python_of_the_setup_commands(setup: tuple[str, ...], command: str) -> None:
-    assert setup_python(replace(LAUNCH, setup=setup)) == command
+def test_a_new_host_needs_no_python_of_that_version() -> None:
+    pairs = [(MEMBERS[0], HOST), (MEMBERS[1], replace(BARE, python=""))]
+    (problem,) = compare_hosts(pairs, installs=True)[2]
+    assert str(problem).startswith("warning: it lacks python3.14")
 
 
 @pytest.mark.parametrize(
