@@ -2,6 +2,7 @@
 
 import { ChangesView } from "./changes/changes_view.js";
 import { PastView } from "./changes/past_view.js";
+import { actionList, clearSuccesses } from "./client/actions.js";
 import { chosen, ServerLost } from "./client/api.js";
 import { choice, chooseAtFirst, databaseList, isBranch, newMenu } from "./client/databases.js";
 import { beginLogin, currentLogin } from "./client/login.js";
@@ -23,6 +24,18 @@ const links = document.getElementById("views");
 const RETRY_MS = 2_000;
 
 let views = {};
+const imports = new Map(); // the view of each database's import
+
+/** The view "Import" of the chosen database. One whose import is still to be seen is kept. */
+function importView() {
+  const { database } = chosen;
+  for (const [name, view] of imports) if (!view.isPending) imports.delete(name);
+  const imported = () => {
+    if (chosen.database === database) views.graph.view = new GraphView({ restores: false });
+  };
+  if (!imports.has(database)) imports.set(database, new ImportView(imported));
+  return imports.get(database);
+}
 
 /** Makes all views anew, except the editor's if one is given, and the links to them. */
 function newViews(query = new QueryView()) {
@@ -44,10 +57,7 @@ function newViews(query = new QueryView()) {
       statistics: { title: "Statistics", view: new StatisticsView(edit) },
     }),
     schema: { title: "Schema", view: new SchemaView(open) },
-    import: {
-      title: "Import",
-      view: new ImportView(() => (views.graph.view = new GraphView({ restores: false }))),
-    },
+    import: { title: "Import", view: importView() },
   };
   links.replaceChildren(
     ...Object.entries(views).map(([name, { title }]) => h("a", { href: `#${name}` }, title)),
@@ -95,6 +105,7 @@ function takePassword() {
 /** Takes all that a login has left off the page, and asks for the next one. It needs no server. */
 function showLoginForm(remark, reason = "") {
   views = {};
+  imports.clear();
   links.replaceChildren();
   who.replaceChildren();
   for (const dialog of document.querySelectorAll("dialog")) dialog.remove();
@@ -133,6 +144,9 @@ async function start() {
   if (remark) tell(new Error(remark));
 }
 
+notice.before(actionList);
+links.addEventListener("click", clearSuccesses);
+databaseList.addEventListener("change", clearSuccesses);
 choice.addEventListener("change", () => {
   newViews(views.query.view);
   show();

@@ -104,6 +104,16 @@ def not_restarting(request: Request, server_id: int, problem: str) -> Reply:
     return failure(request, GraphError(text, code=codes.DATABASE_UNAVAILABLE))
 
 
+def _counts(root: Root) -> list[tuple[str, Any]]:
+    nodes = root.node_count
+    relationships = root.relationship_count
+    return [
+        metrics.NODES.row(nodes),
+        metrics.RELATIONSHIPS.row(relationships),
+        ("average_degree", 2 * relationships / nodes if nodes else 0.0),
+    ]
+
+
 def _about_all_databases(request: Request, machine: StateMachine) -> list[tuple[str, Any]]:
     """The number of databases, and the sizes of the largest ones that the user may access.
 
@@ -165,8 +175,9 @@ def storage_info(
 
     The rows ``health``, ``refused_writes`` and ``refusal`` (its explanation) are omitted if empty,
     and so is ``overload``.
-    A server without a graph shows no counts. The counts are those of the request's database;
-    ``system`` adds a summary of all databases. ``further`` are more items, such as measured times.
+    A server without a graph shows no counts. The counts are those of the request's database.
+    ``system``, which also answers a user who may not see all of a database, has a summary of all
+    databases instead. ``further`` are more items, such as measured times.
     """
     replica, pool = machine.replica, machine.executor.memory
     load, reports = machine.executor.runtime.query_load(), [link.report for link in fleet.links]
@@ -177,18 +188,14 @@ def storage_info(
             root = database.recent_root()
         except DamageError:  # the ``health`` row reports the damage
             root = Root.empty()
-        nodes, relationships = root.node_count, root.relationship_count
+        is_system = request.database == SYSTEM_DATABASE
         items = [
-            metrics.NODES.row(nodes),
-            metrics.RELATIONSHIPS.row(relationships),
-            ("average_degree", 2 * relationships / nodes if nodes else 0.0),
+            *(_about_all_databases(request, machine) if is_system else _counts(root)),
             ("database_memory", graph_bytes(root) + pending_bytes(database.record, root)),
             ("structure_memory", structure_bytes(root)),
             *((f"{part.name}_bytes", part.size_bytes(database.state(root))) for part in PARTS),
         ]
         items += machine.jobs.storage_items()
-        if request.database == SYSTEM_DATABASE:
-            items += _about_all_databases(request, machine)
     backlogged = [one for one in list(replica.databases.backlogged) if one.is_open]
     items += [
         metrics.MEMORY_BYTES.row(pool.resident_bytes()),

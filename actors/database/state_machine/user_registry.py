@@ -135,7 +135,7 @@ def shown_users(
         if request.with_privileges:
             return _privileges(users, directory, found, _roles_of(found))
         administers = {"administers": guard.administers(request)}
-        return [_record(users, user) | administers for user in found]
+        return [_record(users, user) | administers | {"id": user.identity} for user in found]
     if request.wanted == "names":
         return _named_data(guard, directory, request)
     if request.wanted == "users":

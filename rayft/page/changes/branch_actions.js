@@ -1,12 +1,12 @@
 // The conflicts of a branch, and the buttons that merge, update, reset and drop it.
 
+import { perform } from "../client/actions.js";
 import { ask, ON_SYSTEM, readAll } from "../client/api.js";
 import { choose, parentOf, refreshDatabases, reopen } from "../client/databases.js";
 import { counted, plain, text } from "../client/values.js";
-import { confirmed } from "../common/dialogs.js";
-import { button, h, linkButton } from "../common/dom.js";
+import { button, fill, h, linkButton } from "../common/dom.js";
 import { tableCard } from "../common/table.js";
-import { valueView } from "../common/value_view.js";
+import { differingViews } from "../common/value_view.js";
 
 const CONFLICTS = `SHOW BRANCH CONFLICTS $name
 YIELD entity, id, labels, name, reason, kind, key, base, parent, branch, state`;
@@ -26,18 +26,22 @@ export function typedConflict(row) {
   return { entity, id, labels, name, reason, kind, key: row[6], values: row.slice(7, 10) };
 }
 
-export const conflictCells = ({ entity, labels, key, name, reason, values }) => [
+const conflictCells = ({ entity, labels, key, name, reason, values }) => [
   `${labels?.map((label) => `:${label}`).join("") || entity} ${key._value ? text(key) : ""}`,
   name ?? "",
-  ...values.map((value) => valueView(value)),
+  ...differingViews(values),
   reason,
 ];
 
-/** The table of the first of `total` conflicts, with a button that calls `showAll()`. */
-export function conflictsCard(conflicts, total, branch, showAll) {
-  const heads = ["Which", "Name", "Was", `In ${parentOf(branch)}`, "In the branch", "Reason"];
+/**
+ * The table of the first of `total` conflicts, with a button that calls `showAll()`. `sides` are the
+ * headings of the three values, and `suffix` ends the title.
+ */
+export function conflictsCard(conflicts, { total, sides, suffix = "", showAll }) {
+  const heads = ["Which", "Name", ...sides, "Reason"];
   const part = conflicts.length < total ? `The first ${conflicts.length} of ` : "";
-  const card = tableCard(part + counted(total, "conflict"), heads, conflicts.map(conflictCells));
+  const title = part + counted(total, "conflict") + suffix;
+  const card = tableCard(title, heads, conflicts.map(conflictCells));
   if (part)
     card.append(
       h(
@@ -79,23 +83,27 @@ function outcomes(conflicts, side, parent) {
 }
 
 /**
- * The buttons for a branch that is shown in `state`, with these `conflicts`. Conflicts are resolved
- * in the branch, so that the view shows their outcome before the parent gets it. They are resolved
- * only if `showsAll`, and the server refuses that if they are others by then.
+ * The buttons for a branch that is shown in `state`, with this `summary` and these `conflicts`.
+ * Conflicts are resolved in the branch, so that the view shows their outcome before the parent gets
+ * it. They are resolved only if `showsAll`, and the server refuses that if they are others by then.
  */
-export function branchButtons(name, { state, conflicts, showsAll, behind }) {
+export function branchButtons(name, { state, summary, conflicts, showsAll, behind }) {
   const parent = parentOf(name);
   const parameters = { name, state, conflicts: conflicts[0]?.state ?? "" };
-  const action = (title, question, statement, options = {}) => {
-    const { details = [], before = () => {}, after = reopen, disabled = false } = options;
-    const perform = async () => {
-      if (!(await confirmed(question, title, details))) return;
-      await before();
+  const controls = h("fieldset", { class: "bar end" });
+  const offer = (verb, statement, options) => {
+    const { done, check = () => {}, next = reopen, disabled = false, ...action } = options;
+    const work = async () => {
+      await check();
       await ask(statement, parameters, ON_SYSTEM);
-      await refreshDatabases();
-      after();
+      return done;
     };
-    return button(title, perform, { disabled });
+    const after = () => {
+      next();
+      return refreshDatabases();
+    };
+    const common = { database: name, verb, details: [summary], controls, work, after };
+    return button(verb, () => perform({ ...common, ...action }), { disabled });
   };
   const refuseUnseenChanges = async () => {
     const [now] = await ask(STATE, {}, { database: name });
@@ -104,33 +112,44 @@ export function branchButtons(name, { state, conflicts, showsAll, behind }) {
         `Nothing was done: ${name} has other changes than those shown. Press Refresh.`,
       );
   };
-  const update = `Bring the changes of ${parent} into ${name}?`;
+  const update = {
+    question: `Bring the changes of ${parent} into ${name}?`,
+    doing: `Updating ${name}`,
+    done: `${name} now has the changes of ${parent}.`,
+  };
   const keeping = (side, winner) =>
-    action(
-      `Resolve, ${winner} wins`,
-      update,
-      `${UPDATE} AT STATE $conflicts ON CONFLICT KEEP ${side}`,
-      {
-        details: [
-          ...outcomes(conflicts, side, parent),
-          `${parent} does not change until you merge the result.`,
-        ],
-        disabled: !showsAll,
-      },
-    );
-  return h(
-    "div",
-    { class: "bar end" },
-    conflicts.length
-      ? [keeping("BRANCH", "the branch"), keeping("PARENT", parent)]
-      : action("Merge", `Merge ${name} into ${parent}?`, MERGE),
-    behind > 0 && conflicts.length === 0 && action("Update", update, UPDATE),
-    action("Reset", `Discard all changes of ${name}?`, "RESET BRANCH $name", {
-      before: refuseUnseenChanges,
+    offer(`Resolve, ${winner} wins`, `${UPDATE} AT STATE $conflicts ON CONFLICT KEEP ${side}`, {
+      ...update,
+      details: [
+        ...outcomes(conflicts, side, parent),
+        `${parent} does not change until you merge the result.`,
+      ],
+      done: `Resolved ${counted(conflicts.length, "conflict")}. ${update.done}`,
+      disabled: !showsAll,
+    });
+  const merge = offer("Merge", MERGE, {
+    database: parent,
+    question: `Merge ${name} into ${parent}?`,
+    doing: `Merging ${name}`,
+    done: `Merged ${name} into ${parent}. ${summary}`,
+  });
+  fill(
+    controls,
+    conflicts.length ? [keeping("BRANCH", "the branch"), keeping("PARENT", parent)] : merge,
+    behind > 0 && conflicts.length === 0 && offer("Update", UPDATE, update),
+    offer("Reset", "RESET BRANCH $name", {
+      question: `Discard all changes of ${name}?`,
+      doing: `Resetting ${name}`,
+      done: `Discarded the changes of ${name}.`,
+      check: refuseUnseenChanges,
     }),
-    action("Drop", `Delete ${name} for good?`, "DROP BRANCH $name", {
-      before: refuseUnseenChanges,
-      after: () => choose(parent),
+    offer("Drop", "DROP BRANCH $name", {
+      question: `Delete ${name} for good?`,
+      doing: `Dropping ${name}`,
+      done: `Dropped ${name}.`,
+      check: refuseUnseenChanges,
+      next: () => choose(parent),
     }),
   );
+  return controls;
 }

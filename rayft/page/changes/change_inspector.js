@@ -1,7 +1,7 @@
 // The side panel for a branch's changes: a legend, and an entity's old and new values.
 
 import { h } from "../common/dom.js";
-import { valueView } from "../common/value_view.js";
+import { differingViews, valueView } from "../common/value_view.js";
 import { CHANGE_STYLES } from "../picture/label_styles.js";
 
 /** A legend entry: the ring and sign that mark this kind of change, followed by its name. */
@@ -49,7 +49,12 @@ export function differences({ change, before, labels, properties }) {
     return list([...now.keys()].sort().map((key) => row(key, valueView(now.get(key)))));
   }
   const old = new Map(Object.entries(before.properties));
-  const shown = (value) => (value ? valueView(value) : h("span", { class: "faint" }, "none"));
+  const changed = (key) => {
+    const values = [old.get(key), now.get(key)];
+    const views = differingViews(values.filter(Boolean));
+    const none = h("span", { class: "faint" }, "none");
+    return row(key, values[0] ? views[0] : none, " → ", values[1] ? views.at(-1) : none);
+  };
   const only = (these = [], those = []) => these.filter((label) => !those.includes(label));
   return list([
     only(labels, before.labels).map((label) => row(`:${label}`, "label added")),
@@ -57,6 +62,6 @@ export function differences({ change, before, labels, properties }) {
     [...new Set([...old.keys(), ...now.keys()])]
       .sort()
       .filter((key) => JSON.stringify(old.get(key)) !== JSON.stringify(now.get(key)))
-      .map((key) => row(key, shown(old.get(key)), " → ", shown(now.get(key)))),
+      .map(changed),
   ]);
 }

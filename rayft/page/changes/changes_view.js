@@ -4,6 +4,7 @@
 // a merge names it. So the parent gets what this view shows, or nothing.
 
 import { ask, chosen, ON_SYSTEM } from "../client/api.js";
+import { parentOf } from "../client/databases.js";
 import { counted } from "../client/values.js";
 import { button, fill, h } from "../common/dom.js";
 import { branchButtons, conflictsCard, conflictsOf } from "./branch_actions.js";
@@ -49,20 +50,23 @@ export class ChangesView {
       this.#conflictsMax = Infinity;
       return this.shown();
     };
-    const buttons = branchButtons(database, { state, conflicts, showsAll, behind: status.behind });
+    const summary = summaryOf(counts) || "This branch has changed nothing.";
+    const shown = { state, summary, conflicts, showsAll, behind: status.behind };
+    const buttons = branchButtons(database, shown);
     buttons.append(button("Refresh", () => this.shown()));
     const behind = status.behind
       ? ` It is ${counted(status.behind, "change")} behind its parent.`
       : "";
-    const summary = (summaryOf(counts) || "This branch has changed nothing.") + behind;
-    const heading = [h("h2", {}, `Changes in ${database}`), h("p", {}, summary)];
+    const heading = [h("h2", {}, `Changes in ${database}`), h("p", {}, summary + behind)];
+    const sides = ["Was", `In ${parentOf(database)}`, "In the branch"];
+    const card = { total: conflicts.length, sides, showAll };
     fill(
       this.element,
       h("div", { class: "bar" }, h("div", {}, heading), buttons),
       unknown !== "" && h("p", { class: "warning" }, unknown),
       status.warnings.map((warning) => h("p", { class: "warning" }, warning)),
       graph,
-      conflicts.length > 0 && conflictsCard(this.#conflicts, conflicts.length, database, showAll),
+      conflicts.length > 0 && conflictsCard(this.#conflicts, card),
       table,
       schema,
     );

@@ -146,13 +146,15 @@ function shares(kinds, limit) {
     });
 }
 
-/** Sentences that count the changes; empty if there are none. */
+/** Sentences that count the changes, each with its remark `about`; empty if there are none. */
 export function summaryOf(counts) {
   const noun = (entity, total) =>
     entity === "index" && total > 1 ? `${total} indexes` : counted(total, entity);
   const sentences = ["Created", "Changed", "Deleted"].flatMap((word) => {
     const own = counts.filter(({ change }) => change === word.toLowerCase());
-    const parts = own.map(({ entity, total }) => noun(entity, total));
+    const parts = own.map(
+      ({ entity, total, about }) => noun(entity, total) + (about ? ` (${about})` : ""),
+    );
     return parts.length ? [`${word}: ${parts.join(", ")}.`] : [];
   });
   return sentences.join(" ");

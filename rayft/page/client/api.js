@@ -74,10 +74,14 @@ export async function run(statement, values = {}, options = {}) {
   return result;
 }
 
-/** Sends files to the importer, and returns {proposal} or {report}. `transfer/upload.py` reads them. */
+/**
+ * Sends files, each {name, content}, to the importer, and returns {proposal} or {report}.
+ * `transfer/upload.py` reads them.
+ */
 export async function upload(database, files, request, { signal, onProgress }) {
-  const head = { ...request, files: files.map(({ name, size }) => ({ name, size })) };
-  const body = new Blob([`${JSON.stringify(head)}\n`, ...files]);
+  const sizes = files.map(({ name, content }) => ({ name, size: content.byteLength }));
+  const head = JSON.stringify({ ...request, files: sizes });
+  const body = new Blob([`${head}\n`, ...files.map((file) => file.content)]);
   const path = `/db/${encodeURIComponent(database)}/import`;
   const answer = await post(path, { body, signal });
   for await (const line of lines(currentLogin(), answer.body)) {

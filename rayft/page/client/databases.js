@@ -1,9 +1,10 @@
 // Which database or branch the page shows, and the list in the header with which the user chooses another.
 //
-// The choice is kept in the URL as ?db=name, so it survives a reload and can be shared.
+// The choice is kept in the URL as ?db=name, so it survives a reload and can be shared. It ends with
+// the login, because the next user may not know the database.
 
-import { askForName } from "../common/dialogs.js";
 import { fill, h } from "../common/dom.js";
+import { nameField, perform } from "./actions.js";
 import { ask, chosen, inOrder, ON_SYSTEM, QueryFailed } from "./api.js";
 import { atLogout } from "./login.js";
 
@@ -23,12 +24,17 @@ export const databaseList = h("select", {
 
 let listed = [];
 let branches = [];
+let isInAddress = null; // whether the URL names the choice; null until there is one
 const unlessOvertaken = inOrder();
 atLogout(() => {
   listed = [];
   branches = [];
   fill(databaseList);
+  chosen.database = "system";
+  if (isInAddress !== null) showInAddress(false);
 });
+// Earlier entries of the browser's history have the choice of their time.
+addEventListener("popstate", () => isInAddress !== null && showInAddress(isInAddress));
 
 /**
  * Whether this is the name of a branch, such as neo4j@trial. Names of past states also have an @,
@@ -50,11 +56,25 @@ async function create() {
   const parent = newMenu.value === "Branch" ? parentOf(chosen.database) : "";
   newMenu.selectedIndex = 0;
   const statement = parent ? "CREATE BRANCH $name FROM $parent" : "CREATE DATABASE $name";
-  await askForName(`New ${parent ? `branch of ${parent}` : "database"}`, "Create", async (name) => {
-    await ask(statement, { name, parent }, ON_SYSTEM);
-    await refreshDatabases();
-    choose(await findDatabase(parent ? `${parent}@${name}` : name));
+  const { fields, read } = nameField();
+  const fullName = () => (parent ? `${parent}@${read()}` : read());
+  await perform({
+    question: `New ${parent ? `branch of ${parent}` : "database"}`,
+    verb: "Create",
+    fields,
+    doing: `Creating a ${parent ? `branch of ${parent}` : "database"}`,
+    work: async () => {
+      await ask(statement, { name: read(), parent }, ON_SYSTEM);
+      return `Created ${fullName()}.`;
+    },
+    after: () => chooseNew(fullName()),
   });
+}
+
+/** Goes to a database or branch that has just been created. */
+export async function chooseNew(name) {
+  await refreshDatabases();
+  choose(await findDatabase(name));
 }
 
 /** Makes all views reload the chosen database. */
@@ -109,11 +129,16 @@ export async function refreshDatabases() {
 }
 
 function showChoice(inAddress) {
+  showInAddress(inAddress);
+  fillList();
+}
+
+function showInAddress(inAddress) {
+  isInAddress = inAddress;
   const address = new URL(location.href);
   if (inAddress) address.searchParams.set("db", chosen.database);
   else address.searchParams.delete("db");
   history.replaceState(null, "", address);
-  fillList();
 }
 
 function fillList() {

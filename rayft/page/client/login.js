@@ -7,6 +7,7 @@ const forgetters = [];
 
 export class Login {
   name = ""; // empty where there are no users
+  id = ""; // differs from that of an earlier user with this name; empty if the server names none
   isAccepted = false; // the server has said who this is
   mayWrite = false;
   isAdministrator = false;
@@ -82,8 +83,26 @@ export class Login {
   }
 
   #key(name, database) {
-    const owner = database ? [this.name, database] : [this.name];
+    const user = this.id ? `id:${this.id}` : this.name; // no name has a colon
+    const owner = database ? [user, database] : [user];
     return owner.some(Boolean) ? `rayft.${name}.${JSON.stringify(owner)}` : `rayft.${name}`;
+  }
+
+  /** Takes over the lists that were stored under the user's name, while the server named no id. */
+  adoptLists() {
+    if (!this.id) return;
+    try {
+      for (const key of Object.keys(localStorage)) {
+        const [, name, owner = "[]"] = /^rayft\.(\w+)\.(\[.*\])$/.exec(key) ?? [];
+        const [user, database = ""] = JSON.parse(owner);
+        if (user !== this.name) continue;
+        const own = this.loadList(name, Boolean, { database });
+        const all = [...JSON.parse(localStorage.getItem(key)), ...own];
+        if (this.storeList(name, all, { database })) localStorage.removeItem(key);
+      }
+    } catch {
+      // Storage is switched off.
+    }
   }
 
   #deleteFleetingLists() {

@@ -16,7 +16,7 @@ export async function recognise() {
   const login = currentLogin();
   let user;
   try {
-    [user] = await askInTime("SHOW CURRENT USER");
+    [user] = await askInTime("SHOW CURRENT USER YIELD *");
   } catch (error) {
     if (error instanceof QueryFailed && error.code.includes(".Security.")) return error.message;
     throw error;
@@ -24,6 +24,8 @@ export async function recognise() {
   if (user.passwordChangeRequired) return "Log in to choose a password of your own.";
   const everything = !user.user; // this database has no users
   login.name = user.user ?? "";
+  login.id = user.id ?? "";
+  login.adoptLists();
   login.mayWrite = everything || user.roles.some((role) => WRITERS.includes(role));
   login.isAdministrator = everything || user.roles.includes("admin");
   login.privileges = everything ? null : await askInTime("SHOW USER PRIVILEGES").catch(() => null);

@@ -3,7 +3,8 @@
 // Each request has a deadline, since a statement for the leader waits for as long as there is none.
 // What a poll could not learn is taken off the page.
 
-import { ask, metrics, ON_SYSTEM, ServerLost } from "../client/api.js";
+import { perform } from "../client/actions.js";
+import { ask, chosen, metrics, ON_SYSTEM, ServerLost } from "../client/api.js";
 import { currentLogin } from "../client/login.js";
 import { pageAt } from "../client/session.js";
 import { bytes, duration, shorten } from "../client/values.js";
@@ -128,8 +129,10 @@ export class ClusterView {
       groups.length > 1 ? `${led} of ${groups.length} groups have a leader.` : stateOf(groups[0]);
     this.summary.textContent = `${state} ${rate}`;
     this.servers.replaceChildren(...groups.flatMap(cardsOf));
-    const run = (work) => work().then(() => this.refresh(), this.tell);
-    fill(this.jobs, jobCard(jobs, this.#jobSorting, run));
+    fill(
+      this.jobs,
+      jobCard(jobs, this.#jobSorting, () => this.refresh()),
+    );
     this.jobs.hidden = !this.jobs.firstChild;
     this.#list(transactions);
     fill(this.events, eventCard(events, this.#eventSorting));
@@ -172,7 +175,7 @@ export class ClusterView {
         age(Math.max(Date.now() - Date.parse(row.startTime), 0) / 1000),
         row.server,
         this.#login.isAdministrator || row.username === this.#login.name
-          ? button("End", () => this.#end(row.transactionId), {
+          ? button("End", () => this.#end(row), {
               "aria-label": `End the query of ${row.clientAddress}`,
             })
           : "",
@@ -181,9 +184,12 @@ export class ClusterView {
     fill(this.transactions, tableCard("Running queries", heads, rows, this.#sorting));
   }
 
-  async #end(id) {
-    await ask("TERMINATE TRANSACTIONS $id", { id }, ON_SYSTEM).catch(this.tell);
-    await this.refresh();
+  #end({ transactionId: id, database }) {
+    const work = async () => {
+      const [{ message }] = await ask("TERMINATE TRANSACTIONS $id", { id }, ON_SYSTEM);
+      return `${id}: ${message}`;
+    };
+    return perform({ database, doing: `Ending ${id}`, work, after: () => this.refresh() });
   }
 }
 
@@ -213,10 +219,7 @@ async function listGroups() {
 
 async function describedGroup({ group, servers, leader, databases, status }) {
   const where = { database: `system@${group}` };
-  // The node and relationship counts are left out: they refer to `system`, which has no graph.
-  const storage = poll("SHOW STORAGE INFO", where).then((rows) =>
-    rows.filter((row) => !["vertex_count", "edge_count"].includes(row.item)),
-  );
+  const storage = poll("SHOW STORAGE INFO", where);
   const unled = async () => {
     const answering = await answeringIn(storage);
     return servers.map((id) => ({ id, health: answering.has(id) ? "up" : "down" }));
@@ -327,6 +330,7 @@ function card(server, facts) {
     ["Memory", memory(fact("memory_usage"), fact("memory_limit"), /memory/.test(note))],
     ["Waiting queries", fact("waiting_queries")?.toLocaleString()],
     ["Disk", fact("disk_usage") && bytes(fact("disk_usage"))],
+    ["Database", fact("vertex_count") === undefined ? null : chosen.database],
     ["Nodes", fact("vertex_count")?.toLocaleString()],
     ["Relationships", fact("edge_count")?.toLocaleString()],
     ["Version", version],

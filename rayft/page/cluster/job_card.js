@@ -1,8 +1,8 @@
 // The jobs of the cluster: backups, archived logs, standbys and subscribers of PostgreSQL.
 
+import { perform } from "../client/actions.js";
 import { ask, ON_SYSTEM } from "../client/api.js";
 import { duration } from "../client/values.js";
-import { confirmed } from "../common/dialogs.js";
 import { button, h } from "../common/dom.js";
 import { tableCard } from "../common/table.js";
 
@@ -18,8 +18,8 @@ export function jobAlert(jobs) {
   return ids.length ? `The job ${ids[0]} needs attention.` : "";
 }
 
-/** The table of jobs, or nothing if there are none. `run(work)` performs a click's work. */
-export function jobCard(jobs, sorting, run) {
+/** The table of jobs, or nothing if there are none. `refresh()` is called after a change. */
+export function jobCard(jobs, sorting, refresh) {
   if (jobs instanceof Error)
     return h("p", { class: "faint" }, `Jobs are not shown. ${jobs.message}`);
   const rows = jobs.map((job) => [
@@ -32,7 +32,7 @@ export function jobCard(jobs, sorting, run) {
     h("div", { class: "job" }, detailsOf(job)),
     job.healthy
       ? ""
-      : button("Forget", () => run(() => forget(job)), { "aria-label": `Forget ${job.id}` }),
+      : button("Forget", () => forget(job, refresh), { "aria-label": `Forget ${job.id}` }),
   ]);
   return rows.length > 0 && tableCard("Jobs", HEADS, rows, sorting);
 }
@@ -53,8 +53,16 @@ function detailsOf(job) {
   ];
 }
 
-async function forget({ id }) {
-  const effect = "Nothing warns of this job any more. If it still runs, it comes back.";
-  if (await confirmed(`Forget ${id}?`, "Forget", [effect]))
-    await ask("CALL rayft.cluster.forgetJob($id)", { id }, ON_SYSTEM);
+function forget({ id }, refresh) {
+  return perform({
+    question: `Forget ${id}?`,
+    verb: "Forget",
+    details: ["Nothing warns of this job any more. If it still runs, it comes back."],
+    doing: `Forgetting ${id}`,
+    work: async () => {
+      await ask("CALL rayft.cluster.forgetJob($id)", { id }, ON_SYSTEM);
+      return `Forgot the job ${id}.`;
+    },
+    after: refresh,
+  });
 }

@@ -1,39 +1,52 @@
-// Questions to the user, in a dialog of the page.
+// Questions to the user, in a dialog of the page. `client/actions.js` asks those before a change.
 
 import { button, h } from "./dom.js";
 
 /**
- * Shows a dialog, and resolves to whether `action` was pressed. The dialog stays open if `perform`
- * fails.
+ * Shows a dialog, and resolves to whether `action` was pressed and `perform` has succeeded. While
+ * that runs, nothing can be cancelled, so the dialog is disabled. It stays open if `perform` fails.
  */
 export function askToPerform(title, content, action, perform = () => {}) {
   const failure = h("p", { class: "error", role: "alert" });
   const accept = h("button", { class: "primary" }, action);
-  const onsubmit = async (event) => {
+  let attempt = Promise.resolve(false);
+  const onsubmit = (event) => {
     event.preventDefault();
-    accept.disabled = true;
+    attempt = tryToPerform();
+  };
+  const tryToPerform = async () => {
+    const focused = /** @type {HTMLElement} */ (document.activeElement);
+    controls.disabled = true;
+    failure.textContent = "";
     try {
       await perform();
-      dialog.close("yes");
+      dialog.close();
+      return true;
     } catch (error) {
       failure.textContent = error.message;
+      controls.disabled = false;
+      focused.focus();
+      return false;
     }
-    accept.disabled = false;
   };
   const buttons = h(
     "div",
     { class: "bar" },
+    h("progress", { "aria-label": "Working" }),
     button(action ? "Cancel" : "Close", () => dialog.close()),
     action && accept,
   );
-  const form = h("form", { onsubmit }, h("h2", {}, title), content, failure, buttons);
-  const dialog = h("dialog", { class: "card", "aria-label": title }, form);
+  const controls = h("fieldset", {}, content, failure, buttons);
+  const form = h("form", { onsubmit }, h("h2", {}, title), controls);
+  // Browsers let a second Escape close the dialog anyway.
+  const oncancel = (event) => controls.disabled && event.preventDefault();
+  const dialog = h("dialog", { class: "card", "aria-label": title, oncancel }, form);
   document.body.append(dialog);
   dialog.showModal();
   return new Promise((resolve) => {
     dialog.addEventListener("close", () => {
       dialog.remove();
-      resolve(dialog.returnValue === "yes");
+      resolve(attempt);
     });
   });
 }
@@ -41,26 +54,8 @@ export function askToPerform(title, content, action, perform = () => {}) {
 /** Shows something until the user closes it. */
 export const inform = (title, content) => askToPerform(title, content, null);
 
-/** Asks whether to do something. `details` are sentences on what will happen. */
-export function confirmed(question, action, details = []) {
-  return askToPerform(
-    question,
-    details.map((sentence) => h("p", {}, sentence)),
-    action,
-  );
-}
-
-/** Asks for a name, and calls `use(name)`. If that fails, the user can correct the name. */
-export function askForName(title, action, use, proposal = "") {
-  const input = h("input", {
-    value: proposal,
-    required: true,
-    pattern: ".*\\S.*",
-    spellcheck: "false",
-  });
-  const closed = askToPerform(title, h("label", { class: "field" }, "Name", input), action, () =>
-    use(input.value.trim()),
-  );
-  input.select();
-  return closed;
+/** Asks whether to do something. `details` are sentences on what will happen, below `heading`. */
+export function confirmed(question, action, details = [], heading = null) {
+  const sentences = details.map((sentence) => h("p", {}, sentence));
+  return askToPerform(question, [heading, sentences], action);
 }

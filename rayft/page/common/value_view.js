@@ -1,7 +1,9 @@
 // Displays a value as a Cypher literal, coloured by its type, so that the text "1" and the
 // number 1 differ. A long value is abbreviated, says so, and has a button that shows all of it.
+// Long values that are compared are abbreviated to the places where they differ.
 
 import { quoted } from "../client/cypher.js";
+import { counted } from "../client/values.js";
 import { button, fill, h } from "./dom.js";
 
 const ABBREVIATED = { items: 12, firstItems: 3 };
@@ -9,6 +11,9 @@ const WHOLE = { items: Infinity };
 // The length, in characters, up to which a value stays on one line.
 const SHORT_CHARACTERS = 28;
 const LINES_MAX = 4; // of an abbreviated text
+// Longer values are compared piece by piece, and so many pieces are shown around a difference.
+const COMPARED_CHARACTERS_MIN = 60;
+const CONTEXT = { character: 20, item: 2 };
 
 /** The element for a typed value. It starts abbreviated if it is longer than `characters`. */
 export function valueView(typed, characters = 300) {
@@ -30,6 +35,11 @@ export function valueView(typed, characters = 300) {
     const isShort = !asWritten && piece.length <= SHORT_CHARACTERS;
     parts.push(kind ? h("span", { class: isShort ? `${kind} short` : kind }, piece) : piece);
   }
+  return valueElement(typed, parts, { length, isCut, asWritten });
+}
+
+/** The element that shows `parts`, and the whole value on request if those are not all. */
+function valueElement(typed, parts, { length, isCut, asWritten }) {
   const isLong = asWritten || length > SHORT_CHARACTERS;
   const element = h("div", { class: `value ${isLong ? "long" : "short"}` });
   element.style.setProperty("--length", `${length}ch`);
@@ -43,6 +53,65 @@ export function valueView(typed, characters = 300) {
     );
   showPart();
   return element;
+}
+
+/** An element for each of some typed values. Long ones show where they differ from the others. */
+export function differingViews(values) {
+  const literals = values.map(literal);
+  const comparable = values.filter((value) => value.$type !== "Null");
+  const isLong = literals.some((text) => text.length > COMPARED_CHARACTERS_MIN);
+  if (!isLong || new Set(comparable.map(literal)).size < 2)
+    return values.map((value) => valueView(value));
+  const hasShortItems = ({ $type, _value }) =>
+    $type === "List" && _value.every((item) => literal(item).length <= SHORT_CHARACTERS);
+  const unit = comparable.every(hasShortItems) ? "item" : "character";
+  const piecesOf = (value) => (unit === "item" ? value._value.map(literal) : [...literal(value)]);
+  const pieces = new Map(comparable.map((value) => [value, piecesOf(value)]));
+  return values.map((value) => {
+    if (!pieces.has(value)) return valueView(value);
+    const own = pieces.get(value);
+    const spans = [...pieces.values()].map((other) => differingSpan(own, other)).filter(Boolean);
+    const { parts, isCut } = excerpt(own, spans, unit);
+    const kind = value.$type === "String" && "string";
+    const text = h("span", { class: kind }, unit === "item" ? ["[", parts, "]"] : parts);
+    return valueElement(value, text, { length: text.textContent.length, isCut, asWritten: "" });
+  });
+}
+
+/** The start and the end of what `own` has between its common ends with `other`; null if equal. */
+function differingSpan(own, other) {
+  const shorter = Math.min(own.length, other.length);
+  let start = 0;
+  while (start < shorter && own[start] === other[start]) start += 1;
+  if (start === own.length && start === other.length) return null;
+  let common = 0;
+  while (common < shorter - start && own.at(-1 - common) === other.at(-1 - common)) common += 1;
+  return [start, own.length - common];
+}
+
+/** The pieces near the ends of `spans`, with the spans marked, and a count for each omission. */
+function excerpt(pieces, spans, unit) {
+  const edges = spans.flat();
+  const context = CONTEXT[unit];
+  const roleOf = (place) => {
+    if (!edges.some((edge) => edge - context <= place && place < edge + context)) return "omitted";
+    return spans.some(([start, end]) => start <= place && place < end) ? "marked" : "plain";
+  };
+  const runs = [];
+  for (const [place, piece] of pieces.entries()) {
+    const role = roleOf(place);
+    if (runs.at(-1)?.role !== role) runs.push({ role, own: [] });
+    runs.at(-1).own.push(piece);
+  }
+  const separator = unit === "item" ? ", " : "";
+  const isOmitted = ({ role, own }) => role === "omitted" && own.length > context;
+  const parts = runs.map((run, place) => [
+    place > 0 && separator,
+    isOmitted(run)
+      ? h("span", { class: "omitted" }, `…${counted(run.own.length, unit)}…`)
+      : h(run.role === "marked" ? "mark" : "span", {}, run.own.join(separator)),
+  ]);
+  return { parts, isCut: runs.some(isOmitted) };
 }
 
 /** The whole value as Cypher writes it. */

@@ -3,12 +3,15 @@
 // One statement compares the stored value with the one that the user saw, and sets the new one.
 // Such a statement is serializable, so it never overwrites what somebody else has written meanwhile.
 
+import { perform } from "../client/actions.js";
 import { finished, readAll } from "../client/api.js";
 import { quoted } from "../client/cypher.js";
 import { isInteger, shorten, text } from "../client/values.js";
-import { askToPerform } from "../common/dialogs.js";
 import { h } from "../common/dom.js";
 import { withLineEnds } from "./line_ends.js";
+
+/** Dispatches "corrected" with the `detail` {database, id, labels, properties} of an entity. */
+export const corrections = new EventTarget();
 
 // The maximum size of an editable list or map. Each item gets an input field.
 const ITEMS_MAX = 30;
@@ -73,9 +76,10 @@ function fieldsOf(name, { $type, _value }) {
   };
 }
 
-/** Asks for a new value and saves it. Afterwards, `entity` has the properties that were last read. */
+/** Asks for a new value and saves it. `entity` and `corrections` get the properties that it reads. */
 export function correct(entity, key, database) {
-  const { id } = entity;
+  const { id, labels } = entity;
+  const title = entity.caption ?? entity.type;
   const match = `MATCH ${entity.labels ? "(e)" : "()-[e]->()"} WHERE elementId(e) = $id`;
   const stored = `e.${quoted(key)}`;
   // NaN is the one value that differs from itself.
@@ -91,7 +95,10 @@ export function correct(entity, key, database) {
         `Nothing was saved: this ${entity.labels ? "node" : "relationship"} has been deleted meanwhile.`,
       );
     entity.properties = row[0]._value._properties;
-    if (rows.length) return;
+    const detail = { database, id, labels, properties: entity.properties };
+    corrections.dispatchEvent(new CustomEvent("corrected", { detail }));
+    if (rows.length)
+      return `Saved: ${key} of ${title} is now ${shorten(text(entity.properties[key]), 200)}.`;
     const change = Object.hasOwn(entity.properties, key)
       ? `changed to ${shorten(text(entity.properties[key]), 200)}`
       : "removed";
@@ -99,5 +106,12 @@ export function correct(entity, key, database) {
       `Nothing was saved: ${key} has meanwhile been ${change}. Cancel, and look at it again.`,
     );
   };
-  return askToPerform(`Correct ${entity.caption ?? entity.type}`, elements, "Save", save);
+  return perform({
+    database,
+    question: `Correct ${title}`,
+    verb: "Save",
+    fields: elements,
+    doing: `Saving ${key} of ${title}`,
+    work: save,
+  });
 }

@@ -30,11 +30,10 @@ export class Explorer extends GraphPanel {
 
   /**
    * @param {string} database
-   * @param {ConstructorParameters<typeof GraphPanel>[0] & {onCorrected?: (entity: any) => void}} options
+   * @param {ConstructorParameters<typeof GraphPanel>[0]} options
    */
-  constructor(database, { onCorrected = () => {}, ...options }) {
+  constructor(database, options) {
     super(options);
-    this.onCorrected = onCorrected;
     this.#source = { database, read: true, seconds: STEP_SECONDS_MAX };
     Object.assign(this.search, { placeholder: "Find nodes", ariaLabel: "Find nodes" });
     new Suggestions(this.search, database, (ids) => this.change(() => this.#addFound(ids)));
@@ -325,9 +324,7 @@ export class Explorer extends GraphPanel {
   describe(entity) {
     const { database } = this.#source;
     const edit = async (key) => {
-      const before = entity.properties;
       await correct(entity, key, database);
-      if (entity.properties !== before) this.onCorrected(entity);
       this.restyle();
     };
     const editButton = (key, value) =>

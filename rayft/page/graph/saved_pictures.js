@@ -3,8 +3,9 @@
 // A saved picture holds element ids and positions, but no labels, types or property values. Opening
 // it reads the elements again, so it shows nothing that was erased or that the user may not see.
 
+import { perform } from "../client/actions.js";
 import { currentLogin } from "../client/login.js";
-import { askToPerform, confirmed } from "../common/dialogs.js";
+import { confirmed } from "../common/dialogs.js";
 import { button, fill, h } from "../common/dom.js";
 import { LAYOUTS } from "../picture/graph_canvas.js";
 
@@ -84,9 +85,17 @@ export class SavedPictures {
       const name = input.value.trim();
       if (!model.drawnNodes.length) throw new Error("Nothing was saved: the picture is empty.");
       this.#replace(name, [pictureOf(model, name)]);
+      return `Saved the picture "${name}" in this browser.`;
     };
     const field = h("label", { class: "field" }, "Name for the current picture", input);
-    askToPerform("Saved pictures", [list, field], "Save", save);
+    perform({
+      database: this.#database,
+      question: "Saved pictures",
+      verb: "Save",
+      fields: [list, field],
+      doing: "Saving the picture",
+      work: save,
+    });
   }
 
   #replace(name, pictures) {

@@ -1,8 +1,10 @@
 // The view "Import": files, the graph that the importer proposes for them, and its questions.
 //
 // Each answer is a flag of the command, and stands in a field where it can be changed. The server
-// keeps nothing, so each request carries the files.
+// keeps nothing, so each request carries the files. An import is an action (`client/actions.js`), and
+// goes on while other views and databases are shown.
 
+import { clearOutcomes, perform } from "../client/actions.js";
 import { chosen, upload } from "../client/api.js";
 import { bytes } from "../client/values.js";
 import { button, fill, h } from "../common/dom.js";
@@ -12,9 +14,23 @@ const BYTES_MAX = 64 * 2 ** 20; // UPLOAD_BYTES_MAX of limits.py
 const sentence = (text) => text[0].toUpperCase() + text.slice(1);
 const lines = (list) => h("pre", { class: "sideways" }, list.join("\n"));
 
+/** The name and the bytes of a file. Browsers refuse to read one that has changed since its choice. */
+async function contentOf(file) {
+  try {
+    return { name: file.name, content: await file.arrayBuffer() };
+  } catch {
+    throw new Error(
+      `${file.name} has changed on your disk since you chose it, or is gone. Choose or drop it again.`,
+    );
+  }
+}
+
 export class ImportView {
+  isPending = false; // an import runs, or its outcome has not been shown yet
+
   #database = chosen.database;
   #files = new Map();
+  #answers = []; // the flags that were added by a click on an answer
   #request = new AbortController();
 
   /** `imported()` is called when the graph may have changed. */
@@ -51,18 +67,31 @@ export class ImportView {
     this.element = h("div", { class: "view import" }, this.form, this.outcome);
   }
 
-  shown() {}
+  shown() {
+    this.isPending = this.form.disabled;
+  }
 
   /** Takes further files, in place of those with the same names, and proposes a graph for all. */
   add(files) {
     if (this.form.disabled) throw new Error("Wait until the running import has ended.");
+    if (files.some((file) => this.#files.has(file.name))) this.#forgetAnswers();
     for (const file of files) this.#files.set(file.name, file);
     this.#propose();
   }
 
+  /** An answer was about the files that were there, and may be wrong for their successors. */
+  #forgetAnswers() {
+    for (const flags of this.#answers.splice(0))
+      this.flags.value = ` ${this.flags.value} `.replace(` ${flags} `, " ").trim();
+  }
+
   #listFiles() {
     const chip = ({ name, size }) => {
-      const remove = () => this.#files.delete(name) && this.#propose();
+      const remove = () => {
+        this.#files.delete(name);
+        this.#forgetAnswers();
+        this.#propose();
+      };
       const label = `Remove ${name}`;
       return button(`${name} (${bytes(size)}) ×`, remove, { class: "chip", "aria-label": label });
     };
@@ -71,7 +100,7 @@ export class ImportView {
     if (!this.#files.size) this.flags.value = "";
   }
 
-  /** Sends the files in place of an earlier request. Shows a failure, and then returns {}. */
+  /** Sends the files in place of an earlier request. Shows a failure, and returns {error}. */
   async #send(run, onProgress) {
     this.#request.abort();
     const { signal } = (this.#request = new AbortController());
@@ -84,8 +113,9 @@ export class ImportView {
           `The files have more than ${bytes(BYTES_MAX)}. Use the command: rayft import`,
         );
       }
+      const contents = await Promise.all(files.map(contentOf));
       const request = { flags: this.flags.value, run };
-      return await upload(this.#database, files, request, { signal, onProgress });
+      return await upload(this.#database, contents, request, { signal, onProgress });
     } catch (error) {
       const alert = h("p", { class: "card error", role: "alert" }, error.message);
       const again = h(
@@ -94,19 +124,21 @@ export class ImportView {
         button("Try again", () => this.#propose()),
       );
       if (!signal.aborted) fill(this.outcome, alert, again);
-      return {};
+      return { error };
     } finally {
       if (!signal.aborted) this.element.removeAttribute("aria-busy");
     }
   }
 
   async #propose() {
+    clearOutcomes();
     this.#listFiles();
     fill(this.outcome, this.#files.size > 0 && h("p", { class: "faint" }, "Reading the files…"));
     const { proposal } = await this.#send(false);
     if (!proposal) return;
     const choices = proposal.choices.map(({ meaning, flags }) =>
       button(sentence(meaning), () => {
+        this.#answers.push(flags);
         this.flags.value = `${this.flags.value} ${flags}`.trim();
         this.#propose();
       }),
@@ -127,25 +159,30 @@ export class ImportView {
     );
   }
 
-  async #run() {
-    const bar = h("progress", { "aria-label": "Progress of the import" });
-    const count = h("span", {}, "Importing…");
-    fill(this.outcome, h("div", { class: "card bar" }, bar, count));
-    this.form.disabled = true;
-    const { report } = await this.#send(true, ({ done, total }) => {
-      if (total) Object.assign(bar, { max: total, value: done });
-      count.textContent = `Importing… ${done.toLocaleString()}`;
-    });
-    this.form.disabled = false;
+  #run() {
+    const work = (showProgress) => this.#import(showProgress);
+    return perform({ database: this.#database, doing: "Importing", controls: this.form, work });
+  }
+
+  async #import(showProgress) {
+    fill(this.outcome, h("p", { class: "card" }, "The import is running."));
+    this.isPending = true;
+    const { report, error } = await this.#send(true, showProgress);
+    this.isPending = !this.element.isConnected;
     this.imported();
-    if (!report) return;
+    if (error) throw error;
+    const summary = `Imported: ${report.summary.join("; ")}`;
+    this.#answers = [];
     this.#files.clear();
     this.#listFiles();
     const parts = [
-      h("h2", {}, `Imported: ${report.summary.join("; ")}`),
+      h("h2", {}, summary),
       report.problems.length > 0 && h("div", { class: "warning" }, lines(report.problems)),
       h("a", { href: "#graph" }, "Show the graph"),
     ];
     fill(this.outcome, h("section", { class: "card" }, parts));
+    return report.problems.length
+      ? "The import has ended with remarks, which Import shows."
+      : "The import has ended.";
   }
 }

@@ -86,6 +86,13 @@ export class GraphModel {
     for (const link of links) this.links.add(link);
   }
 
+  /** Gives a node or relationship other properties. Returns whether the model knows it. */
+  correct({ id, labels, properties }) {
+    const entity = this.#known[labels ? "Node" : "Relationship"].get(id);
+    if (entity) entity.properties = properties;
+    return Boolean(entity);
+  }
+
   /** All nodes and relationships that have been read, whether they are in the picture or not. */
   get known() {
     return { nodes: [...this.#known.Node.values()], links: [...this.#known.Relationship.values()] };

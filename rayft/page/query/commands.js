@@ -1,6 +1,6 @@
 // The editor's commands, which begin with a colon, as in Neo4j Browser and in the shell.
 
-import { chosen, readAll } from "../client/api.js";
+import { readAll } from "../client/api.js";
 import { pieces, quoted } from "../client/cypher.js";
 import { choose, findDatabase, isBranch } from "../client/databases.js";
 import { h } from "../common/dom.js";
@@ -33,7 +33,7 @@ const ASSIGNMENT = /^(?:`(?<quotedName>[^`]+)`|(?<name>[\p{L}\w]+))\s*(?:=>|:|\s
 
 /**
  * Runs a command, and returns the element that shows its outcome. Raises an error for the user.
- * `state` is {parameters, clear()} of the view, which the command may change.
+ * `state` is {parameters, database, clear()} of the view, which the command may change.
  */
 export async function runCommand(text, state, signal) {
   const [, name, rest] = /^:(\w*)\s*([^]*)$/.exec(text);
@@ -47,7 +47,7 @@ const COMMANDS = new Map(
   Object.entries({
     param: parameters,
     params: parameters,
-    schema: indexCards,
+    schema: (_, { database }) => indexCards(database),
     use,
     clear: (_, state) => state.clear(),
     help,
@@ -75,12 +75,13 @@ function refuseTransaction() {
 async function parameters(text, state, signal) {
   if (text === "clear" || /^\{\s*\}$/.test(text)) state.parameters = {};
   else if (text && text !== "list") {
-    const [[map]] = await readAll(`RETURN ${asMap(text)} AS map`, state.parameters, { signal });
+    const source = { signal, database: state.database };
+    const [[map]] = await readAll(`RETURN ${asMap(text)} AS map`, state.parameters, source);
     if (map.$type !== "Map")
       throw new Error("Write :param name => value, or :param {name: value}.");
     // The server refuses nodes and the like as parameters. Test that now, or every later query
     // would fail.
-    await readAll("RETURN 1", map._value, { signal });
+    await readAll("RETURN 1", map._value, source);
     state.parameters = { ...state.parameters, ...map._value };
   }
   return parameterTable(state.parameters);
@@ -111,14 +112,15 @@ function asMap(text) {
     .join("");
 }
 
-async function use(text, _, signal) {
+async function use(text, state, signal) {
   const name = text.replace(/^`(.*)`$/, "$1");
   const database = await findDatabase(name, signal);
   if (!database) {
     throw new Error(
-      `There is no ${name ? `database "${name}"` : "home database"}. ${isBranch(name) ? "SHOW BRANCHES" : "SHOW DATABASES"} lists those that you may use. Queries still go to "${chosen.database}".`,
+      `There is no ${name ? `database "${name}"` : "home database"}. ${isBranch(name) ? "SHOW BRANCHES" : "SHOW DATABASES"} lists those that you may use. Queries still go to "${state.database}".`,
     );
   }
+  state.database = database;
   choose(database);
   return `Queries now go to "${database}".`;
 }

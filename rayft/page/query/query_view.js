@@ -1,5 +1,6 @@
 // The view "Query": the editor, the sidebar, and a frame for each run with the newest on top.
 
+import { nameField, perform } from "../client/actions.js";
 import { ask, chosen, run, ServerLost } from "../client/api.js";
 import { catalog, refreshCatalog } from "../client/catalog.js";
 import { pieces, quoted, statements } from "../client/cypher.js";
@@ -7,8 +8,8 @@ import { refreshDatabases } from "../client/databases.js";
 import { currentLogin } from "../client/login.js";
 import { checkLogin } from "../client/session.js";
 import { counted, shorten } from "../client/values.js";
-import { askForName } from "../common/dialogs.js";
 import { button, fill, h } from "../common/dom.js";
+import { corrections } from "../graph/correction.js";
 import { parameterTable, runCommand } from "./commands.js";
 import { Editor } from "./editor.js";
 import { EXAMPLE, QUERIES } from "./example.js";
@@ -34,6 +35,7 @@ export class QueryView {
   #closeResult = () => {};
   #state = {
     parameters: {},
+    database: "", // of the running script. Only :use changes it, and the list in the header does not
     clear: () => fill(this.results, this.results.firstChild),
   };
 
@@ -75,6 +77,13 @@ export class QueryView {
       ),
     );
     this.#listHistory();
+    const passOn = ({ type, detail }) => {
+      for (const result of this.results.querySelectorAll(".result"))
+        result.dispatchEvent(new CustomEvent(type, { detail }));
+    };
+    corrections.addEventListener("corrected", /** @type {any} */ (passOn), {
+      signal: currentLogin().signal,
+    });
   }
 
   async shown() {
@@ -115,11 +124,13 @@ export class QueryView {
 
   /** Brings the sidebar up to date, and offers the example graph or its queries. */
   async #refresh() {
+    const { database } = chosen;
     await Promise.all([refreshDatabases(), refreshCatalog()]);
     this.sidebar.refresh();
     const queries = QUERIES.map(([title, query]) =>
       button(title, () => this.open(query), { class: "chip" }),
     );
+    const example = button("Load the example graph", () => this.#loadExample(database, example));
     const invitation = currentLogin().mayWrite && [
       h(
         "p",
@@ -130,7 +141,7 @@ export class QueryView {
         "div",
         { class: "bar" },
         button("Import files", () => (location.hash = "#import"), { class: "primary" }),
-        button("Load the example graph", () => this.#loadExample()),
+        example,
       ),
     ];
     const hasExample = catalog.labels.has("Work") && catalog.types.has("BUILDS_ON");
@@ -143,10 +154,18 @@ export class QueryView {
     );
   }
 
-  async #loadExample() {
-    fill(this.start);
-    await ask(EXAMPLE);
-    await this.open(QUERIES[0][1]);
+  #loadExample(database, controls) {
+    return perform({
+      database,
+      controls,
+      doing: "Loading the example graph",
+      work: async () => {
+        await ask(EXAMPLE, {}, { database });
+        fill(this.start);
+        return "Loaded the example graph.";
+      },
+      after: () => this.open(QUERIES[0][1]),
+    });
   }
 
   /** Puts a query into the editor, and runs it. */
@@ -168,6 +187,7 @@ export class QueryView {
     this.#running.abort();
     const running = new AbortController();
     this.#running = running;
+    this.#state.database = chosen.database;
     this.editor.text = text; // without the mark of an earlier error
     this.editor.remember(text.trim());
     this.#listHistory();
@@ -211,13 +231,13 @@ export class QueryView {
     this.#closeResult();
     // Neo4j Browser needs :auto before an autocommit statement. Here every statement is autocommit.
     const text = statement.text.replace(/^:auto\b/i, "     ").replace(USE_DATABASE, ":use $1");
-    if (/^:schema/i.test(text)) ranIn(chosen.database);
+    if (/^:schema/i.test(text)) ranIn(this.#state.database);
     if (text.startsWith(":")) return runCommand(text, this.#state, runSignal);
-    const { parameters } = this.#state;
+    const { parameters, database } = this.#state;
     const closing = new AbortController();
     const signal = AbortSignal.any([runSignal, closing.signal]);
     const begun = performance.now();
-    const result = await run(text, parameters, { counters: true, signal });
+    const result = await run(text, parameters, { counters: true, signal, database });
     const milliseconds = performance.now() - begun;
     ranIn(result.database);
     // An error or a profile comes after the last row.
@@ -283,8 +303,17 @@ export class QueryView {
     const query = this.editor.text.trim();
     if (!query) return this.editor.area.focus();
     const firstLine = query.split("\n")[0].replace(/^\/\/\s*/, "");
-    const save = (name) => this.sidebar.save(name, query);
-    await askForName("Save this query in the browser", "Save", save, shorten(firstLine, 60));
+    const { fields, read } = nameField(shorten(firstLine, 60));
+    await perform({
+      question: "Save this query in the browser",
+      verb: "Save",
+      fields,
+      doing: "Saving the query",
+      work: () => {
+        this.sidebar.save(read(), query);
+        return `Saved the query "${read()}" in this browser.`;
+      },
+    });
   }
 
   #listHistory() {

@@ -14,11 +14,12 @@ const JSON_ROWS_AT_FIRST = 50;
 // More rows would not fit into the browser's memory.
 const SAVED_ROWS_MAX = 1_000_000;
 const OUTDATED =
-  "The corrected nodes and relationships are up to date here. All other values are from before the correction: run the query again to renew them.";
+  "You have corrected a value since. Whole nodes and relationships have it here. All other values are from before the correction: run the query again to renew them.";
 
 /**
  * The element for `result`, whose first rows took `milliseconds`.
  * Once `signal` has ended the query, the element keeps the rows that were read.
+ * It takes the events "corrected" of `graph/correction.js`.
  */
 export async function resultView(result, milliseconds, signal) {
   await result.read(ROWS_AT_FIRST + 1); // one more tells whether there are more
@@ -35,11 +36,7 @@ export async function resultView(result, milliseconds, signal) {
     showStatus();
   });
   const kept = new Map(); // the views that have been shown, by name
-  const panel = graphOf(result, showStatus, (entity) => {
-    corrections.add(entity);
-    kept.clear();
-    showStatus();
-  });
+  const panel = graphOf(result, showStatus);
   const plan = result.summary?.profiledQueryPlan ?? result.summary?.queryPlan;
   const columns = chartColumns(result);
   const views = {
@@ -54,18 +51,31 @@ export async function resultView(result, milliseconds, signal) {
   if (!Object.keys(views).length) return element;
 
   const place = h("div", { class: "shown", role: "tabpanel" });
+  let chosenView = "";
   const choose = (name) => {
+    chosenView = name;
     if (!kept.has(name)) kept.set(name, views[name]());
     fill(place, kept.get(name));
   };
   const row = tabs(Object.keys(views), choose, "Views of the result");
   row.choose(Object.keys(views)[0]);
+  element.addEventListener("corrected", (event) => {
+    const { detail } = /** @type {CustomEvent} */ (event);
+    if (detail.database !== result.database) return;
+    if (panel.model.correct(detail)) panel.restyle();
+    if (corrections.add(detail)) {
+      kept.clear();
+      if (chosenView !== "Graph") choose(chosenView);
+    }
+    showStatus();
+  });
   const saveAs = async (format) => {
     const remark = (kind, sentence) => {
       showStatus();
       if (sentence) status.append(h("span", { class: kind }, sentence));
     };
     remark("faint", "Saving…");
+    for (const file of files) file.disabled = true;
     try {
       await result.read(SAVED_ROWS_MAX);
       const rows = result.rows.slice();
@@ -77,6 +87,7 @@ export async function resultView(result, milliseconds, signal) {
     } catch (error) {
       remark("error", `Nothing was saved. ${error.message}`);
     }
+    for (const file of files) file.disabled = false;
   };
   const files = ["csv", "json"].map((format) =>
     button(`↓ ${format.toUpperCase()}`, () => saveAs(format), {
@@ -101,7 +112,7 @@ function rowsAfter(result, count) {
 }
 
 /** A panel with the nodes and relationships of the first rows, which can ask for further rows. */
-function graphOf(result, onRead, onCorrected) {
+function graphOf(result, onRead) {
   let given = 0;
   const give = (count) => {
     panel.add(result.rows.slice(given, count));
@@ -117,7 +128,7 @@ function graphOf(result, onRead, onCorrected) {
     const text = `The picture is of the first ${counted(given, "row")}, and the result has more.`;
     return exist ? { text, load: canRead ? load : undefined } : null;
   };
-  const panel = new Explorer(result.database, { remainder, onCorrected });
+  const panel = new Explorer(result.database, { remainder });
   give(ROWS_AT_FIRST);
   if (panel.size) panel.show();
   return panel;

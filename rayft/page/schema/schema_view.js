@@ -13,7 +13,7 @@ import { frequentSchemaPanel } from "./schema_picture.js";
 const ROWS_MAX = 50;
 const KEYS_MAX = 30;
 
-const read = (statement) => ask(statement, {}, { read: true });
+const read = (statement, database = undefined) => ask(statement, {}, { read: true, database });
 
 /** The message of an error that says that the user lacks a privilege. Raises any other error. */
 function refusalOf(error) {
@@ -134,12 +134,12 @@ export class SchemaView {
 }
 
 /** Two cards, with the indexes and with the constraints of the database. */
-export function indexCards() {
+export function indexCards(database = undefined) {
   const isAboutData = (row) => !row.labelsOrTypes?.some((name) => OWN_LABELS.includes(name));
   const card = async (title, command, heads, cells) => {
     try {
       // With YIELD *, each dialect has the same columns.
-      const rows = await read(`${command} YIELD *`);
+      const rows = await read(`${command} YIELD *`, database);
       return tableCard(title, heads, rows.filter(isAboutData).map(cells));
     } catch (error) {
       const why = h("p", { class: "faint" }, `Not shown. ${refusalOf(error)}`);

@@ -1,8 +1,9 @@
 // The view "Statistics": the totals for each statement text, summed over all servers.
 
+import { perform } from "../client/actions.js";
 import { ask, ON_SYSTEM } from "../client/api.js";
+import { quoted, statements } from "../client/cypher.js";
 import { bytes, counted, duration, shorten } from "../client/values.js";
-import { confirmed } from "../common/dialogs.js";
 import { button, fill, h } from "../common/dom.js";
 import { simpleTable } from "../common/table.js";
 
@@ -38,12 +39,15 @@ export class StatisticsView {
       "aria-label": "Find a statement",
       oninput: () => this.#list(),
     });
+    const reset = button("Reset", () => this.#reset(reset), {
+      title: "Forget the totals on all servers",
+    });
     const bar = h(
       "div",
       { class: "bar" },
       this.filter,
       button("Refresh", () => this.shown()),
-      button("Reset", () => this.#reset(), { title: "Forget the totals on all servers" }),
+      reset,
     );
     this.card = h("section", { class: "card" });
     this.element = h("div", { class: "view statistics" }, bar, this.card);
@@ -95,7 +99,10 @@ export class StatisticsView {
     );
   }
 
-  #statement({ query, advice, plan }) {
+  #statement({ query, database, advice, plan }) {
+    // The editor runs a statement in the header's database, unless the statement names its own.
+    const inDatabase = ({ text }) => `USE ${quoted(database)} ${text}`;
+    const edit = () => this.edit(statements(advice).map(inDatabase).join(";\n"));
     const folded = (title, content) => h("details", {}, h("summary", {}, title), content);
     return h(
       "div",
@@ -107,7 +114,7 @@ export class StatisticsView {
           "p",
           { class: "warning" },
           "This index would help: ",
-          button(h("code", {}, advice), () => this.edit(advice), {
+          button(h("code", {}, advice), edit, {
             class: "link",
             title: "Put into the editor",
           }),
@@ -116,13 +123,15 @@ export class StatisticsView {
     );
   }
 
-  async #reset() {
-    if (!(await confirmed("Forget the totals on all servers?", "Forget"))) return;
-    const rows = await ask("RESET QUERY STATISTICS", {}, ON_SYSTEM);
-    const silent = rows.filter((row) => !row.reset);
-    await this.shown();
-    if (!silent.length) return;
-    const servers = silent.map((row) => row.server).join(", ");
-    throw new Error(`These servers did not answer, and keep their totals: ${servers}.`);
+  #reset(controls) {
+    const work = async () => {
+      const rows = await ask("RESET QUERY STATISTICS", {}, ON_SYSTEM);
+      const silent = rows.filter((row) => !row.reset).map((row) => row.server);
+      await this.shown();
+      if (!silent.length) return "All servers have forgotten their totals.";
+      throw new Error(`These servers did not answer, and keep their totals: ${silent.join(", ")}.`);
+    };
+    const question = "Forget the totals on all servers?";
+    return perform({ question, verb: "Forget", doing: "Forgetting the totals", controls, work });
   }
 }

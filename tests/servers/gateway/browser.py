@@ -1,5 +1,6 @@
 """A headless Chromium for tests of the page: the one that is installed; none is downloaded."""
 
+import os
 import shutil
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -9,18 +10,22 @@ import pytest
 
 from rayft.actors.database.gateway.http.answers import TYPED_JSON, Lines
 from rayft.actors.database.statements.refused_writes import ADDING, refusal_text
+from tests.servers.gateway.running import eventually
 
 __all__ = [
     "PATIENCE_MS",
     "QUIET",
     "answer",
     "chromium_path",
+    "held",
     "intercepted",
     "layout_faults",
     "memory_shortage",
     "opened_page",
+    "outcome",
     "pick",
     "run_query",
+    "screenshot",
     "suggested",
     "wait_for_rest",
 ]
@@ -68,6 +73,43 @@ def intercepted(page: Any, handle: Callable[[Any], None]) -> Iterator[None]:
         yield
     finally:
         page.unroute("**/query/v2", handle)
+
+
+@contextmanager
+def held(page: Any, words: str, path: str = "**/query/v2") -> Iterator[list[Any]]:
+    """Meanwhile, requests that contain ``words`` wait. Yields their routes, and then sends them."""
+    routes: list[Any] = []
+    is_holding = True
+
+    def hold(route: Any) -> None:
+        if is_holding and words.encode() in (route.request.post_data_buffer or words.encode()):
+            routes.append(route)
+        else:
+            route.fallback()
+
+    page.route(path, hold)
+    try:
+        yield routes
+        eventually(lambda: page.title() and routes, f"a request has {words!r}")
+    finally:
+        is_holding = False
+        for route in routes:
+            route.fallback()
+        page.unroute(path, hold)
+
+
+def outcome(page: Any) -> str:
+    """Waits for the running actions, and returns the words of the last outcome."""
+    page.locator("#actions .running").first.wait_for(state="detached")
+    return " ".join(page.locator("#actions > div").last.inner_text().split()[:-1])
+
+
+def screenshot(page: Any, name: str) -> None:
+    """Saves a picture in each theme, if ``SCREENSHOTS`` names a folder."""
+    for theme in ("dark", "light") if (folder := os.environ.get("SCREENSHOTS")) else ():
+        page.emulate_media(color_scheme=theme)
+        page.evaluate("new Promise(requestAnimationFrame)")
+        page.screenshot(path=f"{folder}/{name}-{theme}.png")
 
 
 @contextmanager

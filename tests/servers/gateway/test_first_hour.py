@@ -3,7 +3,6 @@
 ``SCREENSHOTS`` may name a folder, which then gets a picture of each step in both themes.
 """
 
-import os
 from collections.abc import Iterator
 from typing import Any
 
@@ -16,6 +15,7 @@ from tests.servers.gateway.browser import (
     layout_faults,
     opened_page,
     run_query,
+    screenshot,
     wait_for_rest,
 )
 
@@ -55,10 +55,7 @@ def look(page: Any, step: str) -> None:
     wait_for_rest(page)
     assert not page.locator("#notice").is_visible(), page.locator("#notice").inner_text()
     assert page.locator("main img").count() == 0 and layout_faults(page) == []
-    for theme in ("dark", "light") if (folder := os.environ.get("SCREENSHOTS")) else ():
-        page.emulate_media(color_scheme=theme)
-        wait_for_rest(page)
-        page.screenshot(path=f"{folder}/{step}-{theme}.png")
+    screenshot(page, step)
 
 
 def press(page: Any, name: str, role: str = "button") -> None:

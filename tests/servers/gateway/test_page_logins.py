@@ -131,6 +131,39 @@ def test_the_next_user_finds_nothing_of_the_last(page: Any) -> None:
     assert page.get_by_label("Cypher query").input_value() == "RETURN 'saved-4711'"
 
 
+def test_the_next_user_is_not_told_the_last_one_s_database(page: Any, db: neo4j.Session) -> None:
+    db.run("CREATE DATABASE layoffs IF NOT EXISTS").consume()
+    log_in(page, "ada")
+    page.get_by_label("Database", exact=True).select_option("layoffs")
+    page.get_by_role("link", name="Schema").click()
+    log_out(page)
+    assert "layoffs" not in page.url
+    page.go_back()
+    log_in(page, "cy")
+    page.locator(".sidebar").get_by_text("Person").wait_for()
+    assert "layoffs" not in page.content() + page.url
+
+
+def test_saved_queries_belong_to_a_user_and_not_to_a_name(page: Any, db: neo4j.Session) -> None:
+    def saved_names(user: str) -> list[str]:
+        log_in(page, user)
+        page.locator(".sidebar").get_by_text("Person").wait_for()
+        names = page.locator(".saved .entry").all_inner_texts()
+        log_out(page)
+        return list(names)
+
+    of_last_release = ['rayft.saved.["cy"]', '[{"name": "Mine", "query": "RETURN 1"}]']
+    page.evaluate("(item) => localStorage.setItem(...item)", of_last_release)
+    assert saved_names("cy") == ["Mine"]
+    db.run("RENAME USER cy TO di").consume()
+    db.run("CREATE USER cy SET PASSWORD 'password' CHANGE NOT REQUIRED").consume()
+    db.run("GRANT ROLE clerk TO cy").consume()
+    assert [saved_names("cy"), saved_names("di")] == [[], ["Mine"]]
+    db.run("CREATE OR REPLACE USER di SET PASSWORD 'password' CHANGE NOT REQUIRED").consume()
+    db.run("GRANT ROLE clerk TO di").consume()
+    assert saved_names("di") == []
+
+
 def test_logging_out_needs_no_server(page: Any) -> None:
     log_in(page, "cy")
     run_query(page, "RETURN 'r-4711' AS result")
@@ -191,6 +224,14 @@ def test_the_schema_shows_what_a_restricted_role_may_see(page: Any) -> None:
     text = page.inner_text("main")
     assert "Secret" not in text and text.count("Not shown.") == 2 and "SHOW INDEX" in text
     assert page.locator("#notice").is_hidden()
+
+
+@pytest.mark.parametrize(("user", "counts"), [("ada", 3), ("cy", 0)])
+def test_only_who_sees_all_nodes_gets_their_number(page: Any, user: str, counts: int) -> None:
+    log_in(page, user)
+    page.get_by_role("link", name="Cluster").click()
+    page.locator(".server").get_by_text("Waiting queries").first.wait_for()
+    assert page.locator(".server").get_by_text("Nodes").count() == counts
 
 
 def test_a_restricted_user_sees_servers_as_up_only_while_a_leader_answers(page: Any) -> None:

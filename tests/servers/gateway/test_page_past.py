@@ -3,7 +3,7 @@
 import pytest
 
 import rayft
-from tests.servers.gateway.browser import layout_faults, opened_page
+from tests.servers.gateway.browser import held, layout_faults, opened_page, outcome, screenshot
 
 pytestmark = pytest.mark.extended(needs="other programs")
 
@@ -76,6 +76,119 @@ def test_conflicts_are_resolved_in_a_branch(page, db):
     page.get_by_text("Changes in neo4j@revert").wait_for()
     assert '"later" → "old"' in page.inner_text(".changes")
     assert db.query(NAMES).single()[0] == ["later"]
+
+
+def rows(page):
+    """The column "Changes" of the states that have one, once it is counted."""
+    cells = page.locator("[data-heading=Changes]")
+    cells.first.wait_for()
+    cells.get_by_text("…", exact=True).last.wait_for(state="detached")
+    return [" ".join(text.split()) for text in cells.all_inner_texts() if text.strip()]
+
+
+@pytest.mark.parametrize("winner", ["past", "present"])
+@pytest.mark.parametrize("later", ["MATCH (i {n: 2})", "MATCH (i {n: 1})"], ids=["new", "other"])
+def test_a_review_decides_only_the_conflicts_that_were_shown(page, db, winner, later):
+    db.query("CREATE ({n: 1, name: 'a'}), ({n: 2, name: 'b'})")
+    load = write(db, "MATCH (i WHERE i.n > 0) SET i.name = 'bad'", load=1)
+    db.query("MATCH (i {n: 1}) SET i.name = 'seen'")
+    show_range(page, db, load)
+    page.get_by_text("1 conflict with later commits").wait_for()
+    db.query(f"{later} SET i.name = 'unseen'")
+    press(page, f"Review, the {winner} wins", "Create")
+    page.get_by_role("dialog").get_by_text("the conflicts are no longer those shown").wait_for()
+    assert db.query("SHOW BRANCHES").all() == []
+
+
+def test_conflicts_are_decided_once_all_are_shown(page, db):
+    db.query("UNWIND range(1, 500) AS i CREATE (:Item {name: 'old'})")
+    load = write(db, "MATCH (i) SET i.name = 'bad'", load=1)
+    db.query("MATCH (i) SET i.name = 'later'")
+    show_range(page, db, load)
+    assert page.get_by_role("button", name="Review, the past wins").is_disabled()
+    page.get_by_role("button", name="Show all conflicts").click()
+    page.get_by_role("heading", name="501 conflicts with later commits", exact=True).wait_for()
+    assert page.get_by_role("button", name="Review, the past wins").is_enabled()
+
+
+def test_a_revert_shows_its_work_its_outcome_and_its_mark(page, db):
+    load = write(db, "MATCH (i) SET i.name = 'bad', i.price = 0", load=1)
+    show_range(page, db, load)
+    with held(page, "REVERT DATABASE"):
+        press(page, "Revert", "Revert")
+        page.locator("#actions .running").get_by_text("Reverting the commits").wait_for()
+        for title in ("Revert", "Review in a branch"):
+            assert page.get_by_role("button", name=title, exact=True).is_disabled()
+        screenshot(page, "reverting")
+    assert outcome(page).startswith("neo4j Reverted the commits after") and load in outcome(page)
+    page.get_by_text("Reverted by").wait_for()
+    change = "Changed: 1 node (name, price)."
+    revert = db.query("CALL rayft.past.states() YIELD bookmark RETURN bookmark LIMIT 1").single()[0]
+    assert rows(page)[:2] == [change, f"{change} Reverted by {revert}"]
+    screenshot(page, "reverted")
+
+    page.get_by_label(load, exact=True).click()
+    press(page, "Revert", "Revert")
+    assert "Nothing has changed" in outcome(page)
+
+    db.query("REVERT DATABASE neo4j BETWEEN $a AND $b", a=load, b=revert)
+    page.get_by_role("button", name="Refresh").click()
+    page.locator("[data-heading=Operation]").get_by_text("revert").nth(1).wait_for()
+    assert ["Reverted by" in row for row in rows(page)[:3]] == [False, True, False]
+
+
+def test_a_load_is_one_row(page, db):
+    """It has more states than the page reads at first, and another client writes meanwhile."""
+    for number in range(510):
+        last = write(db, "CREATE (:Loaded)", load="big")
+        if number == 7:
+            write(db, "CREATE (:Other)", app="shop")
+    for name in "ab":
+        small = write(db, f"CREATE (:Small {{name: '{name}'}})", load="small")
+    show_range(page, db)
+    assert rows(page) == [
+        "Created: 2 nodes (Small).",
+        "With other clients' commits: Created: 511 nodes (Loaded, Other).",
+        "Created: 1 node (Other).",
+        "Created: 1 node (Item).",
+    ]
+    assert layout_faults(page) == []
+    page.get_by_label(last, exact=True).click()
+    page.get_by_text("Changes of 511 states").wait_for()
+    assert page.locator(".past input:checked").count() == 2
+    screenshot(page, "load")
+    page.get_by_role("button", name="Show 2 states").click()
+    page.get_by_label(small, exact=True).click()
+    page.get_by_text("Changes of 1 state").wait_for()
+
+
+def test_an_import_is_one_row_without_its_bookkeeping(page, db, tmp_path):
+    (tmp_path / "people.csv").write_text("id,name\n1,Ada\n2,Bob\n")
+    db.import_files(tmp_path / "people.csv")
+    show_range(page, db)
+    imported, _ = rows(page)
+    assert imported == "Created: 1 constraint, 2 nodes (Person)."
+
+
+def test_long_values_show_where_they_differ(page, db):
+    def values(word, number):
+        text = f"{'lorem ipsum ' * 200}{word}{' dolor sit' * 200}"
+        return {"text": text, "list": [number if i == 700 else i for i in range(1000)]}
+
+    db.query("MATCH (i) SET i += $values", values=values("OLD", -1))
+    db.with_metadata({"load": 1}).query("MATCH (i) SET i += $values", values=values("<b>", -2))
+    load = f"rayft:v1:{db.bookmark}"
+    db.query("MATCH (i) SET i.text = i.text + ' END'")
+    show_range(page, db, load)
+    changes = page.locator("[data-heading=Values]")
+    changes.wait_for()
+    assert changes.locator("mark").all_inner_texts() == ["-1", "-2", "OLD", "<b>"]
+    assert "[…698 items…, 698, 699, -1, 701, 702, …297 items…]" in changes.inner_text()
+    now = page.locator("[data-heading=Now]").inner_text()
+    assert "<b>" in now and " END" in now and len(now) < 200
+    assert layout_faults(page) == []
+    changes.scroll_into_view_if_needed()
+    screenshot(page, "long-values")
 
 
 def test_a_database_without_a_past_says_how_to_keep_one(page, db):

@@ -225,7 +225,7 @@ def test_only_what_is_shown_is_resolved_or_discarded(page: Any, db: rayft.Databa
         for title, refusal in (("Reset", "other changes"), ("Resolve, neo4j wins", "not those")):
             page.get_by_role("button", name=title).click()
             answer(page, title)
-            page.locator("#notice").get_by_text(refusal).wait_for()
+            page.locator("#actions .failed").get_by_text(refusal).wait_for()
         assert branch.query("MATCH (n:Item {i: 1}) RETURN n.x").single()[0] == "later work"
 
 

@@ -1,5 +1,6 @@
 """Commands that show users."""
 
+import hashlib
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
@@ -78,7 +79,14 @@ async def _user_commands(context: CommandContext, action: c.ShowUserCommands) ->
 
 
 async def _current_user(context: CommandContext, action: c.ShowCurrentUser) -> Table:
-    return _user_rows([await own_user(context)])
+    """With YIELD, the column ``id`` tells the user from an earlier one with the same name."""
+    user = await own_user(context)
+    fields, (row,) = _user_rows([user])
+    if not context.has_yield:
+        return fields, [row]
+    identity = user.get("id")  # a server of 0.12.0 names none
+    digest = identity and hashlib.blake2b(identity.encode(), digest_size=16).hexdigest()
+    return [*fields, "id"], [[*row, digest]]
 
 
 async def _own_roles(context: CommandContext, action: c.ShowOwnRoles) -> Table:

@@ -166,7 +166,7 @@ def test_labels_keys_and_names_are_restricted(site: Site) -> None:
     site.ask("ada", "DENY READ {pin} ON GRAPH bank TO clerk")
     assert site.ask("clerk", "MATCH (n) RETURN properties(n)", "bank") == [[{"owner": "x"}]]
     counts = "SHOW STORAGE INFO YIELD item, value WHERE item = 'vertex_count' RETURN max(value)"
-    assert [site.ask(user, counts, "bank") for user in ("bea", "clerk")] == [[[3]], [[0]]]
+    assert [site.ask(user, counts, "bank") for user in ("bea", "clerk")] == [[[3]], [[None]]]
     assert site.code("clerk", "CREATE (:Card)", "bank") == FORBIDDEN
     site.ask("ada", "GRANT WRITE ON GRAPH bank TO clerk")
     writes = ("CREATE (:Card {owner: 'y'})", "CREATE (:Unheard)")
