@@ -478,13 +478,14 @@ def test_a_saved_picture_respects_rights_and_deletions(
     press(page, "<b>Mine")
     assert drawn(page) == [3, 2] and positions(page).items() < before.items()
 
-    has_draft = """async ([user, database]) => {
+    has_draft = """async ([id, database]) => {
         const { currentLogin } = await import('/browser/client/login.js');
         const { SavedPictures } = await import('/browser/graph/saved_pictures.js');
-        currentLogin().name = user;
+        currentLogin().id = id;
         return Boolean(new SavedPictures(database).loadDraft());
     }"""
-    owners = (["ada", "neo4j"], ["guest", "other"], ["guest", "neo4j"])
+    own = page.evaluate("import('/browser/client/login.js').then((it) => it.currentLogin().id)")
+    owners = (["another", "neo4j"], [own, "other"], [own, "neo4j"])
     assert [page.evaluate(has_draft, owner) for owner in owners] == [False, False, True]
     press(page, "Pictures")
     press(page, "Delete <b>Mine")
