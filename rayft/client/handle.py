@@ -38,7 +38,7 @@ from rayft.actors.base.bookmarks import number_of
 from rayft.actors.base.errors import RayftError
 from rayft.actors.base.server_release import check_server
 from rayft.actors.database.auth.confinement import impersonates
-from rayft.actors.database.databases.directory import SYSTEM_DATABASE
+from rayft.actors.database.databases.directory import SYSTEM_DATABASE, sampler_branch
 from rayft.actors.database.databases.positions import past_name
 from rayft.client.arrays.array_methods import ArrayMethods
 from rayft.client.arrays.sampler import SamplerMethods
@@ -294,7 +294,7 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
 
         Raises ``QueryError`` if the branch cannot be created.
         """
-        name = f"sampler-{secrets.token_hex(8)}"
+        name = sampler_branch(secrets.token_bytes(8))
         selection = Selection(labels, types, features, edge_features, timeout)
         selection.warn_of_unknown_names(self._runner)
         try:
@@ -483,9 +483,10 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
             parameters: as for ``query``.
             concurrency: the greatest number of a Dataset's write tasks at a time.
 
-        If the statement reads a column that the rows lack, a ``UserWarning`` comes before the first
-        write. For a Dataset whose columns are not known yet, that warning is logged afterwards, as
-        the server's warnings are. If the method raises, a part may have been written.
+        Raises ``FrameError`` if the statement reads a column that the rows lack, or that some rows
+        spell differently. Read an optional column through ``coalesce``, or test it by ``IS NULL``.
+        A frame is checked before the first write, and a Dataset before each block. After any other
+        error, a part may have been written.
         """
         values = {**(parameters or {}), **more}
         if not hasattr(dataset, "write_datasink"):
@@ -1017,9 +1018,8 @@ class Sampler(SamplerMethods):
     Threads may share it, and it can be passed to Ray's actors and tasks. The same arguments and
     ``seed`` give the same result on every server. A call is retried if its server fails.
     ``database`` is a handle to the sampled graph; use it, for example, to query the training set.
-    Do not write through that handle. A write changes the samples, and with ``freeze=True`` it is
-    lost when the sampler is closed. The end of a ``with`` or ``async with`` block closes the
-    sampler.
+    With ``freeze=True``, that handle refuses writes. The end of a ``with`` or ``async with`` block
+    closes the sampler.
     """
 
     database: Database

@@ -8,6 +8,7 @@ There is always a database called ``neo4j``, the default. It has the number 0 un
 the name ``parent@branch`` (``branches.py``).
 """
 
+import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain
 from typing import Any, Final
@@ -24,6 +25,12 @@ SYSTEM_DATABASE: Final = "system"
 SEPARATOR: Final = "@"  # between the names of a database and its branch
 # The number of shards of the table by name, and the size of each shard of the table by number.
 _PARTS: Final = 128
+_SAMPLER_BRANCH: Final = re.compile(r"@sampler-[0-9a-f]{16}\Z")
+
+
+def sampler_branch(token: bytes) -> str:
+    """The name of a sampler's branch, from eight random bytes. Such a branch refuses writes."""
+    return f"sampler-{token.hex()}"
 
 
 class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
@@ -69,6 +76,11 @@ class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
     @property
     def is_branch(self) -> bool:
         return self.parent is not None
+
+    @property
+    def is_of_sampler(self) -> bool:
+        """Whether this is a sampler's frozen state, with which a write would be discarded."""
+        return self.parent is not None and _SAMPLER_BRANCH.search(self.name) is not None
 
     @property
     def names(self) -> tuple[str, ...]:

@@ -367,7 +367,8 @@ class ServerDatabase:
     @property
     def takes_writes(self) -> bool:
         record = self.record
-        return record.online and not (self.dropped or record.read_only or record is SYSTEM)
+        is_read_only = record.read_only or record is SYSTEM or record.is_of_sampler
+        return record.online and not (self.dropped or is_read_only)
 
     @property
     def is_frozen(self) -> bool:
@@ -390,6 +391,12 @@ class ServerDatabase:
         if not self.is_available:
             raise self.unavailable()
         self.check_not_read_only()
+        if self.record.is_of_sampler:
+            raise GraphError(
+                f"'{self.name}' is the frozen state of a sampler, and a write would be discarded "
+                "with it. Nothing was done. Write through the handle that has made the sampler.",
+                code=READ_ONLY,
+            )
 
     def check_not_read_only(self) -> None:
         if self.record is SYSTEM:

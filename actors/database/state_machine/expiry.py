@@ -305,6 +305,6 @@ def _has_stopped(database: ServerDatabase) -> bool:
 
 def _may_expire(database: ServerDatabase) -> bool:
     """Whether time to live is enabled in a database, and the database accepts writes."""
-    if not database.is_available or database.record.read_only or database.is_frozen:
+    if not database.takes_writes or database.is_frozen:
         return False
     return ttl.is_running(database.head.schema) and not database.head.changes.following

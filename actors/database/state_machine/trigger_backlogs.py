@@ -51,7 +51,7 @@ class TriggerBacklogs:
         now = self._clock()
         self._resting = {key: until for key, until in self._resting.items() if until > now}
         for database in list(backlogged):
-            if database.is_available and not (database.record.read_only or database.is_suspended):
+            if database.takes_writes and not database.is_suspended:
                 self._start(database)
 
     def _start(self, database: ServerDatabase) -> None:

@@ -1,20 +1,17 @@
 """``Sampler``: neighbourhoods and walks from one state of the graph.
 
-That state is a branch to which nobody writes. Unlike a transaction's snapshot, a branch is on all
+That state is a branch that refuses writes. Unlike a transaction's snapshot, a branch is on all
 servers and outlives each of them, and it may last longer than a query.
 """
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import suppress
 from functools import partial
 from typing import Any, Literal, Self
 
 import numpy as np
 
-from rayft.actors.base.errors import RayftError
 from rayft.bolt import status as codes
 from rayft.client.arrays.neighbor_loader import (
     NeighborLoader,
@@ -29,7 +26,6 @@ from rayft.frames.subgraphs import RowNumbering, Subgraph, id_array
 from rayft.graph.values.feature_arrays import Array
 
 Direction = Literal["in", "out", "both"]
-_ANY_CHANGE = "CALL rayft.branch.diff() YIELD change RETURN change LIMIT 1"
 
 
 class SamplerMethods:
@@ -188,23 +184,11 @@ class SamplerMethods:
                 error.add_note("The sampler was closed, or has expired (expires_in).")
             raise
 
-    def _warn_of_writes(self) -> None:
-        """Warn before the branch is dropped, so that its data survives if the warning raises."""
-        with suppress(RayftError):  # the branch may have expired
-            if self.database.query(_ANY_CHANGE, read=True).all():
-                warnings.warn(
-                    "Data written through sampler.database is discarded with the sampler. To keep "
-                    "results, write them through the handle that has made the sampler.",
-                    stacklevel=3,
-                )
-
     def __enter__(self) -> Self:
         return self
 
     def __exit__(self, kind: Any, error: Any, trace: Any) -> None:
         if self._branch is not None:
-            if error is None:
-                self._warn_of_writes()
             self._branch.__exit__(kind, error, trace)
             self._branch = None
 

@@ -196,13 +196,32 @@ def test_one_state_on_all_servers_despite_writes_and_a_failover():
                 drawn(sampler)
 
 
-def test_writes_to_the_sampled_state_are_not_discarded_silently(db):
-    with pytest.warns(UserWarning, match="discarded") as warned:
-        db.sampler().close()
-        with db.sampler() as sampler:
-            sampler.database.query("MATCH (n:P) SET n.predicted = 1")
-    assert sum("discarded" in str(one.message) for one in warned) == 1
+@pytest.mark.parametrize(
+    "write",
+    [
+        lambda db, state: state.query("CREATE (:Lost)"),
+        lambda db, state: state.query("CREATE INDEX FOR (n:Lost) ON (n.x)"),
+        lambda db, state: state.query("UNWIND [1] AS i CALL () { CREATE (:Lost) } IN TRANSACTIONS"),
+        lambda db, state: state.execute_write(lambda tx: tx.query("CREATE (:Lost)")),
+        lambda db, state: state.write([{"x": 1}], "CREATE (:Lost {x: row.x})"),
+        lambda db, state: state.import_nodes([{"x": 1}], "Lost"),
+        lambda db, state: db.use(state.name).query("CREATE (:Lost)"),
+        lambda db, state: db.query(f"USE `{state.name}` CREATE (:Lost)"),
+    ],
+)
+def test_a_write_to_the_sampled_state_is_refused(db, write):
+    with db.sampler() as sampler:
+        with pytest.raises(rayft.RayftError, match="frozen state of a sampler"):
+            write(db, sampler.database)
+        assert not sampler.database.query("CALL rayft.branch.diff()").all()
     assert not db.query("SHOW BRANCHES").all()
+
+
+def test_the_sampled_state_takes_projections_and_a_similar_branch_takes_writes(db):
+    with db.sampler() as sampler, db.branch("sampler-trial") as own:
+        project = "CALL gds.graph.project('sampled', 'P', '*') YIELD nodeCount RETURN nodeCount"
+        assert sampler.database.query(project).single()[0] == 3
+        assert own.query("CREATE (n:Kept) RETURN count(n)").single()[0] == 1
 
 
 def test_an_answer_that_breaks_off_is_asked_for_again(db, monkeypatch):
