@@ -18,7 +18,7 @@ from __future__ import annotations
 import secrets
 import threading
 import weakref
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from rayft.actors.base.errors import RayftError
@@ -244,9 +244,18 @@ _FORGET = "MATCH (rayft:RayftWrite {write: $write}) DELETE rayft"
 class StatementDatasink(Datasink[WriteTally]):
     """A sink of Ray Data that runs a statement for each row, with the row bound to ``row``."""
 
-    def __init__(self, database: Handle, text: str, parameters: Mapping[str, Any]) -> None:
+    def __init__(
+        self,
+        database: Handle,
+        text: str,
+        parameters: Mapping[str, Any],
+        columns: Collection[str] = (),
+    ) -> None:
+        """``columns`` are those of the Dataset, if they are known. A block may lack some."""
         self._database = database
+        self._statement = text
         self._text = _BATCH + text
+        self._columns = columns
         self._parameters = dict(parameters)
         self._name = secrets.token_hex(8)
         self.tally = WriteTally()  # the totals of all tasks, once they are done
@@ -260,7 +269,7 @@ class StatementDatasink(Datasink[WriteTally]):
         task, tally = int(ctx.task_idx), WriteTally()
         records = self._database.query(_DONE, write=self._name, task=task).all()
         done = records[0][0] if records else 0
-        for number, rows in enumerate(_batches(blocks)):
+        for number, rows in enumerate(self._batches(blocks, tally)):
             if number < done:
                 tally.add(rows, {})
                 continue
@@ -277,6 +286,17 @@ class StatementDatasink(Datasink[WriteTally]):
             if answer.get("stats", {}).get("properties-set"):
                 tally.counts.subtract(_LATER_COUNTS if number else _FIRST_COUNTS)
         return tally
+
+    def _batches(self, blocks: Iterable[Any], tally: WriteTally) -> Iterator[list[dict[str, Any]]]:
+        """Check blocks, and cut them into batches of rows. A retry gets the same batches."""
+        outcome = "This block was not written, but others may have been."
+        for block in blocks:
+            frame = Frame.of(BlockAccessor.for_block(block).to_arrow())
+            if frame.row_count:
+                tally.check_columns(
+                    self._statement, self._parameters, frame, outcome, self._columns
+                )
+            yield from row_batches(frame)
 
     def on_write_complete(self, write_result: Any) -> None:
         """Add up the tasks' counts, and delete the nodes that record their progress."""
@@ -303,20 +323,15 @@ def write_dataset(
     database._runner.apart("Writing a Dataset")
     database = database.use(database.name)
     database._runner.metadata = job_metadata("import", database._runner.metadata)
-    sink = StatementDatasink(database, text, parameters)
     # Fetching unknown column names would execute the Dataset twice.
-    if columns := dataset.columns(fetch_if_missing=False):
-        sink.tally.check_columns(text, columns)
+    columns = dataset.columns(fetch_if_missing=False) or ()
+    sink = StatementDatasink(database, text, parameters, columns)
+    if columns:
+        sink.tally.check_columns(text, parameters, Frame({}, 0), known=columns)
     try:
         dataset.write_datasink(sink, concurrency=concurrency)
     except ray.exceptions.RayTaskError as error:
         if isinstance(error.cause, RayftError):  # drop Ray's wrapper
             raise error.cause from None
         raise
-    return sink.tally.finish(text)
-
-
-def _batches(blocks: Iterable[Any]) -> Iterator[list[dict[str, Any]]]:
-    """Cut blocks into batches of rows, deterministically, so that a retry gets the same batches."""
-    for block in blocks:
-        yield from row_batches(Frame.of(BlockAccessor.for_block(block).to_arrow()))
+    return sink.tally.finish()

@@ -151,7 +151,7 @@ def write_frame(
     writer = None if runner.is_in_transaction else BatchWriter(runner)
     tally = WriteTally()
     if frame.row_count:
-        tally.check_columns(statement, frame.readers)
+        tally.check_columns(statement, parameters, frame)
     try:
         with notebook_progress(frame.row_count) as progress:
             for rows in row_batches(frame):
@@ -173,7 +173,7 @@ def write_frame(
             note = f"The first {done:,} of {frame.row_count:,} rows were written before that."
             error.add_note(note)
         raise
-    return tally.finish(statement)
+    return tally.finish()
 
 
 def row_batches(frame: Frame) -> Iterator[list[dict[str, Any]]]:

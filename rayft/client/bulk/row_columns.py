@@ -1,58 +1,224 @@
-"""Finds the columns that a statement of ``Database.write`` reads but that the rows lack."""
+"""Checks that the rows of ``Database.write`` have the columns that its statement reads.
 
-from __future__ import annotations
+Cypher reads null for a missing key, and setting a property to null removes it. So a misspelled
+column would destroy data. A statement shows by ``coalesce`` or ``IS NULL`` that it expects nulls.
+Such a column may be missing, unless another one looks like a misspelling of it.
+"""
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import fields, is_dataclass
 from typing import Any, Final
 
+from rayft.client.parameters import ParameterError
+from rayft.frames.frame import Frame, FrameError
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.parser.did_you_mean import nearest
 from rayft.graph.cypher.parser.parser import parse
-from rayft.graph.cypher.syntax.clauses import ProjectionItem
-from rayft.graph.cypher.syntax.expressions import Index, Literal, MapProjection, Property, Variable
-from rayft.graph.cypher.syntax.trees import all_nodes
 from rayft.graph.errors import GraphError
 
-_ROW: Final = Variable("row")
-_Binding = (
-    s.Unwind
-    | s.Foreach
-    | s.NodePattern
-    | s.RelationshipPattern
-    | s.PathPattern
-    | s.ListComprehension
-    | s.Quantifier
-    | s.Reduce
-)
+# The keys that lead from a row to a value: a column, and then keys of nested maps.
+type _Path = tuple[str, ...]
+type _Scope = dict[str, _Path]  # the variables that hold the row, or a part of it
+
+_SLICE_ROWS: Final = 5_000  # the rows that are examined at a time
 
 
-def lacking_columns(statement: str, columns: Collection[str]) -> Iterator[str]:
-    """Yield a warning for each missing column; none if the statement rebinds ``row``."""
-    try:
-        nodes = list(all_nodes(parse(f"WITH row\n{statement}")))
-    except GraphError:  # the server will report the syntax error
-        return
-    if any(map(_rebinds_row, nodes)):
-        return
-    for name in sorted({name for node in nodes for name in _columns_read(node)} - {*columns}):
-        meant = nearest(name, columns)
-        hint = f"Did you mean {meant!r}?" if meant else f"They have {', '.join(sorted(columns))}."
-        yield (
-            f"The rows have no column {name!r}, so the statement reads null for it, and setting a "
-            f"property to null removes it. {hint}"
-        )
+class ReadColumns:
+    """The values of ``row`` that a statement reads, also by an alias or as ``row[$key]``."""
+
+    def __init__(self, statement: str, parameters: Mapping[str, Any]) -> None:
+        self._parameters = parameters
+        self._required: set[_Path] = set()
+        self._optional: set[_Path] = set()
+        self._tested: set[_Path] = set()  # by IS NULL, which may guard any other use
+        try:
+            tree = parse(f"WITH row\n{statement}")
+        except GraphError:  # the server will report the syntax error
+            return
+        self._visit(tree, {"row": ()})
+        self._optional |= self._tested
+        self._required -= self._tested
+
+    def check(self, frame: Frame, outcome: str, known: Collection[str] = ()) -> list[str]:
+        """Return a warning for each missing column that is optional.
+
+        ``known`` are the columns of the Dataset that ``frame`` is a part of. Raises ``FrameError``
+        with ``outcome`` in its message.
+        """
+        paths = self._required | self._optional
+        read = {path[0] for path in paths}
+        columns = sorted({*frame.readers, *known})
+        unread = [name for name in columns if name not in read]
+        warnings = []
+        for name in sorted(read):
+            meant = _look_alike(name, unread)
+            if name in columns:
+                _check_spellings(frame, name, unread, outcome)
+            elif meant or self._needs(name):
+                raise _lacking(f"The rows have no column {name!r}", meant, columns, outcome)
+            else:
+                warnings.append(f"The rows have no column {name!r}, so the statement reads null.")
+        for path in sorted(paths):
+            if len(path) > 1 and path[0] in frame.readers and (keys := _keys_instead(frame, path)):
+                others = [key for key in keys if (*path[:-1], key) not in paths]
+                meant = _look_alike(path[-1], others)
+                if meant or path in self._required:
+                    problem = f"No map in {'.'.join(path[:-1])!r} has the key {path[-1]!r}"
+                    raise _lacking(problem, meant, keys, outcome)
+        return warnings
+
+    def _needs(self, column: str) -> bool:
+        return (column,) not in self._tested and any(path[0] == column for path in self._required)
+
+    def _path(self, node: Any, scope: _Scope) -> _Path | None:
+        """The part of the row that an expression is; None for any other expression."""
+        key: object
+        match node:
+            case s.Variable(name):
+                return scope.get(name)
+            case s.Property(subject, key) | s.Index(subject, s.Literal(key)):
+                pass
+            case s.Index(subject, s.Parameter(name)):
+                key = self._parameters.get(name)
+            case _:
+                return None
+        start = self._path(subject, scope)
+        return (*start, key) if start is not None and isinstance(key, str) else None
+
+    def _visit(self, node: Any, scope: _Scope) -> None:
+        if path := self._path(node, scope):
+            if not isinstance(node, s.Variable):
+                self._required.add(path)
+            return
+        match node:
+            case tuple():
+                for item in node:
+                    self._visit(item, scope)
+            case s.SingleQuery(clauses):
+                for clause in clauses:
+                    self._visit(clause, scope)
+                    scope = self._scope_after(clause, scope)
+            case s.CallSubquery(imports=tuple(imports), everything=False):
+                names = {variable.name for variable in imports}
+                self._visit(node.query, {name: scope[name] for name in names & scope.keys()})
+            case s.CallSubquery(imports=None, everything=False):
+                for part in node.query.parts:  # only a leading WITH imports variables
+                    self._visit(part, scope if isinstance(part.clauses[0], s.With) else {})
+            case s.IsNull(operand) if path := self._path(operand, scope):
+                self._tested.add(path)
+            case s.FunctionCall("coalesce", arguments):
+                for argument in arguments:
+                    if path := self._path(argument, scope):
+                        self._optional.add(path)
+                    else:
+                        self._visit(argument, scope)
+            case s.MapProjection(subject, items):
+                if (path := self._path(subject, scope)) is not None:
+                    keys = [key for key, value in items if value is None and key != "*"]
+                    self._required.update((*path, key) for key in keys)
+                self._visit((subject, items), scope)
+            case _ if is_dataclass(node):
+                inner = {name: scope[name] for name in scope.keys() - _bound_by(node)}
+                for field in fields(node):
+                    is_outer = field.name in ("source", "initial")
+                    self._visit(getattr(node, field.name), scope if is_outer else inner)
+
+    def _scope_after(self, clause: Any, scope: _Scope) -> _Scope:
+        if not isinstance(clause, s.With):
+            return scope
+        after = dict(scope) if clause.projection.star else {}
+        for item in clause.projection.items:
+            after.pop(item.name, None)
+            if (path := self._path(item.expression, scope)) is not None:
+                after[item.name] = path
+        return after
 
 
-def _rebinds_row(node: Any) -> bool:
-    if isinstance(node, ProjectionItem):
-        return node.name == _ROW.name and node.expression != _ROW
-    return isinstance(node, _Binding) and node.variable == _ROW.name
-
-
-def _columns_read(node: Any) -> list[str]:
+def _bound_by(node: Any) -> Collection[str]:
+    """The variables that a node of a syntax tree binds for its own parts."""
     match node:
-        case Property(subject, key) | Index(subject, Literal(str(key))) if subject == _ROW:
-            return [key]
-        case MapProjection(subject, items) if subject == _ROW:
-            return [key for key, value in items if value is None and key != "*"]
-    return []
+        case s.Reduce():
+            return node.accumulator, node.variable
+        case s.Foreach() | s.ListComprehension() | s.Quantifier():
+            return (node.variable,)
+        case s.Lambda():
+            return node.variables
+    return ()
+
+
+def _look_alike(name: str, others: Sequence[str]) -> str | None:
+    """The first of ``others`` that differs from ``name`` only in case, separators or a typo."""
+    bare = {_bare(other): other for other in reversed(others)}
+    own = _bare(name)
+    if own in bare:
+        return bare[own]
+    # Numbered columns, such as address1 and address2, are different ones.
+    similar = nearest(own, [other for other in bare if _digits(other) == _digits(own)])
+    return None if similar is None else bare[similar]
+
+
+def _bare(name: str) -> str:
+    return "".join(filter(str.isalnum, name.casefold())) or name
+
+
+def _digits(name: str) -> list[str]:
+    return [character for character in name if character.isdigit()]
+
+
+def _check_spellings(frame: Frame, name: str, unread: Sequence[str], outcome: str) -> None:
+    """Refuse a column that some rows spell differently: no row has a value in both spellings."""
+    for other in unread:
+        if other not in frame.readers or _look_alike(name, [other]) is None:
+            continue
+        first = None
+        cells = zip(_cells(frame, name), _cells(frame, other), strict=True)
+        for number, (own, misspelled) in enumerate(cells):
+            if misspelled is not None and own is not None:
+                break
+            if misspelled is not None and first is None:
+                first = number
+        else:
+            if first is not None:
+                raise FrameError(
+                    f"Row {first} has {other!r} instead of {name!r}, so the statement would read "
+                    f"null, and setting a property to null removes it. {outcome} Use one spelling, "
+                    f"or leave {other!r} out if it is another column."
+                )
+
+
+def _cells(frame: Frame, name: str) -> Iterator[Any]:
+    column = Frame({name: frame.readers[name]} if name in frame.readers else {}, frame.row_count)
+    for start in range(0, frame.row_count, _SLICE_ROWS):
+        try:
+            rows = column.rows(start, start + _SLICE_ROWS)
+        except ValueError as error:
+            raise ParameterError(f"the frame cannot be sent: {error}") from None
+        yield from (row.get(name) for row in rows)
+
+
+def _keys_instead(frame: Frame, path: _Path) -> list[str]:
+    """The keys of the maps that should have the last key of ``path``; none if any map has it."""
+    keys: set[Any] = set()
+    for value in _cells(frame, path[0]):
+        holder = value
+        for key in path[1:-1]:
+            holder = holder.get(key) if isinstance(holder, Mapping) else None
+        if isinstance(holder, Mapping) and path[-1] not in holder:
+            keys.update(holder)
+        elif holder is not None:  # a date or a point has keys, too
+            return []
+    return sorted(map(str, keys))
+
+
+def _lacking(problem: str, meant: str | None, names: Sequence[str], outcome: str) -> FrameError:
+    if meant is None:
+        remedy = (
+            f"There are: {', '.join(names) or 'none'}. Correct the name; or, if the value is "
+            "optional, read it through coalesce()."
+        )
+    else:
+        remedy = f"Did you mean {meant!r}? If not, add it with the value None."
+    return FrameError(
+        f"{problem}, so the statement would read null, and setting a property to null removes it. "
+        f"{outcome} {remedy}"
+    )

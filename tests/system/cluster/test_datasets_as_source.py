@@ -28,9 +28,13 @@ with rayft.open() as opened, rayft.connect(opened.serve()) as db:
     done = db.write(items(20), "MATCH (n:Item {id: row.id}) SET n.x = coalesce(row.di, 1)")
     assert (done.rows, done.nodes_created, done.properties_set) == (20, 0, 20), done
     assert len(done.warnings) == 1 and "no column 'di'" in done.warnings[0], done
-    with pytest.warns(UserWarning, match="no column 'c'"):
-        done = db.write(edges, "MATCH (n:Itme) SET n.x = row.c")
-    assert "no label `Itme`" in done.warnings[1], done
+    with pytest.raises(rayft.FrameError, match="no column 'c'.*Nothing was written"):
+        db.write(edges, "MATCH (n:Item) SET n.x = row.c")
+    with pytest.raises(rayft.FrameError, match="no column 'c'"):
+        db.write(items(20), "MATCH (n:Item {id: row.id}) SET n.x = row.c")
+    assert db.query("MATCH (n) RETURN count(n.x), count(n)").single().values() == [20, 20]
+    done = db.write(edges, "MATCH (n:Itme) SET n.x = row.a")
+    assert "no label `Itme`" in done.warnings[0], done
 """
 
 

@@ -139,9 +139,21 @@ def test_a_write_task_that_runs_again_doubles_nothing(
     rows = db.query("MATCH (w:Written {by: 'Ada'}) RETURN w.x AS x, count(*) AS times ORDER BY x")
     assert [(row["x"], row["times"]) for row in rows] == [(x, 2) for x in range(50)]
     sink.on_write_complete(SimpleNamespace(write_returns=tallies[::2]))
-    assert sink.tally.finish(text) == rayft.WriteSummary(100, 75, 0, 0, 0, 150, 75)
-    assert "no column 'y'" in sink.tally.finish("CREATE ({x: row.y})").warnings[0]
+    assert sink.tally.finish() == rayft.WriteSummary(100, 75, 0, 0, 0, 150, 75)
     assert db.query("MATCH (w:RayftWrite) RETURN count(w)").single()[0] == 0
+
+
+def test_a_block_is_refused_if_the_dataset_may_lack_a_column(db: rayft.Database) -> None:
+    from rayft.client import ray_datasets
+
+    text = "CREATE (:Sparse {x: row.x, y: row.y})"
+    blocks = [pa.table({"x": [1]})]
+    task = SimpleNamespace(task_idx=0)
+    with pytest.raises(rayft.FrameError, match="no column 'y'"):
+        ray_datasets.StatementDatasink(db, text, {}).write(blocks, task)
+    sink = ray_datasets.StatementDatasink(db, text, {}, ["x", "y"])
+    sink.on_write_complete(SimpleNamespace(write_returns=[sink.write(blocks, task)]))
+    assert db.query("MATCH (n:Sparse) RETURN count(n)").single()[0] == 1
 
 
 def test_a_batch_that_comes_late_does_nothing(db: rayft.Database) -> None:
