@@ -8,16 +8,19 @@ Redirects are followed here, because each address must be checked before its nam
 from __future__ import annotations
 
 import base64
+import ipaddress
+import re
 import socket
 import threading
 import time
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from email.message import Message
+from functools import cache
 from http import HTTPStatus
 from math import inf
 from typing import IO, TYPE_CHECKING, Any, Final
-from urllib.parse import unquote, urljoin
+from urllib.parse import quote, unquote, urljoin
 
 from msgspec import Struct
 
@@ -25,16 +28,19 @@ from rayft._lazy_modules import LazyModule
 from rayft.actors.base.peer_certificates import verifying_context
 
 if TYPE_CHECKING:
+    from http import client as http_client
     from urllib import request as system_proxies
 
     import urllib3
 else:
+    http_client = LazyModule("http.client")
     system_proxies = LazyModule("urllib.request")
     urllib3 = LazyModule("urllib3")
 
 
 _CHECK_SECONDS: Final = 0.05
 _PIECE_BYTES: Final = 1 << 20
+_INTERIM_ANSWERS_MAX: Final = 100  # such as 103 Early Hints, before the answer itself
 _PHRASES: Final = {status.value: status.phrase for status in HTTPStatus}
 
 
@@ -141,14 +147,14 @@ class _Download:
             )
             stack.enter_context(response)
             if self._rules.redirects_max and (location := response.get_redirect_location()):
-                return location
+                return _address_in_header(location)
             self._save(response)
         return ""
 
     def _manager(self, address: urllib3.util.Url) -> urllib3.PoolManager:
         named = system_proxies.getproxies() if self._rules.uses_proxy else {}
         url = named.get(address.scheme or "")
-        if not url or system_proxies.proxy_bypass(address.netloc or ""):
+        if not url or _is_exempt(address, named.get("no", "")):
             return urllib3.PoolManager(ssl_context=verifying_context())
         proxy = urllib3.util.parse_url(url if "://" in url else f"http://{url}")
         login = _basic("Proxy-Authorization", unquote(proxy.auth or ""))
@@ -158,6 +164,8 @@ class _Download:
         """Keep a duplicate of the socket for ``abort``, since ``urllib3`` cannot end a request."""
 
         class Connection(pool.ConnectionCls):  # type: ignore[misc]
+            response_class = _final_response_class()
+
             def connect(connection) -> None:
                 super().connect()
                 duplicate = socket.socket(fileno=socket.dup(connection.sock.fileno()))
@@ -182,6 +190,44 @@ class _Download:
                 return
             size += self._file.write(piece)
         raise DownloadFailed(self._rules.too_large)
+
+
+@cache
+def _final_response_class() -> type:
+    """A response that skips all interim answers (RFC 9110, 15.2). Python's skips only 100."""
+
+    class FinalResponse(http_client.HTTPResponse):
+        def begin(self) -> None:
+            for _ in range(_INTERIM_ANSWERS_MAX):
+                self.headers = None  # type: ignore[assignment]  # as before the first answer
+                super().begin()
+                if not HTTPStatus.PROCESSING <= self.status < HTTPStatus.OK:
+                    return
+
+    return FinalResponse
+
+
+def _address_in_header(value: str) -> str:
+    """Read an address as browsers do: as UTF-8, although Python decodes headers as Latin-1.
+
+    Other bytes are escaped. So is a lone %, for which ``urllib3`` would escape each % once more.
+    """
+    text = value.encode("latin-1").decode(errors="surrogateescape")
+    return re.sub(
+        r"[\udc80-\udcff]|%(?![0-9a-fA-F]{2})",
+        lambda found: quote(found[0], errors="surrogateescape"),
+        text,
+    )
+
+
+def _is_exempt(address: urllib3.util.Url, no_proxy: str) -> bool:
+    """Whether a host is reached without the proxy. As for curl, ``no_proxy`` may name networks."""
+    for entry in no_proxy.split(","):
+        with suppress(ValueError):  # the host or the entry is a name
+            host = ipaddress.ip_address((address.host or "").strip("[]"))
+            if host in ipaddress.ip_network(entry.strip(), strict=False):
+                return True
+    return bool(system_proxies.proxy_bypass(address.netloc or ""))
 
 
 def _basic(header: str, login: str) -> dict[str, str]:

@@ -25,6 +25,12 @@ class Handler(BaseHTTPRequestHandler):
         elif self.path == "/moved":  # the body never comes
             self.wfile.write(b"HTTP/1.1 302 Found\r\nLocation: /a\r\nContent-Length: 9\r\n\r\n")
             self.rfile.read(1)
+        elif self.path.startswith("/to/"):
+            location = bytes.fromhex(self.path.removeprefix("/to/"))
+            self.wfile.write(b"HTTP/1.1 302 Found\r\nLocation: " + location + b"\r\n\r\n")
+        elif self.path.startswith("/hints/"):
+            hints = b"HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\n" * int(self.path[7:])
+            self.wfile.write(b"HTTP/1.1 102 Processing\r\n\r\n" + hints + OK + b"\r\ndata")
         else:
             self.wfile.write(OK + b"\r\ndata")
 
@@ -82,3 +88,34 @@ def test_the_deadline_ends_a_connection_whose_headers_never_end(host):
     with pytest.raises(DownloadFailed, match="takes more than 1 s"):
         get(f"http://{host.name}/trickle", seconds_max=1)
     assert host.hung_up.wait(20)
+
+
+@pytest.mark.parametrize(
+    ("location", "path"),
+    [
+        ("/städte.csv?à".encode(), "/st%C3%A4dte.csv?%C3%A0"),
+        ("/städte.csv".encode("latin-1"), "/st%E4dte.csv"),
+        (b"/st%C3%A4dte.csv", "/st%C3%A4dte.csv"),
+        (b"/100% of st%C3%A4dte", "/100%25%20of%20st%C3%A4dte"),
+    ],
+)
+def test_the_address_of_a_redirect_is_encoded_once(host, location, path):
+    assert get(f"http://{host.name}/to/{location.hex()}") == b"data"
+    assert host.asked[-1] == (path, None)
+
+
+@pytest.mark.parametrize(
+    ("no_proxy", "is_direct"), [("a.invalid, ::1, 127.0.0.0/8", True), ("127.1.0.0/16", False)]
+)
+def test_no_proxy_may_name_a_network(host, monkeypatch, no_proxy, is_direct):
+    with serving() as proxy:
+        monkeypatch.setenv("http_proxy", proxy.name)
+        monkeypatch.setenv("no_proxy", no_proxy)
+        assert get(f"http://{host.name}/a", uses_proxy=True) == b"data"
+    assert (len(host.asked), len(proxy.asked)) == (is_direct, not is_direct)
+
+
+def test_interim_answers_are_skipped(host):
+    assert get(f"http://{host.name}/hints/2") == b"data"
+    with pytest.raises(DownloadFailed, match="103 Early Hints"):
+        get(f"http://{host.name}/hints/200")
