@@ -2,8 +2,11 @@
 
 TCP has no ``SO_PEERCRED``. But both ends of a local connection are in the kernel's table of
 sockets, in which Linux looks one up by its addresses (sock_diag(7)). Other systems name nobody.
+Nor does WSL with its mirrored network for a program of Windows, whose socket is in no such table.
 """
 
+import errno
+import ipaddress
 import os
 import socket
 import struct
@@ -18,9 +21,23 @@ _NLM_F_REQUEST = 1
 _ALL_BITS = 2**32 - 1  # as a mask it selects all states, and as a cookie any socket
 # ``struct nlmsghdr``, and ``struct inet_diag_req_v2`` with its ports in network byte order.
 _REQUEST = struct.Struct("=IHHII BBxxI 2s2s16s16sIII")
-# The message's type, and the remote port, uid and inode in ``struct inet_diag_msg``.
-_ANSWER = struct.Struct("=4xH10x 6x2s56x II")
+# The remote port, uid and inode in ``struct inet_diag_msg``.
+_ANSWER = struct.Struct("=16x 6x2s56x II")
 _ANSWER_BYTES_MAX = 4096
+# The message's type, and the negated error number in ``struct nlmsgerr``.
+_ERROR = struct.Struct("=4xH10x i")
+_NLMSG_ERROR = 2
+# The errors of a kernel or sandbox that will never answer. Any other one may pass.
+_UNSUPPORTED = (
+    errno.EACCES,
+    errno.EAFNOSUPPORT,
+    errno.EINVAL,
+    errno.ENOSYS,
+    errno.EOPNOTSUPP,
+    errno.EPERM,
+    errno.EPROTONOSUPPORT,
+)
+_NOBODY = -1  # the user of a socket that its program has closed
 
 # An address as the socket module returns it: the host and the port come first.
 _End = tuple[Any, ...]
@@ -36,29 +53,50 @@ class Account(Enum):
 
 def account_of(peer: _End | None, own: _End | None) -> Account:
     """Identify the client of a connection by its ``peername`` and its ``sockname``."""
-    if not _names_accounts():
-        return Account.UNKNOWN
     try:
-        user = _user_of(peer, own) if peer and own else None
+        if not _names_accounts():
+            return Account.UNKNOWN
+        if not (peer and own):
+            return Account.OTHER
+        user = _user_of(peer, own)
+        if user is None and _is_from_windows(peer, own):
+            return Account.UNKNOWN
     except OSError:
         return Account.OTHER
     return Account.OWNER if user in (0, os.geteuid()) else Account.OTHER
 
 
+def _is_from_windows(peer: _End, own: _End) -> bool:
+    """Whether a client that has no socket in the table runs on the Windows host of this WSL.
+
+    A program of Linux can remove its socket only by a reset, which removes our end, too.
+    """
+    is_wsl = "microsoft" in os.uname().release.lower()
+    return is_wsl and ipaddress.ip_address(peer[0]).is_loopback and _user_of(own, peer) is not None
+
+
 @cache
 def _names_accounts() -> bool:
-    """Whether the kernel answers for a socket of this process. Sandboxes may not."""
+    """Whether the kernel answers for a socket of this process. Sandboxes may not.
+
+    Raises ``OSError`` for a failure that may pass, which the cache does not keep.
+    """
     if sys.platform != "linux":
         return False
     with socket.create_server(("127.0.0.1", 0)) as probe:
         try:
             return _user_of(probe.getsockname(), ("127.0.0.1", 0)) is not None
-        except OSError:
+        except OSError as error:
+            if error.errno not in _UNSUPPORTED:
+                raise
             return False
 
 
 def _user_of(local: _End, remote: _End) -> int | None:
-    """The user whose socket at ``local`` is connected to ``remote``. Raises ``OSError``."""
+    """The user whose socket at ``local`` is connected to ``remote``; None if there is no socket.
+
+    Raises ``OSError``.
+    """
     family = socket.AF_INET6 if ":" in local[0] else socket.AF_INET
     header = (_REQUEST.size, _SOCK_DIAG_BY_FAMILY, _NLM_F_REQUEST, 0, 0)
     selection = (family, socket.IPPROTO_TCP, _ALL_BITS)
@@ -67,10 +105,12 @@ def _user_of(local: _End, remote: _End) -> int | None:
     with socket.socket(socket.AF_NETLINK, socket.SOCK_DGRAM, _NETLINK_SOCK_DIAG) as kernel:
         kernel.send(_REQUEST.pack(*header, *selection, *ports, *hosts, 0, _ALL_BITS, _ALL_BITS))
         answer = kernel.recv(_ANSWER_BYTES_MAX, socket.MSG_DONTWAIT)
-    if len(answer) < _ANSWER.size:
+    kind, code = _ERROR.unpack_from(answer)
+    if kind == _NLMSG_ERROR and -code != errno.ENOENT:
+        raise OSError(-code, os.strerror(-code))
+    if kind != _SOCK_DIAG_BY_FAMILY:
         return None
-    kind, remote_port, user, inode = _ANSWER.unpack_from(answer)
-    # Without such a connection, the kernel describes a socket that listens at ``local``. A closed
-    # socket has no inode, and may be shown as root's.
-    is_found = kind == _SOCK_DIAG_BY_FAMILY and remote_port == ports[1] and inode
-    return int(user) if is_found else None
+    remote_port, user, inode = _ANSWER.unpack_from(answer)
+    if remote_port != ports[1]:  # without such a connection, it describes a listener at ``local``
+        return None
+    return int(user) if inode else _NOBODY  # a closed socket may be shown as root's

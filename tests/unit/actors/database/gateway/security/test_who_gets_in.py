@@ -1,12 +1,16 @@
 """Who is admitted at a port that was not told to require logins."""
 
+import errno
 import json
 import os
 import socket
+import struct
 import sys
 from base64 import b64encode
 from contextlib import contextmanager
+from functools import cache
 from http.client import HTTPConnection
+from types import SimpleNamespace
 
 import neo4j
 import pytest
@@ -194,6 +198,39 @@ class TestAccounts:
     def test_another_user_is_not(self, monkeypatch):
         with connection("127.0.0.1", os.geteuid() or 4321) as (_, ends):
             monkeypatch.setattr(peer_accounts.os, "geteuid", lambda: 1234)
+            assert account_of(*ends) is Account.OTHER
+
+    @pytest.mark.parametrize(
+        ("code", "during", "after"),
+        [(errno.EMFILE, Account.OTHER, Account.OWNER), (errno.EPERM, *[Account.UNKNOWN] * 2)],
+    )
+    def test_only_a_lasting_error_ends_the_check(self, monkeypatch, code, during, after):
+        def fail(*_):
+            raise OSError(code, os.strerror(code))
+
+        probe = cache(peer_accounts._names_accounts.__wrapped__)
+        monkeypatch.setattr(peer_accounts, "_names_accounts", probe)
+        with connection("127.0.0.1") as (_, ends):
+            with monkeypatch.context() as failing:
+                failing.setattr(peer_accounts, "_user_of", fail)
+                assert account_of(*ends) is during
+            assert account_of(*ends) is after
+
+    @pytest.mark.parametrize(
+        ("release", "account"),
+        [("6.6.87.2-microsoft-standard-WSL2", Account.UNKNOWN), ("6.8.0-generic", Account.OTHER)],
+    )
+    def test_only_wsl_has_local_clients_without_a_socket(self, monkeypatch, release, account):
+        monkeypatch.setattr(os, "uname", lambda: SimpleNamespace(release=release))
+        user_of = peer_accounts._user_of
+        with connection("127.0.0.1") as (client, ends):
+            with monkeypatch.context() as hidden:
+                hidden.setattr(
+                    peer_accounts, "_user_of", lambda *of: None if of == ends else user_of(*of)
+                )
+                assert account_of(*ends) is account
+            client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            client.close()  # by a reset, which removes the socket
             assert account_of(*ends) is Account.OTHER
 
     def test_a_listener_at_the_peer_s_port_does_not_count(self):
