@@ -14,10 +14,13 @@ A generator function becomes a procedure, any other a scalar function.
 
 import hashlib
 import inspect
+import io
 import platform
 import re
 import sys
+from annotationlib import Format
 from collections.abc import Callable, Mapping, Sequence
+from types import FunctionType
 from typing import Any, get_type_hints
 
 import cloudpickle
@@ -140,10 +143,11 @@ def _signature(
 ) -> tuple[list[list[str]], list[Any], bool, bool]:
     """Inspect a function: its inputs, defaults, whether it is variadic and reads the graph."""
     try:
-        hints = get_type_hints(function)
+        hints = get_type_hints(function, format=Format.FORWARDREF)
     except Exception:  # the annotations cannot be resolved outside their module
         hints = {}
-    parameters = list(inspect.signature(function).parameters.values())
+    signature = inspect.signature(function, annotation_format=Format.FORWARDREF)
+    parameters = list(signature.parameters.values())
     has_graph = bool(parameters) and parameters[0].name == READER
     reads = has_graph and (procedure or _uses_query(function))
     inputs, defaults, more = [], [], False
@@ -174,6 +178,23 @@ def _uses_query(function: Callable[..., Any]) -> bool:
     return False
 
 
+class _Pickler(cloudpickle.Pickler):  # type: ignore[misc]
+    """Leaves out annotations that name what only type checkers import. cloudpickle reads them."""
+
+    def reducer_override(self, obj: Any) -> Any:
+        try:
+            return super().reducer_override(obj)
+        except NameError, AttributeError, TypeError:
+            if not isinstance(obj, FunctionType):
+                raise
+        plain = FunctionType(
+            obj.__code__, obj.__globals__, obj.__name__, obj.__defaults__, obj.__closure__
+        )
+        for name in ("__dict__", "__doc__", "__kwdefaults__", "__module__", "__qualname__"):
+            setattr(plain, name, getattr(obj, name))
+        return super().reducer_override(plain)
+
+
 def _code(function: Callable[..., Any]) -> bytes:
     """Pickle a function by value, so that servers need not have its module."""
     module = sys.modules.get(getattr(function, "__module__", None) or "")
@@ -182,11 +203,11 @@ def _code(function: Callable[..., Any]) -> bytes:
     if by_value:
         cloudpickle.register_pickle_by_value(module)
     try:
-        code: bytes = cloudpickle.dumps(function)
+        _Pickler(file := io.BytesIO()).dump(function)
     finally:
         if by_value:
             cloudpickle.unregister_pickle_by_value(module)
-    return code
+    return file.getvalue()
 
 
 def _source_digest(function: Callable[..., Any]) -> str:

@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import datetime
 import enum
+import pickle
 import random
 import subprocess
 import sys
@@ -38,6 +39,7 @@ from rayft.actors.database.state_machine.log_commands import (
     encode,
 )
 from rayft.bolt import status as codes
+from rayft.bolt.packstream import unpack
 from rayft.bolt.records import decode_records
 from rayft.graph.engine import Engine, QueryLimits, Transaction
 from rayft.graph.errors import CorruptionError, GraphError, LimitError
@@ -557,3 +559,18 @@ def test_subclasses_of_plain_types_become_plain_values(db):
     member = enum.Enum("Letter", {"A": "a"}, type=str).A
     db.register(lambda: [member, np.str_("a"), np.float64(1.5), {member: np.bytes_(b"x")}], "f")
     assert column(db, "UNWIND f() + keys(f()[3]) AS x RETURN DISTINCT x") == ["a", 1.5, {"a": b"x"}]
+
+
+@pytest.mark.parametrize("first_line", ["", "from __future__ import annotations"])
+def test_an_annotation_may_name_what_only_type_checkers_import(first_line: str) -> None:
+    names: dict[str, Any] = {"__name__": "__main__"}
+    program = f"""{first_line}
+def total(values: Sequence[int], *, start: numpy.int64 = 1) -> int:
+    return total(values[1:], start=start + values[0]) if values else start
+def scaled(values: Sequence[int], factor: int = 2) -> Decimal | None:
+    return factor * total(values)
+"""
+    exec(program, names)
+    record, _ = unpack(make_registration(names["scaled"], None, None)[1])
+    assert record["inputs"] == [["values", "any"], ["factor", "integer"]]
+    assert pickle.loads(record["code"])([2, 3]) == 12
