@@ -144,6 +144,16 @@ BAD_REQUESTS = [
     ),
     ({"body": {"statement": "RETURN 1", "txType": "x"}}, 400, "Request.Invalid"),
     ({"body": {"statement": "RETURN 1", "notificationsFilter": {"x": 1}}}, 400, "Request.Invalid"),
+    *(
+        ({"body": b'{"statement": "RETURN 1", %s}' % option}, 400, "Request.Invalid")
+        for option in (
+            b'"txMetadata": {"a": %s}' % (b"[" * 900 + b"]" * 900),
+            b'"txMetadata": {"a": %s}' % (b"[" * 70 + b"]" * 70),
+            b'"bookmarks": %s' % (b"[" * 900 + b"]" * 900),
+            b'"maxExecutionTime": %d' % 2**62,
+            rb'"impersonatedUser": "\ud800"',
+        )
+    ),
     ({"body": {}}, 400, "Request.Invalid"),
     ({"body": b"{"}, 400, "Request.Invalid"),
     ({"body": b"[" * 90_000}, 400, "Request.Invalid"),

@@ -15,9 +15,9 @@ from rayft.actors.database.gateway.cluster.client import Login
 from rayft.actors.database.gateway.connections.bolt_protocol import BoltProtocol
 from rayft.bolt.framing import Deframer
 from rayft.bolt.handshake import MAGIC
+from rayft.bolt.hydration import packer_for
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.messages import Failure, Record, RequestTag, Success
-from rayft.bolt.packer import Packer
 from rayft.bolt.records import encode_request, unpack_message
 from rayft.bolt.versions import PREFERENCE, PROTOCOLS
 
@@ -29,7 +29,7 @@ _VERSION_BYTES = 4
 # The number of rows that are decoded before the event loop serves other clients.
 ROWS_AT_ONCE = 200
 
-_pack = Packer().pack
+_pack = packer_for(DIALECT).pack
 _PULL_ALL = encode_request(RequestTag.PULL, _pack({"n": -1}))
 
 

@@ -12,6 +12,7 @@ from rayft.actors.database.gateway.http.typed_json import ValueRefused, value_of
 from rayft.bolt import status as codes
 from rayft.bolt.errors import BoltError
 from rayft.bolt.hydration import packer_for
+from rayft.bolt.packstream import unpack
 
 
 class _Filter(Struct, rename="camel", forbid_unknown_fields=True):
@@ -70,7 +71,7 @@ def read_body(body: bytes, *, typed: bool, database: str) -> QueryBody:
     except BoltError as error:
         _refuse(f"The parameters cannot be used: {error.message}")
     except RecursionError:
-        _refuse("The parameters are nested too deeply.")
+        _refuse("The parameters or txMetadata are nested too deeply.")
     extra = {
         "db": database,
         "mode": "r" if mode == "READ" else "w",
@@ -81,6 +82,10 @@ def read_body(body: bytes, *, typed: bool, database: str) -> QueryBody:
         "notifications_minimum_severity": wanted.minimum_severity_level,
         "notifications_disabled_classifications": wanted.disabled_categories,
     }
+    try:  # what Bolt cannot carry must be refused before the session gets the request
+        unpack(packer_for(DIALECT).pack([found.statement, extra]))
+    except BoltError as error:
+        _refuse(f"The statement, txMetadata or another option cannot be used: {error.message}")
     return QueryBody(
         found.statement or "",
         packed,
