@@ -14,7 +14,6 @@ from itertools import accumulate, chain
 from typing import Any
 
 import pyarrow as pa
-from neo4j.time import Date, DateTime, Duration, Time
 from pyarrow import compute
 
 from rayft.bolt.columns import ColumnKind, WireColumn
@@ -36,6 +35,7 @@ from rayft.frames.object_columns import as_object, native_moment, pandas_moment
 from rayft.frames.temporal_arrays import temporal_array, temporal_column_type
 from rayft.frames.typed_cells import NANOS
 from rayft.graph.values import NumberVector
+from rayft.graph.values.driver_types import Date, DateTime, Duration, Time
 from rayft.graph.values.element_ids import element_id_prefix
 from rayft.graph.values.nested.entities import NODE_FIELDS
 from rayft.graph.values.temporal.values import epoch_nanos

@@ -32,10 +32,9 @@ from itertools import chain
 from typing import Any
 
 import pyarrow as pa
-from neo4j.spatial import Point
-from neo4j.time import Date, DateTime, Duration, Time
 
 from rayft.graph.values import UUID, Node, NumberVector, Path, Relationship
+from rayft.graph.values.driver_types import Date, DateTime, Duration, Point, Time
 from rayft.graph.values.temporal.values import (
     epoch_nanos,
     installed_zone,
@@ -48,7 +47,9 @@ EXACT_INTEGER_MAX = 2**53
 
 _LARGE_INTEGER = pa.decimal128(19, 0)
 _MIXED = pa.large_string()
-_STORED_AS = {_LARGE_INTEGER: pa.int64(), _MIXED: pa.string()}
+# Date-times that are mixed only because no unit has both their years and their digits.
+_WIDE_TIMES = pa.large_binary()
+_STORED_AS = {_LARGE_INTEGER: pa.int64(), _MIXED: pa.string(), _WIDE_TIMES: pa.string()}
 # The unit that marks date-times beyond the range of nanoseconds. They are stored as microseconds.
 _DISTANT = "ms"
 _NEAR_MICROSECONDS_MAX = 2**63 // 1_000 - 10**11  # a day less, for the offset of any zone
@@ -152,7 +153,7 @@ def timestamp_type(sample: DateTime, distance: int, has_nanoseconds: bool) -> An
     """
     is_distant = distance > _NEAR_MICROSECONDS_MAX
     if is_distant and has_nanoseconds:
-        return _MIXED
+        return _WIDE_TIMES
     unit = "ns" if has_nanoseconds else _DISTANT if is_distant else "us"
     if sample.tzinfo is None:
         return pa.timestamp(unit)
@@ -193,6 +194,8 @@ def join_types(one: Any, other: Any) -> Any:
         return pa.time64("ns")
     if pa.types.is_timestamp(one) and pa.types.is_timestamp(other):
         return _join_timestamps(one, other)
+    if all(kind == _WIDE_TIMES or pa.types.is_timestamp(kind) for kind in (one, other)):
+        return _WIDE_TIMES
     if pa.types.is_list(one) and pa.types.is_list(other):
         return pa.list_(join_types(one.value_type, other.value_type))
     if pa.types.is_struct(one) and pa.types.is_struct(other):
@@ -205,8 +208,10 @@ def join_types(one: Any, other: Any) -> Any:
 
 def _join_timestamps(one: Any, other: Any) -> Any:
     units = {one.unit, other.unit} - {"us"}
-    if len(units) > 1 or (one.tz is None) != (other.tz is None):
+    if (one.tz is None) != (other.tz is None):
         return _MIXED
+    if len(units) > 1:
+        return _WIDE_TIMES
     return pa.timestamp(min(units, default="us"), one.tz if one.tz == other.tz else _OWN_ZONES)
 
 
@@ -246,9 +251,13 @@ def has_own_zones(inferred: Any) -> bool:
     return any(getattr(kind, "tz", "") == _OWN_ZONES for _, kind in _leaves(inferred, ""))
 
 
-def mixed_paths(inferred: Any, name: str) -> list[str]:
-    """List the field paths, such as ``p.age``, in the column ``name`` that have mixed types."""
-    return [path for path, kind in _leaves(inferred, name) if kind == _MIXED]
+def mixed_paths(inferred: Any, name: str, *, with_times: bool = True) -> list[str]:
+    """List the field paths, such as ``p.age``, in the column ``name`` that have mixed types.
+
+    Without ``with_times``, a path that has only date-times is left out. Text holds those unchanged.
+    """
+    mixed = (_MIXED, _WIDE_TIMES) if with_times else (_MIXED,)
+    return [path for path, kind in _leaves(inferred, name) if kind in mixed]
 
 
 def _leaves(kind: Any, path: str) -> Iterator[tuple[str, Any]]:

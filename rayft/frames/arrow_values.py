@@ -10,12 +10,11 @@ from functools import cache, partial
 from itertools import accumulate, islice, pairwise
 from typing import Any
 
-from neo4j.time import Duration
-
 from rayft.frames.extras import arrow
 from rayft.frames.text_cells import TextCells
 from rayft.frames.typed_cells import NANOS, TypedCells, arrow_vector
 from rayft.graph.cypher.functions.temporal_parse import parse_zone
+from rayft.graph.values.driver_types import Duration
 from rayft.graph.values.temporal.from_python import time_span
 from rayft.graph.values.temporal.values import (
     UNIX_EPOCH_ORDINAL,

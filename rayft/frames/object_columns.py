@@ -10,11 +10,11 @@ from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Any, Final
 
 import pyarrow as pa
-from neo4j.time import Date, DateTime, Time
 
 from rayft.frames.arrow_types import fields_of
 from rayft.frames.extras import needed
 from rayft.graph.values import UUID, NumberVector
+from rayft.graph.values.driver_types import Date, DateTime, Time
 from rayft.graph.values.temporal.values import (
     epoch_nanos,
     fixed_zone,

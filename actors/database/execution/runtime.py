@@ -39,6 +39,11 @@ class PartWorkers(Workers, Protocol):
         """A ``View`` that all servers can provide, for a parallel read (``parts/exchange.py``)."""
 
 
+def _now_in_whole_microseconds() -> int:
+    """Nanoseconds since 1970, without the digits that Python, SQL and Parquet's usual type lack."""
+    return time.time_ns() // 1_000 * 1_000
+
+
 @dataclass(frozen=True, kw_only=True, eq=False, repr=False)
 class Runtime:
     run_reads: Callable[[Task], None]  # runs a task in a query thread
@@ -48,7 +53,7 @@ class Runtime:
     spill_files: SpillFiles | None = None  # hold the rows that do not fit in memory
     clock: Callable[[], float] = server_clock  # monotonic seconds
     thread_time: Callable[[], float] = time.thread_time  # processor seconds of the calling thread
-    now: Callable[[], Moment] = time.time_ns  # the time of day, for queries
+    now: Callable[[], Moment] = _now_in_whole_microseconds  # the time of day, for queries
     # The wall clock, in seconds since 1970, for the log.
     time_of_day: Callable[[], float] = time.time
     rng: random.Random = field(default_factory=random.Random)  # for queries

@@ -10,11 +10,11 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import IO, Any
 
-from neo4j.time import Date, DateTime, Time
-
 from rayft.actors.base.json_values import json_value
 from rayft.bolt.columns import ColumnKind, WireColumn
+from rayft.frames.arrow_values import array_values
 from rayft.frames.extras import arrow, parquet
+from rayft.graph.values.driver_types import Date, DateTime, Time
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.export_cells import OBJECT_KINDS, temporal_type, untyped_cells
 from rayft.transfer.tables.parquet_files import ROWS
@@ -59,7 +59,7 @@ def _spool(
         if not columns.rows:
             break
         for name, kind in zip(names, columns.types, strict=True):
-            if mixed := mixed_paths(kind, name):
+            if mixed := mixed_paths(kind, name, with_times=False):
                 raise FileProblem(
                     f"{mixed[0]} has values of several types, which one column of Parquet cannot "
                     "hold unchanged. Convert them in the query, as by toString(), or use --format "
@@ -94,6 +94,8 @@ def _cast(array: Any, kind: Any) -> Any:
         absent = arrow.nulls(len(array))
         children = [_cast(known.get(field.name, absent), field.type) for field in kind]
         return arrow.StructArray.from_arrays(children, fields=list(kind), mask=array.is_null())
+    if arrow.types.is_timestamp(array.type) and arrow.types.is_string(kind):
+        return arrow.array([json_value(value) for value in array_values(array)], kind)
     return array.cast(kind)
 
 

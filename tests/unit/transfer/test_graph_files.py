@@ -15,6 +15,7 @@ import pytest
 from neo4j.spatial import WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 
+import rayft
 from rayft.transfer import row_files
 from rayft.transfer.cypher_writer import CypherWriter
 from rayft.transfer.entities import FileProblem, GraphWriter
@@ -270,6 +271,11 @@ def test_rows_of_a_query_as_parquet(tmp_path: Path) -> None:
     ("early", "late", "expected"),
     [
         (19, 19.99, [19.0, 19.99]),
+        (
+            DateTime(2024, 1, 1, 0, 0, 0, 1),
+            DateTime(9999, 12, 31),
+            ["2024-01-01T00:00:00.000000001", "9999-12-31T00:00:00.000000000"],
+        ),
         (None, 7, [None, 7]),
         (2**53 + 1, None, [2**53 + 1, None]),
         ([], [1.5], [[], [1.5]]),
@@ -300,6 +306,16 @@ def test_later_rows_of_other_types_are_kept_or_refused(
     assert write_rows(file, "parquet", ("x",), rows, raw=False) == 3
     assert parquet.read_table(file)["x"].to_pylist() == [None, *expected]
     assert list(tmp_path.iterdir()) == [file]
+
+
+def test_the_present_beside_the_last_day_is_a_timestamp(tmp_path: Path) -> None:
+    parquet = pytest.importorskip("pyarrow.parquet")
+    file = tmp_path / "rows.parquet"
+    with rayft.open() as db:
+        rows = [[db.query("RETURN localdatetime()").single()[0]] for _ in range(5)]
+    rows.append([DateTime(9999, 12, 31)])
+    write_rows(file, "parquet", ("x",), rows, raw=False)
+    assert parquet.read_table(file)["x"].to_pylist() == [row[0].to_native() for row in rows]
 
 
 def test_rows_as_csv_keep_each_value(tmp_path: Path) -> None:
