@@ -2,6 +2,10 @@
 
 An ``ArrowTexts`` is a STRING vector that builds its Python strings only when ``data`` is read. Its
 array holds valid UTF-8, no null, and no string that is large enough to be charged by itself.
+
+Arrow imports pandas, if it is installed, whenever it converts objects or NumPy's arrays: also the
+indices of ``take``, and in ``to_numpy``. That would stall a server for a second. So all conversions
+are made here, through buffers.
 """
 
 from collections.abc import Callable, Sequence
@@ -101,7 +105,7 @@ class ArrowTexts(Vector):
         offsets = _offsets(array)
         if (offsets[1:].take(places) - offsets.take(places)).sum() > KERNEL_BYTES_MAX:
             return None
-        return array.take(places)
+        return taken(array, places)
 
     def dictionary_encoded(self) -> tuple[list[str | None], IntArray] | None:
         """The distinct values in order of appearance, and each row's index among them."""
@@ -139,7 +143,7 @@ class ArrowTexts(Vector):
             return Vector(Kind.STRING, strings.objects[places])
         used, spread = np.unique(places, return_inverse=True)
         nulls = np.count_nonzero(used < 0)
-        return ArrowTexts(_Strings(strings.array.take(used[nulls:])), spread - nulls)
+        return ArrowTexts(_Strings(taken(strings.array, used[nulls:])), spread - nulls)
 
     def slice(self, start: int, stop: int) -> Vector:
         if self._places is None:
@@ -215,9 +219,36 @@ def from_strings(texts: list[str]) -> Array | None:
     if lengths.max(initial=0) > TEXT_BYTES_MAX or lengths.sum() > KERNEL_BYTES_MAX:
         return None
     try:
-        return pyarrow.array(texts, pyarrow.large_string())
+        data = "".join(texts).encode()
     except UnicodeEncodeError:
         return None
+    offsets = np.append(0, lengths.cumsum())
+    if len(data) != offsets[-1]:  # all bytes but those of the form 10xxxxxx begin a character
+        offsets = np.append(np.flatnonzero(np.frombuffer(data, np.int8) >= -64), len(data))[offsets]
+    return from_buffers(offsets, data)
+
+
+def from_numbers(numbers: npt.NDArray[Any]) -> Array:
+    """Wrap integers or floats in an array."""
+    buffers = [None, pyarrow.py_buffer(np.ascontiguousarray(numbers))]
+    return pyarrow.Array.from_buffers(
+        pyarrow.from_numpy_dtype(numbers.dtype), len(numbers), buffers
+    )
+
+
+def from_sizes(sizes: IntArray, elements: Array) -> Array:
+    """Divide elements into an array of lists with these sizes."""
+    return pyarrow.LargeListArray.from_arrays(from_numbers(np.append(0, sizes.cumsum())), elements)
+
+
+def scalar(text: str) -> Any:
+    """A string without surrogates, as the operand of a kernel."""
+    data = text.encode()
+    return from_buffers(np.array([0, len(data)], np.int64), data)[0]
+
+
+def taken(array: Array, places: IntArray) -> Array:
+    return array.take(from_numbers(places))
 
 
 def from_spans(starts: IntArray, stops: IntArray, data: Bytes) -> Array | None:
@@ -234,7 +265,7 @@ def from_spans(starts: IntArray, stops: IntArray, data: Bytes) -> Array | None:
     bounds = np.zeros(2 * len(starts) + 1, np.int64)
     bounds[1::2] = starts
     bounds[2::2] = stops
-    array = from_buffers(bounds, data).take(2 * places + 1)
+    array = taken(from_buffers(bounds, data), 2 * places + 1)
     return array if _is_utf8(array) else None
 
 
@@ -273,8 +304,12 @@ def is_ascii(array: Array) -> bool:
 
 def to_numpy(array: Array) -> npt.NDArray[Any]:
     """Copy an array without nulls. Strings become objects."""
-    found: npt.NDArray[Any] = array.to_numpy(zero_copy_only=False, writable=True)
-    return found
+    if pyarrow.types.is_boolean(array.type):
+        bits = np.unpackbits(np.frombuffer(array.buffers()[1] or b"", np.uint8), bitorder="little")
+        return bits[array.offset : array.offset + len(array)].view(np.bool_)
+    if pyarrow.types.is_integer(array.type) or pyarrow.types.is_floating(array.type):
+        return np.from_dlpack(array).copy()
+    return np.fromiter(array.to_pylist(), object, len(array))
 
 
 def to_vector(array: Array) -> Vector | None:

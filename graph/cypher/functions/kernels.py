@@ -25,8 +25,11 @@ from rayft.graph.values.arrow_texts import (
     TEXT_BYTES_MAX,
     Array,
     byte_lengths,
+    from_numbers,
     from_strings,
     is_ascii,
+    scalar,
+    taken,
     text_array,
     text_bytes,
     to_numpy,
@@ -102,7 +105,7 @@ def _fits(texts: Array, factor: int) -> bool:
 
 
 def _lengths(texts: Array) -> Array:
-    return pa.array(byte_lengths(texts)) if is_ascii(texts) else compute.utf8_length(texts)
+    return from_numbers(byte_lengths(texts)) if is_ascii(texts) else compute.utf8_length(texts)
 
 
 def _length(context: Context, column: Vector) -> Vector | None:
@@ -169,7 +172,7 @@ def _of_floats(name: str) -> Kernel:
     def kernel(context: Context, column: Vector) -> Vector | None:
         if column.kind not in (Kind.INT, Kind.FLOAT):
             return None
-        numbers = pa.array(column.data.astype(np.float64, copy=False))
+        numbers = from_numbers(column.data.astype(np.float64, copy=False))
         found = to_vector(compute.call_function(name, [numbers]))
         return found if found is not None and np.isfinite(found.data).all() else None
 
@@ -199,16 +202,16 @@ def number_texts(column: Vector) -> Array | None:
     if column.kind not in (Kind.INT, Kind.FLOAT):
         return None
     if column.kind is Kind.INT:
-        return pa.array(column.data).cast(pa.large_string())
+        return from_numbers(column.data).cast(pa.large_string())
     sizes = np.abs(column.data)
     # Cypher writes other floats with an exponent. Those few are written one by one.
     others = ~((sizes >= 1e-3) & (sizes < 1e7)) | (sizes == np.floor(sizes))
-    texts = pa.array(column.data).cast(pa.large_string())
+    texts = from_numbers(column.data).cast(pa.large_string())
     if not others.any():
         return texts
     written = from_strings(list(map(float_text, column.data[others].tolist())))
     places = np.where(others, len(others) + others.cumsum() - 1, np.arange(len(others)))
-    return written and pa.concat_arrays([texts, written]).take(pa.array(places))
+    return written and taken(pa.concat_arrays([texts, written]), places)
 
 
 def _split(context: Context, column: Vector, delimiter: Any) -> Vector | None:
@@ -265,8 +268,7 @@ def joined_texts(context: Context, left: Vector, right: Vector) -> Vector | None
     if sum([side.nbytes * length // len(side) for side in sides]) > arrow_texts.KERNEL_BYTES_MAX:
         return None
     operands = [side if len(side) == length else side[0] for side in sides]
-    nothing = pa.scalar("", pa.large_string())
-    return _result(compute.binary_join_element_wise(*operands, nothing), context)
+    return _result(compute.binary_join_element_wise(*operands, scalar("")), context)
 
 
 def compared_texts(operator: str, left: Vector, right: Vector) -> Vector | None:

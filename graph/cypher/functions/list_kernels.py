@@ -3,13 +3,12 @@
 from typing import Any
 
 import numpy as np
-import pyarrow as pa
 from pyarrow import compute
 
 from rayft.graph.cypher.runtime.evaluation import Context, counted_lists
 from rayft.graph.values import arrow_texts
 from rayft.graph.values.arrays import stable_order
-from rayft.graph.values.arrow_texts import text_array, to_vector
+from rayft.graph.values.arrow_texts import from_sizes, scalar, text_array, to_vector
 from rayft.graph.values.nested.list_operations import COPIED_ELEMENTS_MAX, typed_lists
 from rayft.graph.values.nested.lists import ListVector, object_lists
 from rayft.graph.values.vector import IntArray, Kind, Vector
@@ -118,7 +117,6 @@ def joined(context: Context, column: Vector, delimiter: Any) -> Vector | None:
     texts = text_array(elements)
     if texts is None or len(delimiter) * len(texts) > arrow_texts.KERNEL_BYTES_MAX:
         return None
-    lists = pa.LargeListArray.from_arrays(np.concatenate(([0], sizes.cumsum())), texts)
-    found = compute.binary_join(lists, pa.scalar(delimiter, texts.type))
+    found = compute.binary_join(from_sizes(sizes, texts), scalar(delimiter))
     context.budget.expect(found.nbytes)
     return to_vector(found)

@@ -21,8 +21,11 @@ from rayft.graph.values.arrow_texts import (
     Array,
     ArrowTexts,
     Bytes,
+    from_numbers,
+    from_sizes,
     from_spans,
     from_strings,
+    to_numpy,
     to_vector,
 )
 from rayft.graph.values.nested.list_operations import COPIED_ELEMENTS_MAX
@@ -99,7 +102,7 @@ def stored_lists(heap: Heap, cells: IntArray) -> ListVector | None:
         return None
     if (elements := to_vector(lists.flatten())) is None:
         return None
-    table = FlatLists(np.diff(lists.offsets.to_numpy()), elements)
+    table = FlatLists(np.diff(to_numpy(lists.offsets)), elements)
     if len(places) == len(cells):
         return ListVector(places, table)
     return ListVector(places.take(present.cumsum() - 1), table, present)
@@ -109,7 +112,7 @@ def _lists(heap: Heap, numbers: IntArray) -> Array | None:
     is_stored = numbers.min() < heap.parts()[1]
     if (flat := (_paged_lists if is_stored else _object_lists)(heap, numbers)) is None:
         return None
-    return pyarrow.LargeListArray.from_arrays(np.append(0, flat[0].cumsum()), flat[1])
+    return from_sizes(*flat)
 
 
 def _object_lists(heap: Heap, numbers: IntArray) -> tuple[IntArray, Array] | None:
@@ -122,7 +125,7 @@ def _object_lists(heap: Heap, numbers: IntArray) -> tuple[IntArray, Array] | Non
     elements = list(chain.from_iterable(lists))
     types = set(map(type, elements))
     if types in ({int}, {float}):
-        return sizes, pyarrow.array(elements)
+        return sizes, from_numbers(np.array(elements))
     texts = from_strings(elements) if types <= {str} else None
     return None if texts is None else (sizes, texts)
 
@@ -163,7 +166,7 @@ def _numbers(
         return None
     positions = (starts - 8 * (sizes.cumsum() - sizes)).repeat(sizes)
     positions += np.arange(0, 8 * len(positions), 8)
-    return pyarrow.array(at_any_byte(data, _NUMBERS[tag])[positions])
+    return from_numbers(at_any_byte(data, _NUMBERS[tag])[positions])
 
 
 def _strings(starts: IntArray, stops: IntArray, sizes: IntArray, data: Bytes) -> Array | None:
