@@ -13,10 +13,12 @@ A server disables transparent huge pages. NumPy requests them for large arrays, 
 stays in effect after an array is freed. Linux would then refill 2 MiB around each surviving object,
 although those pages had been returned.
 
-Python's garbage collector runs whenever 700 more objects live than before. The transactions in
+Python's garbage collector runs whenever 2,000 more objects live than before. The transactions in
 progress alone are more than that. Each collection would walk the tables of chunks that they have
 copied, and promote them to an older generation, which soon triggers a collection of the whole heap.
 So a server raises that threshold. The memory pool collects at once when memory is short.
+Before 3.14.5, Python's collector is incremental, and keeps dead cycles until it has visited the
+whole heap. There they may be as many as the living objects, unless the pool collects them first.
 """
 
 import ctypes
