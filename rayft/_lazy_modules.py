@@ -15,10 +15,15 @@ import logging  # noqa: F401  # see ``register_at_fork`` below
 import os
 import pkgutil
 import threading
+import time
 from importlib import import_module
+from importlib._bootstrap import _DeadlockError  # type: ignore[attr-defined]
+from itertools import accumulate
 from types import ModuleType
 from typing import Any
 
+_DEADLOCKS_MAX = 20
+_YIELD_SECONDS = 0.05
 # One thread imports at a time. Python locks a module before its package, so two threads that enter
 # a package by different modules could each wait for the other.
 _IMPORTING = threading.RLock()
@@ -57,9 +62,24 @@ def with_restart_advice(message: str) -> str:
 
 
 def import_lazily(name: str) -> ModuleType:
-    """Import a module at the first use of its feature. Thread-safe."""
+    """Import a module at the first use of its feature. Thread-safe.
+
+    Its packages come first. That waits for a thread of the program that is importing one of them,
+    and takes Python's locks in the same order as such a thread.
+    """
     with _IMPORTING:
-        return import_module(name)
+        for _ in range(_DEADLOCKS_MAX):
+            try:
+                return _import_from_the_top(name)
+            except _DeadlockError:
+                # A thread that began with a submodule waits for the package that we were
+                # importing. Python has ended our import, so let that thread take the package.
+                time.sleep(_YIELD_SECONDS)
+        return _import_from_the_top(name)
+
+
+def _import_from_the_top(name: str) -> ModuleType:
+    return [import_module(each) for each in accumulate(name.split("."), "{}.{}".format)][-1]
 
 
 class LazyModule:

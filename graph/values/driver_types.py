@@ -1,6 +1,7 @@
 """The value types of the Neo4j driver, in which the engine holds temporal and spatial values.
 
-Modules that every program loads reach this one through ``lazy_driver.py``.
+All other modules take them from here. Those that every program loads do so through
+``lazy_driver.py``.
 """
 
 # The package comes before its modules, so that a thread of the user's that imports it at the same

@@ -280,11 +280,11 @@ class _Connections:
         """The path in the URL, found without connecting. Raises ``BackupRefused``."""
         remedy = f"pip install {_PACKAGES.get(self._scheme, 'fsspec')}"
         try:
-            from fsspec.core import strip_protocol
+            import fsspec
         except ImportError:
             raise BackupRefused(f"{self._scheme}:// needs the package fsspec: {remedy}") from None
         try:
-            return str(strip_protocol(self._url)).rstrip("/")
+            return str(fsspec.core.strip_protocol(self._url)).rstrip("/")
         except ImportError as error:
             raise BackupRefused(
                 f"{self._scheme}:// needs one more package: {error} ({remedy})"
@@ -324,14 +324,13 @@ class _Connections:
         return result
 
     def _connect(self) -> Any:
-        from fsspec.core import url_to_fs
-        from fsspec.utils import infer_storage_options
+        import fsspec
 
         if not self.is_sftp:
-            return url_to_fs(self._url, **self._options)[0]
+            return fsspec.core.url_to_fs(self._url, **self._options)[0]
         from rayft.backup.sftp import CheckedSftp
 
-        parts = infer_storage_options(self._url)
+        parts = fsspec.utils.infer_storage_options(self._url)
         files = CheckedSftp(parts["host"], port=parts.get("port"), **self._options)
         files.ftp.get_channel().settimeout(SFTP_ANSWER_SECONDS_MAX)
         return files

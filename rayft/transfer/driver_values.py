@@ -4,9 +4,8 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final
 
-from neo4j.time import DateTime
-
 from rayft.graph.values import Node, Path, Relationship
+from rayft.graph.values.driver_types import DateTime
 from rayft.graph.values.number_vectors import (
     COORDINATE_TYPES,
     NumberVector,

@@ -24,7 +24,6 @@ from typing import Any, Final
 
 import numpy as np
 from neo4j.exceptions import Neo4jError
-from neo4j.time import DateTime
 
 from rayft.frames.text_cells import TextCells
 from rayft.graph.cypher.syntax.literals import quoted_name
@@ -32,6 +31,7 @@ from rayft.graph.errors import GraphError
 from rayft.graph.library.procedures.bulk_procedures import FIND_NODES, SEVERAL, encode_column
 from rayft.graph.library.procedures.key_checks import KeyCheck, end_codes
 from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.values.driver_types import DateTime
 from rayft.graph.values.number_vectors import NumberVector, is_driver_vector
 from rayft.graph.values.temporal.values import date_time_of_instant, epoch_nanos, named_zone
 from rayft.graph.values.vector import IntArray, Kind, Vector

@@ -9,8 +9,8 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from neo4j.exceptions import Neo4jError
-from neo4j.time import DateTime
 
+from rayft.graph.values.driver_types import DateTime
 from rayft.graph.values.temporal.from_python import as_parameter, at_offset
 from rayft.graph.values.temporal.values import (
     NANOS_PER_SECOND,

@@ -15,14 +15,13 @@ from typing import Any, Final
 from uuid import UUID
 
 from msgspec import Struct
-from neo4j.spatial import Point
-from neo4j.time import Date, DateTime, Duration, Time
 
 from rayft.graph.cypher.functions import temporal_parse
 from rayft.graph.cypher.functions.spatial import point
 from rayft.graph.cypher.syntax.literals import scalar_text, temporal_function
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.base.keys import is_nested, property_value
+from rayft.graph.values.driver_types import Date, DateTime, Duration, Point, Time
 from rayft.graph.values.number_vectors import (
     COORDINATE_TYPES,
     NumberVector,

@@ -1,6 +1,7 @@
 """Programs load the features that they use, and the processes of a cluster load all of them."""
 
 import ast
+import re
 import subprocess
 import sys
 import textwrap
@@ -236,3 +237,74 @@ VALUE = 7
 def test_a_fork_waits_for_another_threads_import(tmp_path):
     (tmp_path / "slow.py").write_text(SLOW)
     run(tmp_path, FORK_DURING_IMPORT)
+
+
+TWO_IMPORTS = """
+import os, pathlib, sys, threading
+from concurrent.futures import ThreadPoolExecutor
+from importlib import _bootstrap, import_module, machinery
+from rayft._lazy_modules import import_lazily
+
+os.mkdir("toy")
+pathlib.Path("toy/__init__.py").write_text("import toy.part")
+pathlib.Path("toy/part.py").touch()
+sys.path.insert(0, os.getcwd())
+first, second = {}
+has_package = threading.Event()
+
+def create_module(loader, spec):
+    # The first thread keeps the package's lock until the second one waits for it.
+    if spec.name == "toy" and not has_package.is_set():
+        has_package.set()
+        while not _bootstrap._module_locks["toy"]().waiters:
+            os.sched_yield()
+
+machinery.SourceFileLoader.create_module = create_module
+with ThreadPoolExecutor(2) as pool:
+    one = pool.submit(first)
+    has_package.wait()
+    pool.submit(second).result()
+    one.result()
+"""
+
+
+@pytest.mark.parametrize(
+    "imports",
+    [
+        "lambda: import_module('toy'), lambda: import_lazily('toy.part')",
+        "lambda: import_lazily('toy'), lambda: import_module('toy.part')",
+    ],
+)
+def test_a_lazy_import_meets_one_of_the_program(tmp_path, imports):
+    run(tmp_path, TWO_IMPORTS.format(imports))
+
+
+def test_no_module_enters_these_packages_by_a_submodule():
+    """They import their own submodules, so that could deadlock with a program's import of them."""
+    entry = re.compile(r"^\s*(?:from|import) (neo4j\.(?:graph|spatial|time)|rapidfuzz\.)", re.M)
+    paths = [path for top in ("actors", "graph", "rayft") for path in (ROOT / top).rglob("*.py")]
+    assert {path.name for path in paths if entry.search(path.read_text("utf-8"))} == {
+        "driver_types.py"
+    }
+
+
+def test_the_kernels_of_a_server_do_not_load_pandas(tmp_path):
+    program = """
+        import sys
+        from rayft.actors.platform import driver_without_pandas
+        import rayft
+
+        db = rayft.open("graph")
+        db.query(
+            "UNWIND range(1, 20000) AS i"
+            " CREATE (:P {i: i, s: 'é ' + i, t: [toString(i), 'x'], n: [i, 1], f: i / 7.0})"
+        )
+        for value in (
+            "toUpper(p.s) + p.f", "size(split(p.s, ' '))", "p.s =~ '.*1'", "p.s < 'é 5'",
+            "apoc.text.join(p.t, '-')", "size(p.n)", "sin(p.f)", "toInteger(toString(p.i))",
+            "p.s IN ['a', 'b']", "toString(date('2020-01-01') + duration({days: p.i}))",
+        ):
+            db.query(f"MATCH (p:P) WITH {value} AS v RETURN v, count(*) ORDER BY v LIMIT 5").data()
+        assert "pyarrow" in sys.modules and "pandas" not in sys.modules
+    """
+    run(tmp_path, program)

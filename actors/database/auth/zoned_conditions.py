@@ -6,7 +6,6 @@ Such a constant keeps the offset that it had when the privilege was given.
 from collections.abc import Collection, Iterable
 
 from msgspec import structs
-from neo4j.time import DateTime
 
 from rayft.actors.database.auth.roles import RolePrivilege
 from rayft.graph.authorization.property_conditions import (
@@ -15,6 +14,7 @@ from rayft.graph.authorization.property_conditions import (
     PropertyCondition,
     operand_of,
 )
+from rayft.graph.values.driver_types import DateTime
 from rayft.graph.values.temporal.values import epoch_nanos, local_nanos, zone_name
 
 

@@ -6,13 +6,13 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from msgspec import UNSET, UnsetType
-from neo4j.time import Duration
 
 from rayft.actors.base.cypher_dialects import DIALECTS, MEMGRAPH, NEO4J
 from rayft.actors.database.databases.catalog import GROUP_MAX
 from rayft.bolt import status as codes
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.cdc.change_log import MODES, OFF
+from rayft.graph.values.driver_types import Duration
 
 _SIZE: Final = re.compile(r"\s*([0-9]{1,18}(?:\.[0-9]{1,6})?)\s*(?:([kmgt])(?:i?b)?|b)?\s*")
 _UNITS: Final = {None: 1, "k": 2**10, "m": 2**20, "g": 2**30, "t": 2**40}

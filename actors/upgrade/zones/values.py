@@ -14,7 +14,6 @@ from typing import Any, NamedTuple
 import numpy as np
 import pytz  # type: ignore[import-untyped]
 from msgspec import msgpack, structs
-from neo4j.time import DateTime
 
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.base.value_codec import read_value, write_value
@@ -42,6 +41,7 @@ from rayft.graph.storage.store import Root
 from rayft.graph.storage.triggers import Backlog, Trigger, Triggers
 from rayft.graph.storage.write_set import SetNodeProperty, SetRelationshipProperty, WriteSet
 from rayft.graph.storage.write_set_codec import decode, encode
+from rayft.graph.values.driver_types import DateTime
 from rayft.graph.values.nested.float_lists import FloatLists
 from rayft.graph.values.temporal.values import time_of_ticks, zone_name
 from rayft.graph.values.temporal.vector import OFFSET, ZONE, TemporalType, TemporalVector

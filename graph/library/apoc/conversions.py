@@ -7,7 +7,6 @@ from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
 import numpy as np
-from neo4j.spatial import Point
 
 from rayft.graph.cypher.expressions.basic import type_names
 from rayft.graph.cypher.functions.demands import (
@@ -25,6 +24,7 @@ from rayft.graph.library.apoc.support.values import (
     text_of,
 )
 from rayft.graph.values import Node, Relationship
+from rayft.graph.values.driver_types import Point
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
 from rayft.graph.values.semantics import crs_name
 from rayft.graph.values.values import DeletedRelationship

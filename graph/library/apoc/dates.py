@@ -4,14 +4,13 @@ import datetime as native
 import re
 from typing import Any, Final
 
-from neo4j.time import Date, DateTime, Duration, Time
-
 from rayft.graph.cypher.functions.temporal_parse import parse_date_time, parse_zone
 from rayft.graph.cypher.functions.temporal_patterns import resolved
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.apoc.support.simple_dates import format_millis, parse_millis, zone_of
 from rayft.graph.library.apoc.support.values import text_of
+from rayft.graph.values.driver_types import Date, DateTime, Duration, Time
 from rayft.graph.values.temporal.patterns import (
     NAMED_PATTERNS,
     Fields,

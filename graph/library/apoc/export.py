@@ -9,8 +9,6 @@ from dataclasses import dataclass
 from itertools import count, islice
 from typing import Any, Final
 
-from neo4j.spatial import Point
-
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.errors import CypherError
@@ -19,6 +17,7 @@ from rayft.graph.library.apoc.support.definition import Namespace, failure
 from rayft.graph.library.apoc.support.selection import ids_of
 from rayft.graph.library.apoc.support.statements import prepare_statement, rows_of
 from rayft.graph.library.apoc.support.values import check_chars, properties_from, text_of
+from rayft.graph.values.driver_types import Point
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
 from rayft.graph.values.spreadsheets import guarded
 

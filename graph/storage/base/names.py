@@ -22,13 +22,12 @@ _SIMILAR_MAX = 3
 
 def similar_names(unknown: str, known: Iterable[str]) -> list[str]:
     """The few known names of which ``unknown`` may be a misspelling, the nearest first."""
-    from rapidfuzz.distance import OSA
-    from rapidfuzz.process import extract
+    import rapidfuzz
 
-    matches = extract(
+    matches = rapidfuzz.process.extract(
         unknown,
         list(known),
-        scorer=OSA.normalized_distance,
+        scorer=rapidfuzz.distance.OSA.normalized_distance,
         processor=str.lower,
         limit=_SIMILAR_MAX,
         score_cutoff=_DISTANCE_MAX,

@@ -9,9 +9,9 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from msgspec import Struct
-from neo4j.time import DateTime
 
 from rayft.graph.storage.base.value_codec import UtcNanos
+from rayft.graph.values.driver_types import DateTime
 
 # A property cannot hold a map, so a value is encoded as one of these tags and a payload.
 _MAP: Final = "map"  # followed by the number of entries, and each key with its value

@@ -13,8 +13,7 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 import numpy as np
-from rapidfuzz.distance import OSA
-from rapidfuzz.process import extract_iter
+import rapidfuzz
 
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.storage.base.distinct import among
@@ -339,8 +338,12 @@ class _FulltextSearch:
         near: set[tuple[float, str]] = set()
         for terms in self._reader.fields[field].terms():
             self._check()
-            for term, changes, _ in extract_iter(
-                text, terms, scorer=OSA.distance, processor=None, score_cutoff=edits
+            for term, changes, _ in rapidfuzz.process.extract_iter(
+                text,
+                terms,
+                scorer=rapidfuzz.distance.OSA.distance,
+                processor=None,
+                score_cutoff=edits,
             ):
                 alike = 1 - changes / max(min(len(text), len(term)), 1) if changes else 1.0
                 near.add((-max(alike, 0.0), term))

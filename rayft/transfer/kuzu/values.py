@@ -9,8 +9,7 @@ from collections.abc import Callable
 from functools import lru_cache, partial
 from typing import Any, Final
 
-from neo4j.time import Duration
-
+from rayft.graph.values.driver_types import Duration
 from rayft.transfer.kuzu.schema import members, parts
 from rayft.transfer.typed_text import DEFAULT_READING, parse_scalar
 

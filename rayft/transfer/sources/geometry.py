@@ -9,7 +9,7 @@ import struct
 from io import BytesIO
 from typing import Any, Final, NamedTuple
 
-from neo4j.spatial import CartesianPoint, Point, WGS84Point
+from rayft.graph.values.driver_types import CartesianPoint, Point, WGS84Point
 
 WGS84: Final = 4326
 _HAS_Z, _HAS_M, _HAS_SRID = 2**31, 2**30, 2**29

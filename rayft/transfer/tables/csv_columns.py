@@ -16,7 +16,6 @@ from types import NoneType
 from typing import Any, Final
 
 import numpy as np
-from neo4j.time import Date, DateTime, Time
 
 from rayft.frames.extras import arrow
 from rayft.frames.text_cells import Quoted, TextCells
@@ -27,7 +26,7 @@ from rayft.frames.typed_cells import (
     python_moments,
 )
 from rayft.graph.values.arrow_texts import text_buffers
-from rayft.graph.values.driver_types import WideDate
+from rayft.graph.values.driver_types import Date, DateTime, Time, WideDate
 from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.spreadsheets import unguarded
 from rayft.graph.values.temporal.vector import TemporalType, TemporalVector

@@ -13,9 +13,8 @@ from collections.abc import Iterator, Sequence
 from typing import Any, Final
 from uuid import UUID
 
-from neo4j.time import Duration
-
 from rayft.frames.arrow_values import array_cells, array_values, moments
+from rayft.graph.values.driver_types import Duration
 
 INT96: Final = "INT96"
 

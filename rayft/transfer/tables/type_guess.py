@@ -17,11 +17,11 @@ from functools import cached_property
 from typing import Any, Final
 
 import numpy as np
-from neo4j.time import Date, DateTime
 
 from rayft.frames.extras import arrow, compute
 from rayft.frames.text_cells import TextCells, null_mask
 from rayft.frames.typed_cells import TypedCells, arrow_bits
+from rayft.graph.values.driver_types import Date, DateTime
 from rayft.graph.values.vector import IntArray, Kind
 from rayft.transfer.tables.cell_forms import PATTERNS, TEXT_NAMES, Form, is_rounded
 from rayft.transfer.tables.csv_blocks import NULL_WORDS

@@ -8,7 +8,6 @@ from math import ceil
 from typing import Any, Final
 
 from msgspec import structs
-from neo4j.time import DateTime, Duration
 
 from rayft.actors.base.errors import NotLeader
 from rayft.actors.database.databases import changes
@@ -31,6 +30,7 @@ from rayft.bolt.packstream import unpack
 from rayft.graph.branches import conflicts
 from rayft.graph.cypher.syntax import Parameter
 from rayft.graph.cypher.syntax import commands as c
+from rayft.graph.values.driver_types import DateTime, Duration
 
 # How often a listing checks that the server which it waits for still responds.
 _POLL_SECONDS: Final = 0.1

@@ -12,7 +12,6 @@ from functools import cache
 from typing import Any, Final
 
 from msgspec import structs
-from neo4j.time import DateTime
 
 from rayft.actors.base import limits
 from rayft.actors.database.databases.directory import (
@@ -36,6 +35,7 @@ from rayft.graph.cypher.syntax.expressions import Binary, Expression, Literal, P
 from rayft.graph.cypher.syntax.server_tables import MORE_COLUMNS, SHOWN_COLUMNS
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.cdc.change_log import OFF
+from rayft.graph.values.driver_types import DateTime
 
 _ALIAS_COLUMNS: Final = ["name", "composite", "database", "location", "url", "user"]
 

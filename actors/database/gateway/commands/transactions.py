@@ -10,8 +10,6 @@ from collections.abc import Sequence
 from itertools import chain
 from typing import Any, Final
 
-from neo4j.time import DateTime, Duration
-
 from rayft.actors.base import limits
 from rayft.actors.base.bookmarks import bookmark_of, number_of
 from rayft.actors.base.errors import NotDone
@@ -41,6 +39,7 @@ from rayft.graph.cypher.syntax import Mode, Variable
 from rayft.graph.cypher.syntax import commands as c
 from rayft.graph.cypher.syntax.server_tables import MORE_COLUMNS, SHOWN_COLUMNS
 from rayft.graph.errors import GraphError
+from rayft.graph.values.driver_types import DateTime, Duration
 
 _SHOWN: Final = SHOWN_COLUMNS["transactions"]
 _COLUMNS: Final = [*_SHOWN, *MORE_COLUMNS["transactions"]]

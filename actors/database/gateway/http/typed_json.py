@@ -13,13 +13,19 @@ from datetime import UTC
 from functools import cache
 from typing import Any
 
-from neo4j.spatial import CartesianPoint, Point, WGS84Point
-from neo4j.time import Date, DateTime, Duration, Time
-
 from rayft.actors.base.json_values import end_ids, json_value, path_steps, well_known_text
 from rayft.graph.cypher.runtime.value_arithmetic import float_text
 from rayft.graph.errors import GraphError
 from rayft.graph.values import UUID, Node, NumberVector, Path, Relationship
+from rayft.graph.values.driver_types import (
+    CartesianPoint,
+    Date,
+    DateTime,
+    Duration,
+    Point,
+    Time,
+    WGS84Point,
+)
 from rayft.graph.values.element_ids import database_of
 from rayft.graph.values.temporal.values import temporal_text, zone_name
 

@@ -17,8 +17,8 @@ from operator import attrgetter
 from typing import Final, NamedTuple
 
 from msgspec import Struct
-from neo4j.time import DateTime
 
+from rayft.graph.values.driver_types import DateTime
 from rayft.graph.values.temporal.patterns import DAYS, MONTHS, TEXT_CHARS_MAX, TOKEN, week_number
 from rayft.graph.values.temporal.values import (
     NANOS_PER_SECOND,
