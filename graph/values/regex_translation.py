@@ -218,7 +218,8 @@ class _Translator:
             self.pieces.append(_BARRIER)
         self.operand, self.previous = (len(self.pieces), self.size), "atom"
         self.pieces.append(text)
-        self.size += 1 + len(text) // 32  # a long character class costs more memory and time
+        # A long character class costs more memory and time. An anchor counts as it was written.
+        self.size += 1 + (len(text) // 32 if text[0] == "[" else text[0] == "(")
 
     def add_repeat(self, text: str, least: int) -> None:
         if not self.previous and text[0] == "{":  # with nothing to repeat, a brace is a character

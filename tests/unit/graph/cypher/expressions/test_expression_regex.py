@@ -258,3 +258,7 @@ def test_a_pattern_that_takes_too_long_ends(monkeypatch):
     monkeypatch.setattr(regex_matching, "SECONDS_MAX", 0.05)
     with pytest.raises(LimitError, match="exponential"):
         compile_pattern(r"(?=a)(a|aa)+\1b").matches("a" * 100, nothing)
+
+
+def test_a_word_boundary_counts_as_it_is_written_towards_the_limit():
+    assert translate("|".join([r"\bword\b"] * 2_000)).text.count("word") > 1_800
