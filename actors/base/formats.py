@@ -91,6 +91,8 @@ GROUPS = 7
 # The gates of the newest format follow. Each goes when ``OLDEST_PEER`` reaches it.
 # From this format on, the denials on a database stay with its names (``auth/kept_denials.py``).
 KEPT_DENIALS = 14
+# From this format on, a restore can stop time to live, and notes the state of each branch.
+CAREFUL_RESTORES = 14
 
 
 def require(needed: int, in_force: int, what: str) -> None:

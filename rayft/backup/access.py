@@ -102,6 +102,26 @@ class SavedAccess:
                 "(in Python, users=True or users=False)"
             )
 
+    def check_exposure(self, targets: Mapping[DatabaseRecord, str]) -> None:
+        """Raise if a user of this cluster could read data without the denials that were saved."""
+        planned = tuple((self._guarded(record), name) for record, name in targets.items())
+        if self._manifest is None or not denials_on(self._saved, [r for r, _ in planned]).roles:
+            return
+        request = AccessRequest(
+            self._cluster_id,
+            encode_access(self._saved),
+            (),
+            self._with_users,
+            is_dry_run=True,
+            planned=planned,
+            lists_members=self._manifest.holds.users,
+        )
+        if exposed := send_access(self._run, request).exposed:
+            raise BackupRefused(
+                f"{listed(exposed)} could read here what the backup's roles deny. First create "
+                "those roles, and grant them; or accept that with --users or --no_users"
+            )
+
     def restore_users(self, targets: Mapping[DatabaseRecord, str]) -> None:
         """Restore all users and roles, with their privileges on these databases."""
         saved, targets = self._saved, {self._guarded(one): name for one, name in targets.items()}

@@ -7,9 +7,11 @@ logs on to a partly restored cluster. A database that the backup lacks is left a
 
 Settings and aliases come from the backup if all of a cluster's databases are restored, or if a
 database has to be created. A copy under another name gets no aliases, and is online and writable.
+Its time to live is stopped.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from itertools import islice
@@ -42,7 +44,8 @@ from rayft.backup.remote_directory import (
 )
 from rayft.backup.saved import SavedBackup, SavedGraph
 from rayft.backup.upload import Uploader
-from rayft.graph.errors import ErrorText
+from rayft.bolt import status as codes
+from rayft.graph.errors import ErrorText, code_of
 
 NEVER_SAVED = "past states, captured changes"
 _PARTS = ("users", "branches", "functions")
@@ -115,12 +118,15 @@ def restore_backup(
     check_holds(backup, choice)
     _check_branches_are_whole(contents, choice)
     asks_for_users = bool(choice.users) or choice.only.lower() == SYSTEM_DATABASE
+    has_chosen_users = choice.users is not None
     choice = choice.for_backup(contents)
     check_server(lambda text: run(SYSTEM_DATABASE, text, {}))
     restore = _RestoreRun(contents, run, choice, progress, run_trusted or run)
     records = graph_records(restore.targets, contents.manifest if choice.branches else None)
     graphs = backup.graphs({record.number for record in records})
-    restore.check(asks_for_users=asks_for_users)
+    restore.check(backup, asks_for_users=asks_for_users)
+    if not has_chosen_users:
+        restore.access.check_exposure(restore.targets)
     try:
         restore.functions.restore()
         restore.send(graphs)
@@ -239,7 +245,7 @@ class _RestoreRun:
         changes = (self.done, self.created, self.altered, self.functions.restored)
         return any(changes) or self.access.has_changed
 
-    def check(self, *, asks_for_users: bool) -> None:
+    def check(self, backup: SavedBackup, *, asks_for_users: bool) -> None:
         """Raise if a name clashes with an alias or database, or the cluster refuses a restore."""
         for record, name in self.targets.items():
             holder = self.existing.get(name)
@@ -255,11 +261,25 @@ class _RestoreRun:
                         "backup. Rename that database first"
                     )
             if holder:
-                branches = self._branches.get(record.number, ())
-                self._uploader.check(partial(self._run, name), branches)
+                self._check_target(backup, self._branches.get(record.number, []), name)
         if self._choice.users:
             self.access.check_users(self._contents.directory, is_asked_for=asks_for_users)
         self.functions.check()
+
+    def _check_target(self, backup: SavedBackup, branches: list[DatabaseRecord], name: str) -> None:
+        """Raise if the cluster refuses to replace a database.
+
+        The states of the saved ``branches`` take a pass over their graphs. So they are filled in
+        only if the database has branches with changes.
+        """
+        check = partial(self._uploader.check, partial(self._run, name), branches)
+        try:
+            check()
+        except Exception as error:  # from the handle or the driver
+            if codes.BRANCH_CHANGED not in (code_of(error), code_of(error.__cause__)):
+                raise
+            branches[:] = map(backup.with_work_state, branches)
+            check()
 
     def send(self, graphs: Iterator[tuple[int, SavedGraph]]) -> None:
         """Create the missing databases, and replace the graphs."""
@@ -272,7 +292,10 @@ class _RestoreRun:
             self._set_options(records[number], name)
             self.access.restore_denials(records[number], name)
             of_branches = (one for _, one in islice(graphs, 2 * len(branches)))
-            self._uploader.send(graph, partial(self._run, name), branches, of_branches)
+            is_copy = name != records[number].name
+            self._uploader.send(
+                graph, partial(self._run, name), branches, of_branches, is_copy=is_copy
+            )
             if branches:
                 names = [branch.name.partition("@")[2] for branch in branches]
                 self.remarks.append(f"restored the branches of {name}: {listed(names)}")
@@ -303,10 +326,18 @@ class _RestoreRun:
                 self._command(text, name=name)
             for alias in self._aliases(record, name):
                 self._command(alias_statement(self._present, alias), alias=alias, name=name)
+            if record.ttl_runs is not None:
+                self._remark_on_expiry(name)
         self._keep_fallback()
         if self._choice.users:
             others = dict.fromkeys(self._contents.directory, "")
             self.access.restore_users({**others, **self.targets})
+
+    def _remark_on_expiry(self, name: str) -> None:
+        """Say so if time to live, which ran when the database was saved, is stopped now."""
+        with suppress(Exception):  # the database may be stopped, or the user lack the privilege
+            if self._run(name, "SHOW TTL YIELD state", {})[0][0] == "stopped":
+                self.remarks.append(f"time to live is stopped in {name}. ENABLE TTL starts it")
 
     def _keep_fallback(self) -> None:
         """Set the default database's option ``fallback`` if the saved cluster relied on it.

@@ -6,7 +6,9 @@ from dataclasses import dataclass, replace
 from itertools import chain
 from pathlib import Path
 
-from rayft.actors.database.databases.directory import FIRST
+from msgspec import structs
+
+from rayft.actors.database.databases.directory import FIRST, DatabaseRecord
 from rayft.actors.database.storage.backup_file import (
     BlockList,
     DatabasesHead,
@@ -23,6 +25,7 @@ from rayft.backup.files import ShowProgress, damage_refused, opened_backup
 from rayft.backup.locations import Location, location_of
 from rayft.backup.packs import Packs
 from rayft.backup.scratch import Scratch
+from rayft.graph.branches.own_work import work_state
 from rayft.graph.storage.store import Root
 
 
@@ -135,6 +138,13 @@ class SavedBackup:
         for number, graph in self.graphs(numbers):
             scratch.graphs[number] = graph.load(scratch)
         return scratch.graphs
+
+    def with_work_state(self, branch: DatabaseRecord) -> DatabaseRecord:
+        """A saved branch's record with the state by which a cluster recognizes that branch."""
+        with Scratch() as scratch:
+            roots = self.load(scratch, {branch.number, ~branch.number})
+            state = work_state(roots[~branch.number], roots[branch.number])
+        return structs.replace(branch, restored_state=state)
 
     def self_contained(self, scratch: Scratch) -> Iterator[bytes]:
         """The bytes of a backup file with the same graphs, which needs no other file."""

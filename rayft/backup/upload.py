@@ -63,10 +63,13 @@ class Uploader:
         run: RunStep,
         branches: Sequence[DatabaseRecord] = (),
         branch_graphs: Iterable[SavedGraph] = (),
+        *,
+        is_copy: bool = False,
     ) -> None:
         """Replace the graph of the database in which ``run`` runs statements.
 
         ``branch_graphs`` holds two graphs for each branch: its base state, then its current state.
+        A copy arrives with time to live stopped.
         """
         if not self._is_checked or branches:
             self.check(run, branches)
@@ -77,11 +80,13 @@ class Uploader:
                 shown = (one.reporting(self._progress) for one in branch_graphs)
                 others = (one.blocks(scratch)[1] for one in shown)
                 blocks = _with_branches(blocks, others, tops)
-            self._send(run, self._begin(run, uuid, branches), _parts(blocks), tops)
+            self._send(run, self._begin(run, uuid, branches, is_copy), _parts(blocks), tops)
 
-    def _begin(self, run: RunStep, uuid: str, branches: Sequence[DatabaseRecord]) -> str:
+    def _begin(
+        self, run: RunStep, uuid: str, branches: Sequence[DatabaseRecord], is_copy: bool = False
+    ) -> str:
         """Begin a restore, and return its name."""
-        values: dict[str, Any] = {"replace": self._replace, "blocks": uuid}
+        values: dict[str, Any] = {"replace": self._replace, "blocks": uuid, "copy": is_copy}
         values |= {"follows": self._follows, "branches": json.encode(branches)}
         return str(run("RESTORE DATABASE BEGIN", values)[0][0])
 

@@ -77,6 +77,10 @@ class AccessRequest(Struct, frozen=True):
     mirrors: bool = False
     replaces: bool = False
     take_over_ms: int = 0  # the time of the standby's take-over, if the client knows of one
+    # Of a dry run: the databases that are about to be restored, with their names here. They need
+    # not exist yet. ``lists_members`` says that ``saved`` has all users, with their roles.
+    planned: tuple[tuple[DatabaseRecord, str], ...] = ()
+    lists_members: bool = False
 
 
 class AccessReport(Struct):
@@ -95,6 +99,7 @@ class AccessReport(Struct):
     gaining: list[str] = []  # of a dry run: the users and roles that would get any access
     losing: list[str] = []  # of a standby: the users and roles that lose anything
     passwords_due: int = 0  # of a standby: each repetition of the request sets one of them
+    exposed: list[str] = []  # of ``planned``: the users who could read what was denied to them
 
 
 def decide_access(
@@ -144,6 +149,9 @@ def decide_access(
     change = merge.change()
     if request.is_dry_run:
         merge.report.gaining = sorted({*_gaining(change, users), *merge.report.waiting})
+    if request.planned and request.cluster_id != cluster_id:
+        after = users.changed(change, 0)
+        merge.report.exposed = sorted(set(_exposed(request, saved, users, after, directory)))
     if request.is_dry_run or change == UserChange():
         return None, merge.report
     _check(users, users.changed(change, 0))
@@ -181,6 +189,37 @@ def _gaining(change: UserChange, users: Users) -> Iterator[str]:
         added = set(user.privileges).difference(before.privileges if before else ())
         if before is None or not all(one.denied for one in added):
             yield user.name
+
+
+def _exposed(
+    request: AccessRequest, saved: Users, before: Users, after: Users, directory: DatabaseDirectory
+) -> Iterator[str]:
+    """Yield this cluster's users who could read a planned database without its saved denials.
+
+    If the backup does not list the members of a role that is missing here, anybody may be one.
+    """
+    readers = [user for user in before if not before.is_administrator(user)]
+    homes = {DEFAULT_DATABASE, *(user.home for user in saved)}
+    holders: dict[int, set[str]] = {}  # the roles that have denials, by place
+    for name, role in saved.roles.items():
+        for place in role.by_database if name != PUBLIC else ():
+            if denials_of(role, [place]):
+                holders.setdefault(place, set()).add(name)
+    for record, name in request.planned:
+        target = directory.named(name) or DatabaseRecord(directory.next_number, name)
+        places = [record.number, EVERY_DATABASE, *[HOME_DATABASE] * bool(homes & {*record.names})]
+        denying = set().union(*(holders.get(place, ()) for place in places))
+        absent = {role for role in denying if not after.knows_role(role)}
+        for user in readers if denying else ():
+            lost = absent
+            if request.lists_members:
+                had = namesake.roles if (namesake := saved.named(user.name)) else ()
+                roles = (after.named(user.name) or user).roles
+                has = {n for role in roles for n in (role, *after.roles[role].former_names)}
+                lost = denying.intersection(had) - has
+            is_home = (user.home or DEFAULT_DATABASE) in target.names
+            if lost and _reads(before.permissions(user).in_database(target.number, is_home)):
+                yield user.name
 
 
 def _copies(

@@ -80,14 +80,17 @@ def placed(denial: RolePrivilege, place: int | str) -> RolePrivilege:
     return structs.replace(denial, database=place, free_name="")
 
 
-def denials_on(users: Users, databases: Collection[DatabaseRecord]) -> Users:
+def denials_on(
+    users: Users, databases: Collection[DatabaseRecord], *, with_free_names: bool = False
+) -> Users:
     """Reduce ``users`` to the denials that apply to ``databases``, without grants or passwords.
 
     The result includes the users with such denials of their own, and those whose home is among the
-    databases. It also includes renamed users, so that their triggers find a successor, and the
-    denials on free names, which a database may get in the archived log.
+    databases. It also includes renamed users, so that their triggers find a successor. A backup of
+    all databases needs the denials on free names, which a database may get in the archived log.
     """
-    places = {EVERY_DATABASE, HOME_DATABASE, FREE_NAME, *(record.number for record in databases)}
+    places = {EVERY_DATABASE, HOME_DATABASE, *(record.number for record in databases)}
+    places.update([FREE_NAME] * with_free_names)
     names = {name for record in databases for name in record.names}
 
     def denials(role: UserRole) -> tuple[RolePrivilege, ...]:

@@ -72,6 +72,7 @@ class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
     lost_group: int = 0
     closed_schema: bool = False  # a copy of its graph's ``Schema.is_closed``
     is_of_past: bool = False  # whether a branch began with AS OF, and has not been renewed since
+    restored_state: str = ""  # of a branch that a restore has brought: its ``work_state`` then
 
     @property
     def is_branch(self) -> bool:
@@ -88,8 +89,11 @@ class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
         return (self.name, *self.aliases)
 
     def stored_fields(self) -> tuple[Any, ...]:
-        """The fields to store. The last five are omitted until they are used."""
+        """The fields to store. The last six are omitted until they are used."""
         fields = structs.astuple(self)
+        if self.restored_state:
+            return fields
+        fields = fields[:-1]
         if self.is_of_past:
             return fields
         if self.closed_schema:

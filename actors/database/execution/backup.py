@@ -106,13 +106,16 @@ class _BackupSelection(Struct, frozen=True):
     parent: DatabaseRecord | None  # the parent database, if a branch is backed up
     users: Users
     functions: Mapping[str, bytes]
+    is_whole: bool  # whether all databases are selected
 
     def manifest(self, wanted: BackupRequest) -> Manifest:
         users, guarded = self.users, [self.parent] if self.parent else list(self.directory)
+        if not wanted.users:
+            users = denials_on(users, guarded, with_free_names=self.is_whole)
         return Manifest(
             self.cluster_id,
             wanted,
-            encode_access(users if wanted.users else denials_on(users, guarded)),
+            encode_access(users),
             branches=self.branches if wanted.branches else (),
             omitted_branches=() if wanted.branches else tuple(one.name for one in self.branches),
             parent=self.parent,
@@ -177,7 +180,7 @@ class Backups:
             branches = _with_dialect(branches)
         users = self._guard.users
         selection = _BackupSelection(
-            place.cluster_id, directory, branches, parent, users, functions
+            place.cluster_id, directory, branches, parent, users, functions, not only
         )
         numbers.update(number for one in branches for number in (one.number, ~one.number))
         found = map(databases.get, numbers)

@@ -62,6 +62,7 @@ _KIND_STAGED = 22
 _KIND_RESTORED_BRANCHES = 23
 _KIND_AUTHORS = 51
 _KIND_KEPT_DENIALS = 55
+_KIND_RESTORED_WITHOUT_TTL = 56
 _WITH_AUTHORS = bytes((VERSION, _KIND_AUTHORS))
 _TIMED = bytes((VERSION, _KIND_TIMED))  # the prefix of a payload that has a timestamp
 _STAGED = bytes((VERSION, _KIND_STAGED))
@@ -72,6 +73,7 @@ _TRANSACTIONS = tuple(
 # The format that introduced each kind of entry, if it is newer than ``formats.OLDEST_PEER``.
 FIRST_FORMATS: dict[int, int] = {
     _KIND_KEPT_DENIALS: formats.KEPT_DENIALS,
+    _KIND_RESTORED_WITHOUT_TTL: formats.CAREFUL_RESTORES,
 }
 _HEAD = struct.Struct("<BB")
 _COUNT = struct.Struct("<I")
@@ -184,6 +186,7 @@ class RestoreEnded(Struct, frozen=True):
     # Set only if the leader cannot open the old graph. The change log then restarts in this mode.
     capture: str = ""
     branches: RestoredBranches | None = None
+    stops_ttl: bool = False  # whether the graph and its branches arrive with time to live stopped
 
 
 class RestoreDropped(Struct, frozen=True):
@@ -443,6 +446,10 @@ _LAYOUTS: dict[int, tuple[Any, dict[str, _PayloadField]]] = {
     _KIND_KEPT_DENIALS: (
         DatabasesChanged,
         {"transaction": _WHO, "keeps_denials": _packed(bool), "change": _change(DirectoryChange)},
+    ),
+    _KIND_RESTORED_WITHOUT_TTL: (
+        RestoreEnded,
+        {**_ENDED, "database": _U32, "capture": _packed(str), "stops_ttl": _packed(bool)},
     ),
 }
 

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Protocol
 from rayft.actors.raft.ready import SoftState
 
 if TYPE_CHECKING:
+    from rayft.actors.database.execution.database import ServerDatabase
     from rayft.actors.database.state_machine.replica import Speculation
 
 
@@ -29,6 +30,9 @@ class Progress(Protocol):
     @property
     def pending(self) -> Sequence[Speculation]:
         """This leader's uncommitted proposals, the oldest first."""
+
+    def unchanged_since(self, database: ServerDatabase) -> int:
+        """A log index after which a database has not been written."""
 
     def leads_in(self, term: int) -> bool:
         """Whether this server may execute a request that was sent to the leader of ``term``."""

@@ -113,7 +113,7 @@ def test_lost_denials_name_who_can_read(site: Site, tmp_path: Path, capsys: Capt
         with pytest.warns(UserWarning, match="without its denials.* read by ada, bob$"):
             db.restore(old)
         with pytest.warns(UserWarning, match="for clerk were left out.* read by ada, bob$"):
-            db.restore(new, replace=True)
+            db.restore(new, replace=True, users=False)
         assert restore([str(new), "--users", "--replace", at(other)]) == 1
         assert "has no users" in capsys.readouterr().err
 

@@ -28,7 +28,7 @@ def end_restore(replica: Replica, command: RestoreEnded, ours: bool) -> None:
     replica.begin_past(command.database, replica.authors().get(command.database, b""))
     database = replica.numbered(command.database)
     if command.branches is not None:
-        _restore_branches(replica, database, command.branches)
+        _restore_branches(replica, database, command.branches, stops_ttl=command.stops_ttl)
     replica.upgrade.note_arrival(replica, database, is_checked=ours and not command.capture)
     replica.restore_parts.clear()
 
@@ -53,10 +53,15 @@ def _restored(restore_parts: RestoreParts, ended: RestoreEnded) -> Root:
         raise CorruptionError(
             "a log entry is damaged: it completes a restore whose data this server has not received"
         )
-    return restore_parts.graph()
+    root = restore_parts.graph()
+    if ended.stops_ttl:
+        ttl.stop(root)
+    return root
 
 
-def _restore_branches(replica: Replica, parent: ServerDatabase, branches: RestoredBranches) -> None:
+def _restore_branches(
+    replica: Replica, parent: ServerDatabase, branches: RestoredBranches, *, stops_ttl: bool
+) -> None:
     replica.change_databases(branches.change)
     pairs = zip(branches.tops[::2], branches.tops[1::2], strict=True)
     for record, tops in zip(branches.change.stored, pairs, strict=True):
@@ -66,7 +71,10 @@ def _restore_branches(replica: Replica, parent: ServerDatabase, branches: Restor
             for number, top in zip((~record.number, record.number), tops, strict=True):
                 database = replica.numbered(number)
                 lend = unfilled_index if number < 0 else partial(index_from, parent.head)
-                database.reset(database.record, replica.restore_parts.branch(top, lend))
+                root = replica.restore_parts.branch(top, lend)
+                if stops_ttl:
+                    ttl.stop(root)
+                database.reset(database.record, root)
                 parent.note_branch_ids(database.view())
             replica.databases.describe(branch, branch.view())
     # The leader skips the ids that the branches use. No write can have committed one of them,

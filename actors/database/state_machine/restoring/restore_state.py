@@ -102,6 +102,7 @@ class StateSteps:
         may_know = all(guard.may(request, action) for action in (_P.SHOW_USER, _P.SHOW_PRIVILEGE))
         if not may_know:
             report.denied = ["some roles or users"] if report.denied else []
+            report.exposed = ["some users"] if report.exposed else []
         elif (
             len(asked.databases) == 1
             and not asked.with_users

@@ -21,12 +21,13 @@ explicit transaction that was open before conflicts afterwards.
 
 from collections.abc import Callable
 from functools import partial
+from itertools import batched
 from typing import TYPE_CHECKING
 
 from msgspec import Struct, field, structs
 
 from rayft._lazy_modules import LazyModule
-from rayft.actors.base import limits
+from rayft.actors.base import formats, limits
 from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.base.logs import log
 from rayft.actors.database.databases.directory import DirectoryChange
@@ -36,6 +37,7 @@ from rayft.actors.database.execution.databases import Databases
 from rayft.actors.database.execution.failures import no_room
 from rayft.actors.database.execution.memory_pool import QUERIES_PART
 from rayft.actors.database.execution.query_settings import QuerySettings
+from rayft.actors.database.execution.query_threads import checkpoint
 from rayft.actors.database.execution.responder import Responder
 from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.past.authors import naming
@@ -51,7 +53,10 @@ from rayft.actors.database.state_machine.log_commands import (
     RestorePart,
 )
 from rayft.actors.database.state_machine.progress import Progress
-from rayft.actors.database.state_machine.restoring.restore_branches import decide_branches
+from rayft.actors.database.state_machine.restoring.restore_branches import (
+    check_discardable,
+    decide_branches,
+)
 from rayft.actors.database.state_machine.restoring.restore_parts import (
     BLOCKS_MAGIC,
     CHECKPOINT_BYTES,
@@ -65,15 +70,19 @@ from rayft.actors.database.statements.restore_statements import (
 )
 from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.packed_blocks import RecordSplitter
+from rayft.actors.database.storage.roots import StoredRoot, opened
 from rayft.bolt import status as codes
 from rayft.bolt.packer import Packer
 from rayft.graph.branches.root_sharing import unfilled_index
 from rayft.graph.errors import CorruptionError, GraphError
+from rayft.graph.storage import ttl
 from rayft.graph.storage.store import Root
 
 if TYPE_CHECKING:
     from rayft.actors.upgrade.zones import values
+    from rayft.graph.branches import own_work
 else:
+    own_work = LazyModule("rayft.graph.branches.own_work")
     values = LazyModule("rayft.actors.upgrade.zones.values")
 
 
@@ -97,6 +106,9 @@ class _Upload(Struct):
     proposed: int = 0
     loading: bool = False
     tops: tuple[bytes, ...] = ()  # the top blocks of the branches and their bases
+    # The present branches that have no work to lose, with the log index of their last write.
+    discardable: dict[ServerDatabase, int] = {}
+    has_ttl: bool = False  # whether time to live runs in the uploaded graph, or in a branch of it
 
 
 @confined_to(MACHINE)
@@ -189,12 +201,44 @@ class Restorer:
         if self._upload is not None:
             raise _refused("Another restore is in progress", codes.DATABASE_UNAVAILABLE)
         _check_target(context.database, statement)
-        self._branches(context.database, statement, "")
-        upload = self._upload = _Upload(
-            self._host.new_id(), context.database, statement, self._clock()
-        )
-        log.info("restore begun", name=upload.name, replace=statement.replace)
-        self._answer(context, restore=upload.name)
+        upload = _Upload(self._host.new_id(), context.database, statement, self._clock())
+        if statement.replace and not statement.follows:
+            branches = self._databases.with_branches(context.database)[1:]
+            upload.discardable = {one: self._progress.unchanged_since(one) for one in branches}
+        self._branches(upload, "")
+        self._upload = upload
+        if not upload.discardable:
+            self._begun(context, upload, None)
+            return
+        upload.loading = True
+        graphs = {one.record: _graphs_of(one) for one in upload.discardable}
+
+        def compare() -> None:
+            refusal = None
+            try:
+                states = {record: _work_state(*pair) for record, pair in graphs.items()}
+                check_discardable(states, statement.branches)
+            except Exception as error:
+                refusal = error
+            self._host.submit(partial(self._begun, context, upload, refusal))
+
+        self._runtime.run_reads(compare)
+
+    def _begun(self, context: RequestContext, upload: _Upload, refusal: Exception | None) -> None:
+        if self._upload is not upload:
+            self._refuse_lost(context)
+        elif refusal is not None:
+            self._upload = None
+            self._responder.fail(context, refusal)
+        else:
+            upload.loading = False
+            upload.used_at = self._clock()
+            log.info("restore begun", name=upload.name, replace=upload.asked.replace)
+            self._answer(context, restore=upload.name)
+
+    def _refuse_lost(self, context: RequestContext) -> None:
+        term = self._progress.soft_state.term
+        self._responder.reply(context, context.reply(Status.NOT_LEADER, term))
 
     def _blocks(self, context: RequestContext, upload: _Upload, part: PartOfRestore) -> None:
         """Verify and propose the blocks that a part completes, or have the client wait."""
@@ -236,12 +280,22 @@ class Restorer:
             )
         upload.loading = True
         gathered = self._parts
+        notes_states = self._progress.format >= formats.CAREFUL_RESTORES
 
         def load() -> None:
             try:
-                for top in upload.tops:  # every server must be able to open the branches, too
-                    gathered.branch(top, unfilled_index)
                 root = gathered.graph()
+                upload.has_ttl = ttl.is_running(root.schema)
+                branches = []
+                for record, tops in zip(
+                    upload.asked.branches, batched(upload.tops, 2, strict=True), strict=True
+                ):
+                    # Every server must be able to open the branches, too.
+                    base, branch = (gathered.branch(top, unfilled_index) for top in tops)
+                    upload.has_ttl |= ttl.is_running(branch.schema)
+                    state = own_work.work_state(base, branch, checkpoint) if notes_states else ""
+                    branches.append(structs.replace(record, restored_state=state))
+                upload.asked = structs.replace(upload.asked, branches=tuple(branches))
                 values.check_zoned_indexes(root)
                 found: Root | Exception = root
             except Exception as error:
@@ -254,8 +308,7 @@ class Restorer:
     def _exchange(self, context: RequestContext, upload: _Upload, found: Root | Exception) -> None:
         """Propose the end of a restore once the backup is loaded, or report why it could not be."""
         if self._upload is not upload:
-            term = self._progress.soft_state.term
-            self._responder.reply(context, context.reply(Status.NOT_LEADER, term))
+            self._refuse_lost(context)
             return
         self._upload = None
         try:
@@ -264,8 +317,12 @@ class Restorer:
             if isinstance(found, Exception):
                 raise found
             _check_target(upload.database, upload.asked)
-            change = self._branches(upload.database, upload.asked, found.database)
+            change = self._branches(upload, found.database)
             is_lost = _is_lost(upload.database)
+            if stops_ttl := _stops_ttl(upload, found):
+                what = "A restore that stops time to live"
+                formats.require(formats.CAREFUL_RESTORES, self._progress.format, what)
+                ttl.stop(found)
             if not upload.asked.follows:  # a standby accepts its source's data regardless of quota
                 upload.database.check_size(found)
         except Exception as error:
@@ -279,6 +336,7 @@ class Restorer:
             transaction_id(context),
             database.record.number,
             branches=None if change is None else RestoredBranches(change, upload.tops),
+            stops_ttl=stops_ttl,
         )
         context.metadata = naming("restore")
         authors = {database: [context]}
@@ -295,18 +353,26 @@ class Restorer:
         propose(log_commands.encode(ended), [done(context)], written=[database], authors=authors)
         log.info("restore proposed", name=upload.name, size=upload.proposed)
 
-    def _branches(
-        self, database: ServerDatabase, asked: BeginRestore, uuid: str
-    ) -> DirectoryChange | None:
-        """The change that creates a restore's branches, if it has any. Raises ``GraphError``."""
-        if not asked.branches:
+    def _branches(self, upload: _Upload, uuid: str) -> DirectoryChange | None:
+        """The change of the database's branches, if a restore makes any. Raises ``GraphError``."""
+        database = upload.database
+        asked = upload.asked
+        if not (asked.branches or upload.discardable):
             database.check_without_branches("be restored")
             return None
         if not _is_lost(database) and database.head.changes.following:
             raise _refused("A standby cannot have branches", codes.REQUEST_INVALID)
         parent = structs.replace(database.record, uuid=uuid or database.record.uuid)
         directory, most = self._databases.directory, self._settings.databases_max
-        return decide_branches(asked.branches, parent, directory, most, replace=asked.replace)
+        unwritten = {
+            one.record.number
+            for one, index in upload.discardable.items()
+            if self._progress.unchanged_since(one) == index and not self._is_pending(one)
+        }
+        return decide_branches(asked.branches, parent, directory, most, unwritten)
+
+    def _is_pending(self, database: ServerDatabase) -> bool:
+        return any(database in proposal.views for proposal in self._progress.pending)
 
     def _cancel(self, context: RequestContext, upload: _Upload) -> None:
         self._upload = None
@@ -368,6 +434,36 @@ def _check_target(database: ServerDatabase, asked: BeginRestore) -> None:
         "and constraints) and would be overwritten. To allow that, restore with --replace",
         codes.REQUEST_INVALID,
     )
+
+
+def _graphs_of(branch: ServerDatabase) -> tuple[ServerDatabase | None, Root | StoredRoot | None]:
+    """A branch's base, and its committed graph, without opening either."""
+    return branch.base, branch.committed()
+
+
+def _work_state(base: ServerDatabase | None, graph: Root | StoredRoot | None) -> str | None:
+    """The ``work_state`` of a branch; None if it is damaged. Any thread may call this."""
+    assert base is not None and graph is not None, "it is a branch"
+    try:
+        return own_work.work_state(base.recent_root(), opened(graph, unfilled_index), checkpoint)
+    except DamageError:
+        return None
+
+
+def _stops_ttl(upload: _Upload, restored: Root) -> bool:
+    """Whether a graph must arrive with time to live stopped, lest it delete what was wanted back.
+
+    That holds for a copy, and where the same graph is in use here with time to live disabled. A
+    stopped schedule is kept by ``restore_entries.adopted``.
+    """
+    if upload.asked.follows or not upload.has_ttl:
+        return False
+    if upload.asked.is_copy:
+        return True
+    present = None if _is_lost(upload.database) else upload.database.head
+    if present is None or not present.next_node_id or present.database != restored.database:
+        return False
+    return ttl.is_running(restored.schema) and ttl.schedule_of(present.schema) is None
 
 
 def _is_lost(database: ServerDatabase) -> bool:
