@@ -14,7 +14,6 @@ from math import inf
 from typing import Any, Final
 
 from rayft.graph.storage.index.ranges import RangeShape
-from rayft.graph.storage.index.sort_keys import type_range
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import ANY_TYPE, NODE, RELATIONSHIP, TTL, IndexSpec, Schema
 from rayft.graph.storage.store import Root
@@ -40,6 +39,12 @@ _IMPLAUSIBLE: Final = ((-inf, MILLISECONDS_MIN), (10**18, 42 * 10**17))
 
 _BETWEEN: Final = RangeShape(low=True, low_inclusive=True, high=True)
 _BELOW: Final = RangeShape(high=True)
+_DATE_TIMES: Final = RangeShape(ranks=range(ZONED_DATETIME, ZONED_DATETIME + 1))
+# All types but zoned date-times and numbers, which sort last.
+_OTHER_TYPES: Final = (
+    RangeShape(ranks=range(ZONED_DATETIME)),
+    RangeShape(ranks=range(ZONED_DATETIME + 1, NUMBER)),
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,10 +122,8 @@ def implausible(root: GraphReads) -> Iterator[int]:
     """The nodes and relationships that never expire, since their ``ttl`` is no plausible time."""
     for name in INDEX_NAMES.values():
         index = root.schema.indexes[name].info
-        entries = root.range_entries(index)
-        low, high = type_range(ZONED_DATETIME)
-        yield from entries.walk(b"", low)
-        yield from entries.walk(high, type_range(NUMBER)[0])  # numbers sort last
+        for shape in _OTHER_TYPES:
+            yield from root.index_walk(index, shape, ())
         for bounds in _IMPLAUSIBLE:
             yield from root.index_walk(index, _BETWEEN, bounds)
 
@@ -136,7 +139,6 @@ def next_expiry(root: Root) -> float:
         ):
             if (first := next(root.index_walk(index, _BETWEEN, (low, high)), None)) is not None:
                 times.append(root.indexed_values(index, first)[0] / unit)
-        date_times = root.range_entries(index).walk(*type_range(ZONED_DATETIME))
-        if (first := next(date_times, None)) is not None:
+        if (first := next(root.index_walk(index, _DATE_TIMES, ()), None)) is not None:
             times.append(epoch_nanos(root.indexed_values(index, first)[0]) // NANOS_PER_SECOND)
     return min(times)

@@ -7,7 +7,6 @@ is set if the pattern's structure bounds the work (``regex_translation.py``).
 """
 
 import re
-import time
 from collections.abc import Callable, Iterator
 from functools import lru_cache
 from typing import Any
@@ -35,17 +34,22 @@ SHOWN_CHARS_MAX = 200
 class JavaPattern:
     """A compiled regular expression in Java's syntax. Any thread may use it."""
 
-    __slots__ = ("_compiled", "_searched_chars_max", "_untimed_chars_max", "has_stray_brace")
+    __slots__ = (
+        "_compiled",
+        "_searched_chars_max",
+        "_searching",
+        "_untimed_chars_max",
+        "has_stray_brace",
+    )
 
     def __init__(self, pattern: str) -> None:
         """Compile a pattern. Raises ``ValueError`` if it is malformed or too large."""
         try:
             translation = translate(pattern)
-            self._compiled = regex.compile(translation.text, regex.VERSION1, cache_pattern=False)
-        except (regex.error, OverflowError) as error:
-            raise ValueError(getattr(error, "msg", str(error))) from None
-        except RecursionError:
-            raise ValueError("its groups are nested too deeply") from None
+        except OverflowError, RecursionError:
+            raise ValueError("it has too large a code point, or too deep a class") from None
+        self._compiled = _compiled(translation.text)
+        self._searching: Any = None  # compiled by the first search
         self._untimed_chars_max = translation.text_chars_within(UNTIMED_STEPS_MAX)
         # A search attempts a match at each position, and once more after an empty match.
         steps = UNTIMED_STEPS_MAX // (2 * _SEARCHED_CHARS_MAX + 2)
@@ -97,26 +101,26 @@ class JavaPattern:
             LimitError: the matches cannot be found in time.
         """
         deadline_check()
-        is_timed = len(text) > self._searched_chars_max
-        ends_at = time.process_time() + SECONDS_MAX if is_timed else 0
-        start = 0
-        while start <= len(text):
-            timeout = max(ends_at - time.process_time(), 0) if is_timed else None
-            empty_at = -1
-            try:
-                for place in self._compiled.finditer(
-                    text, start, concurrent=is_timed, timeout=timeout
-                ):
-                    if place.start() == empty_at:
-                        break  # after an empty match, Java goes on at the next character
-                    yield place
-                    if place.start() == place.end():
-                        empty_at = place.end()
-                else:
-                    return
-            except TimeoutError, MemoryError:
-                raise _too_expensive() from None
-            start = empty_at + 1
+        if self._searching is None:
+            # After an empty match, the package would backtrack for a longer one at the same place,
+            # where Java goes on at the next character. An atomic group prevents that.
+            self._searching = _compiled(f"(?>{self._compiled.pattern})")
+        if len(text) <= self._searched_chars_max:
+            yield from self._searching.finditer(text, concurrent=False)
+            return
+        try:
+            yield from self._searching.finditer(text, timeout=SECONDS_MAX, concurrent=True)
+        except TimeoutError, MemoryError:
+            raise _too_expensive() from None
+
+
+def _compiled(translated: str) -> Any:
+    try:
+        return regex.compile(translated, regex.VERSION1, cache_pattern=False)
+    except (regex.error, OverflowError) as error:
+        raise ValueError(getattr(error, "msg", str(error))) from None
+    except RecursionError:
+        raise ValueError("its groups are nested too deeply") from None
 
 
 _REFERENCE = re.compile(r"\\(?P<escaped>.?)|\$(?:(?P<number>\d{1,9})|\{(?P<name>\w+)\})?", re.S)

@@ -48,14 +48,12 @@ _FLAGS = "dimsuUx"
 _CONTROLS = {"a": "\a", "e": "\x1b", "f": "\f", "n": "\n", "r": "\r", "t": "\t"}
 _ANCHORS = {"A": r"\A", "G": r"\G", "z": r"\Z"}
 _LINE_BREAK = r"(?:\r\n|[\n-\r\x85\u2028\u2029])"
-# Without the flag U, a word is ASCII, but it includes the accents that follow any letter or digit.
-# Unicode's stream-safe text has at most 30 of them in a row.
-_ACCENTED = r"[\p{L}\p{Nd}]\p{Mn}{1,30}"
-_WORD_BEFORE = rf"[a-zA-Z0-9_]|{_ACCENTED}"
-_WORD_AFTER = rf"[a-zA-Z0-9_]|\p{{Mn}}(?<={_ACCENTED})"
+# Without the flag U, a word is ASCII, but it includes combining accents. Java asks that a letter or
+# digit bears them. Of the other marks, texts have only the selectors that follow emoji.
+_WORD = r"[a-zA-Z0-9_\p{Mn}--\uFE0E-\uFE0F]"
 _BOUNDARIES = {
-    "b": f"(?(?<={_WORD_BEFORE})(?!{_WORD_AFTER})|(?={_WORD_AFTER}))",
-    "B": f"(?(?<={_WORD_BEFORE})(?={_WORD_AFTER})|(?!{_WORD_AFTER}))",
+    "b": f"(?(?<={_WORD})(?!{_WORD})|(?={_WORD}))",
+    "B": f"(?(?<={_WORD})(?={_WORD})|(?!{_WORD}))",
 }
 
 
@@ -218,8 +216,7 @@ class _Translator:
             self.pieces.append(_BARRIER)
         self.operand, self.previous = (len(self.pieces), self.size), "atom"
         self.pieces.append(text)
-        # A long character class costs more memory and time. An anchor counts as it was written.
-        self.size += 1 + (len(text) // 32 if text[0] == "[" else text[0] == "(")
+        self.size += 1 + len(text) // 32  # a long class or anchor costs more memory and time
 
     def add_repeat(self, text: str, least: int) -> None:
         if not self.previous and text[0] == "{":  # with nothing to repeat, a brace is a character
@@ -335,7 +332,7 @@ def _named_class(token: re.Match[str], flags: frozenset[str]) -> str | None:
 def _class_characters(token: re.Match[str]) -> str:
     """The characters that a token in a class stands for."""
     if token.lastgroup == "quoted":
-        return token["quoted"]
+        return str(token["quoted"])
     return token[0] if token.lastgroup in ("other", "both") else _escaped_character(token)
 
 
@@ -357,7 +354,6 @@ def _escaped_character(token: re.Match[str]) -> str:
     if letter != "N":
         return chr(int(rest.strip("{}"), 8 if letter == "0" else 16))
     try:
-        (character,) = unicodedata.lookup(rest[1:-1].strip())
-    except KeyError, ValueError:
+        return chr(ord(unicodedata.lookup(rest[1:-1].strip())))
+    except KeyError, TypeError:  # the latter for the name of a sequence
         raise ValueError(f"unknown character name {rest}") from None
-    return character

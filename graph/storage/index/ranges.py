@@ -127,6 +127,7 @@ class RangeShape:
         branches: alternative subranges; the range is narrowed to the span that covers them all.
         missing: if it is not 0 and the range is the whole index, members without the first property
             are included where ORDER BY puts null, sorted by this many properties.
+        ranks: in place of bounds, the next property has a type of these ranks (``semantics.py``).
     """
 
     equal: int = 0
@@ -139,6 +140,7 @@ class RangeShape:
     branches: tuple[RangeShape, ...] = ()
     descending: bool = False
     missing: int = 0
+    ranks: range | None = None
 
     def bounds(self, values: Sequence[Any]) -> tuple[bytes, bytes]:
         """Compute the range's inclusive lower and exclusive upper key from its Cypher values.
@@ -156,6 +158,9 @@ class RangeShape:
     def _own_bounds(self, values: Iterator[Any]) -> tuple[bytes, bytes]:
         begin = equality_key(list(islice(values, self.equal)))
         low, high = b"", END
+        if self.ranks is not None:
+            low = type_range(self.ranks[0])[0]
+            high = type_range(self.ranks[-1])[1]
         if self.low:
             low, high = _side(next(values), self.low_inclusive, upper=False)
         if self.high:

@@ -231,6 +231,7 @@ MARKED = [
     ("(?md)^.", "a\rb\nc", "<a>\rb\n<c>"),
     (r"\b|\pN", "café", "<>caf<>é"),
     (r"\b", "e\u0301 ", "<>e\u0301<> "),
+    (r"\ba", "\u2764\ufe0fa", "\u2764\ufe0f<a>"),
     (r"(?U)\b", "café", "<>café<>"),
     ("|a", "aa", "<>a<>a<>"),
     ("(?<=a)|a*?", "a" * 300, "<>a" * 300 + "<>"),
@@ -258,7 +259,3 @@ def test_a_pattern_that_takes_too_long_ends(monkeypatch):
     monkeypatch.setattr(regex_matching, "SECONDS_MAX", 0.05)
     with pytest.raises(LimitError, match="exponential"):
         compile_pattern(r"(?=a)(a|aa)+\1b").matches("a" * 100, nothing)
-
-
-def test_a_word_boundary_counts_as_it_is_written_towards_the_limit():
-    assert translate("|".join([r"\bword\b"] * 2_000)).text.count("word") > 1_800
