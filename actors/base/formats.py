@@ -94,6 +94,11 @@ KEPT_DENIALS = 14
 # From this format on, a restore can stop time to live, and notes the state of each branch.
 CAREFUL_RESTORES = 14
 
+# From this format on, a deleted relationship can come back with its id.
+RESTORED_RELATIONSHIPS = 14
+# From this format on, a branch's record names the reverts that wait in it.
+BRANCH_REVERTS = 14
+
 
 def require(needed: int, in_force: int, what: str) -> None:
     """Raise a retryable error if ``what`` needs a format that not all servers can read yet."""

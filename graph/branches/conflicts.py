@@ -57,7 +57,9 @@ class Reason(Enum):
     DUPLICATE = "duplicate"
     CONSTRAINT = "constraint"
     UNDECLARED = "undeclared"
-    RECREATED = "recreated"  # only in a revert
+    # These occur only in a revert, and in the merge of a branch that has one.
+    RECREATED = "recreated"
+    UNRECORDED = "unrecorded"
 
 
 _SENTENCES: Final = {
@@ -68,14 +70,15 @@ _SENTENCES: Final = {
     Reason.DUPLICATE: "each side has given this unique key to another entity",
     Reason.CONSTRAINT: "the merged data would break the constraint",
     Reason.UNDECLARED: "the closed schema would not declare this label, type or property",
-    Reason.RECREATED: "a later commit has created such a relationship between the same nodes",
+    Reason.RECREATED: "a later commit has created such a relationship in its place",
+    Reason.UNRECORDED: "a later commit may have written it, and the past has no record of that",
 }
 # The kind and the reason with which a revert shows a conflict, where they differ from a merge's.
 _IN_REVERTS: Final = {
     Reason.PROPERTY: ("property", "a later commit has set the property again"),
     Reason.DELETED_IN_PARENT: (
         "deletedLater",
-        "a later commit has deleted what the revert would change or connect",
+        "a later commit has deleted what the revert would change, connect or restore",
     ),
     Reason.DELETED_IN_BRANCH: (
         "usedLater",
@@ -137,7 +140,7 @@ class Describer:
         ids = conflict.id, in_parent, conflict.id
         found = [_entity(*pair, of_nodes) for pair in zip(self._views, ids, strict=True)]
         states = [None if each is None else dict(each.properties) for each in found]
-        if conflict.reason is Reason.PROPERTY:
+        if conflict.reason in (Reason.PROPERTY, Reason.UNRECORDED) and conflict.name:
             states = [(state or {}).get(conflict.name or "") for state in states]
         row: dict[str, Any] = dict(zip(Sides._fields, states, strict=True))
         # Identify the entity by its key in the base, which both sides know. For a constraint

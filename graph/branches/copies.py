@@ -40,11 +40,7 @@ def copy_properties(
 def copy_relationships(
     data: WriteSet, root: Root, ids: IntArray, ends: Ends, allocator: IdAllocator
 ) -> None:
-    """Create whole copies of relationships between ``ends``.
-
-    The copies get new ids, because an id always stands for one pair of end nodes, and adjacency
-    lists may still contain the id of a deleted relationship.
-    """
+    """Copy relationships to other ``ends``, under new ids: an id stands for one pair of nodes."""
     new_ids = allocator.relationships(len(ids)) + np.arange(len(ids), dtype=np.int64)
     create_relationships(data, root, ids, new_ids, ends)
     copy_properties(data, root, ids, new_ids, False)

@@ -18,13 +18,16 @@ deleted survives: a relationship with its ends, and a node with its relationship
 survivors. ``merged_constraints.py`` has the conflicts that only show in the merged data.
 
 A *revert* is the merge of an earlier state, whose base is a later one. The entities that this
-"branch" has created are those that were deleted in between. A relationship among them gets a new
-id, so nothing would keep a second revert from restoring it again. It is therefore a conflict if the
-parent has a new relationship of the same type between the same nodes. What the parent has
-*assigned* since the base counts as changed in a revert, even if its value is the same.
+"branch" has created are those that were deleted in between, and they come back with their ids. A
+revert has more conflicts, and so has the merge of a branch that holds one:
+
+* what the parent has *assigned* counts as changed, even if its value is the same. If the
+  assignments are incomplete, so does all that the merge would overwrite or delete;
+* an entity does not come back if the parent has deleted it again, or has ruled it out;
+* a relationship does not come back beside a rival (``rivals.py``).
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from dataclasses import replace
 from itertools import islice
 from typing import NamedTuple
@@ -47,10 +50,11 @@ from rayft.graph.branches.diff import (
     same_property,
     values,
 )
+from rayft.graph.branches.rivals import Restoration
 from rayft.graph.branches.visible_changes import VisibleChanges
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.base.distinct import distinct
-from rayft.graph.storage.schema import CLOSED_SCHEMA, ConstraintInfo, IndexSpec
+from rayft.graph.storage.schema import CLOSED_SCHEMA, NODE, ConstraintInfo, IndexSpec
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import CreateConstraint, DropConstraint, WriteSet
 from rayft.graph.values.vector import BoolArray, IntArray
@@ -60,7 +64,7 @@ CONFLICTS_MAX = 10_000
 
 
 class Winner(NamedTuple):
-    """The side that wins conflicts, and the id allocator for relationships to be recreated."""
+    """The side that wins conflicts, and the id allocator for relationships that get other ends."""
 
     side: Side
     ids: IdAllocator
@@ -81,6 +85,8 @@ class BranchMerge(Struct):
     constraints: list[tuple[ConstraintInfo, Root]] = field(default_factory=list)
     conflicts: list[Conflict] = field(default_factory=list)
     conflict_count: int = 0
+    is_revert: bool = False
+    restoration: Restoration | None = None  # set for a revert in which rivals win
 
     @property
     def write_sets(self) -> list[WriteSet]:
@@ -113,7 +119,6 @@ def merge(
     *,
     winner: Winner | None = None,
     restrictions: Restrictions | None = None,
-    restoring: IdAllocator | None = None,
     assigned: Assignments | None = None,
 ) -> BranchMerge:
     """Plan how to apply to ``parent`` the changes that ``branch`` has made since ``base``.
@@ -122,18 +127,17 @@ def merge(
     must come from one allocator. No root is changed. Raises ``LimitError`` if the changes are more
     than a write set may hold, and what ``check`` raises.
 
-    For a revert, ``restoring`` gives the ids of the relationships that come back, and
-    ``assigned`` has what the commits after ``base`` have set.
+    ``assigned`` makes the merge a revert, and has what the parent's later commits have set.
     """
     sides, changed = Sides(base, parent, branch), diff(base, branch, check)
     visible = VisibleChanges(sides, restrictions)
     nodes, relationships = visible.of(changed.nodes, True), visible.of(changed.relationships, False)
-    planned = BranchMerge(sides, visible, winner, check)
+    planned = BranchMerge(sides, visible, winner, check, is_revert=assigned is not None)
     work = _Merger(planned, assigned or Assignments())
     work.schema()
-    left_out = work.create(nodes, relationships, restoring)
-    work.change(relationships, False, left_out)
-    work.change(nodes, True, _union())
+    left_out_nodes, left_out_relationships = work.create(nodes, relationships)
+    work.change(relationships, False, left_out_relationships)
+    work.change(nodes, True, left_out_nodes)
     work.delete(nodes.deleted, relationships.deleted)
     return planned
 
@@ -150,6 +154,7 @@ class _Merger:
     """Adds the branch's changes, and the conflicts that they cause, to a ``BranchMerge``."""
 
     def __init__(self, planned: BranchMerge, assigned: Assignments) -> None:
+        self._is_revert = planned.is_revert
         self._assigned = assigned
         self._base, self._parent, self._branch = planned.sides
         self._planned, self._check, self._data = planned, planned.check, planned.data
@@ -215,16 +220,13 @@ class _Merger:
             drop_rule(planned.dropped, CLOSED_SCHEMA)
             _define(planned.defined, CLOSED_SCHEMA)
 
-    def create(
-        self, nodes: EntityDiff, relationships: EntityDiff, restoring: IdAllocator | None
-    ) -> IntArray:
-        """Add the branch's new entities to the merge.
-
-        Returns the new relationships whose properties must not be set: those that are omitted
-        because the parent has deleted an end node, and those that are copied under new ids.
-        """
-        parent, branch = self._parent, self._branch
-        for ids in pages(nodes.created[~parent.nodes_alive(nodes.created)]):
+    def create(self, nodes: EntityDiff, relationships: EntityDiff) -> tuple[IntArray, IntArray]:
+        """Add the branch's new entities. Returns the nodes and the relationships left out."""
+        parent = self._parent
+        branch = self._branch
+        new_nodes = nodes.created[~parent.nodes_alive(nodes.created)]
+        unwanted = self._unwanted(new_nodes, True)
+        for ids in pages(_without(new_nodes, unwanted)):
             copies.create_nodes(self._data, branch, ids)
         new = relationships.created[~parent.relationships_alive(relationships.created)]
         ends = branch.relationship_ends(new)
@@ -235,48 +237,58 @@ class _Merger:
         left_out = _union()
         if self._branch_wins:
             self._bring_back(gone_nodes, gone_relationships)
-        elif len(gone_nodes):
-            left_out = new[np.isin(ends, gone_nodes).any(axis=0)]
-        if restoring is not None:
-            self._restore(_without(new, left_out), restoring)
-            return new
+        else:
+            left_out = new[np.isin(ends, _union(gone_nodes, unwanted)).any(axis=0)]
+        if self._is_revert:
+            left_out = _union(left_out, self._with_rivals(_without(new, left_out), relationships))
+            left_out = _union(left_out, self._unwanted(_without(new, left_out), False))
+            self._data.restores_relationships |= len(left_out) < len(new)
         for ids in pages(_without(new, left_out)):
             self._check()
             copies.create_relationships(self._data, branch, ids, ids, branch.relationship_ends(ids))
+        return unwanted, left_out
+
+    def _unwanted(self, ids: IntArray, of_nodes: bool) -> IntArray:
+        """Return the entities that a revert must not restore, and record them as conflicts."""
+        if self._branch_wins or not self._is_revert:
+            return _union()
+        is_ruled_out = self._assigned.were_ruled_out(self._branch, ids, of_nodes)
+        if of_nodes:  # a node that was loaded again is a duplicate, which a winner can resolve
+            is_ruled_out[is_ruled_out] = ~self._have_taken_keys(ids[is_ruled_out])
+        unwanted = ids[is_ruled_out | self._assigned.were_deleted(ids, of_nodes)]
+        self._conflicts(Reason.DELETED_IN_PARENT, unwanted, of_nodes)
+        return unwanted
+
+    def _have_taken_keys(self, nodes: IntArray) -> BoolArray:
+        """Whether the parent has a unique key of each of the branch's nodes."""
+        found = np.zeros(len(nodes), dtype=np.bool_)
+        for index in self._parent.indexes():
+            if index.constraint is not None and index.entity == NODE:
+                for rows in pages(np.flatnonzero(self._branch.members(index, nodes))):
+                    self._check()
+                    keys = self._branch.values_of(index, nodes[rows])
+                    found[rows[self._parent.index_lookup_rows(index, keys)[0]]] = True
+        return found
+
+    def _with_rivals(self, restored: IntArray, changed: EntityDiff) -> IntArray:
+        """Return the relationships whose place is taken, and record them as conflicts."""
+        if self._branch_wins:
+            return _union()
+        planned = self._planned
+        replaced = self._gone(False, changed.deleted)
+        planned.restoration = Restoration(self._branch, self._base, restored, replaced)
+        rivals = planned.restoration.rivals_in(planned.visible.views.parent, self._check)
+        if planned.winner is None:
+            found = (Conflict(Reason.RECREATED, id=old, other=new) for old, new in rivals.items())
+            planned.add_conflicts(found, len(rivals))
+        left_out = np.array(list(rivals), dtype=np.int64)
+        planned.restoration = planned.restoration._replace(restored=_without(restored, left_out))
         return left_out
 
-    def _restore(self, relationships: IntArray, allocator: IdAllocator) -> None:
-        """Add copies of the relationships that a revert brings back."""
-        branch = self._branch
-        twins = {} if self._branch_wins else self._recreated(relationships)
-        if self._planned.winner is None:
-            found = (Conflict(Reason.RECREATED, id=old, other=new) for old, new in twins.items())
-            self._planned.add_conflicts(found, len(twins))
-        for ids in pages(_without(relationships, np.array(list(twins), dtype=np.int64))):
-            self._check()
-            ends = branch.relationship_ends(ids)
-            copies.copy_relationships(self._data, branch, ids, ends, allocator)
-
-    def _recreated(self, relationships: IntArray) -> dict[int, int]:
-        """Map relationships of the branch to the parent's new ones with their type and ends."""
-        visible = self._planned.visible.views.parent
-        sources = distinct(self._branch.relationship_ends(relationships)[0])
-        later: dict[tuple[str, int, int], int] = {}
-        for page in pages(sources[visible.nodes_alive(sources)]):
-            self._check()
-            found = visible.expand(page, "out")[1]
-            later.update(_shapes(self._parent, found[~self._base.relationships_alive(found)]))
-        twins = {}
-        for page in pages(relationships) if later else ():
-            self._check()
-            shapes = _shapes(self._branch, page)
-            twins.update({old: later[shape] for shape, old in shapes if shape in later})
-        return twins
-
     def _bring_back(self, nodes: IntArray, relationships: IntArray) -> None:
-        """Recreate entities that the parent has deleted, from their state in the branch."""
-        branch, data, winner = self._branch, self._data, self._planned.winner
-        assert winner is not None, "the branch wins"
+        """Restore entities that the parent has deleted, from their state in the branch."""
+        branch = self._branch
+        data = self._data
         nodes = self._gone(True, nodes, *branch.relationship_ends(relationships))
         for ids in pages(nodes):
             copies.create_nodes(data, branch, ids)
@@ -285,7 +297,17 @@ class _Merger:
         ends = branch.relationship_ends(wanted)
         missing = _without(self._gone(True, *ends), nodes)
         for ids in pages(wanted[~np.isin(ends, missing).any(axis=0)]):
-            copies.copy_relationships(data, branch, ids, branch.relationship_ends(ids), winner.ids)
+            copies.create_relationships(data, branch, ids, ids, branch.relationship_ends(ids))
+            copies.copy_properties(data, branch, ids, ids, False)
+            data.restores_relationships = True
+
+    def _unrecorded(self, ids: IntArray, of_nodes: bool, key: str | None = None) -> IntArray:
+        """Return the entities that a later commit may have written, and record the conflicts."""
+        if self._branch_wins or not self._assigned.is_incomplete:
+            return _union()
+        ids = ids[alive(self._parent, ids, of_nodes)]
+        self._conflicts(Reason.UNRECORDED, ids, of_nodes, key)
+        return ids
 
     def change(self, changed: EntityDiff, of_nodes: bool, left_out: IntArray) -> None:
         """Merge the branch's changes to properties and labels, except for the ids ``left_out``."""
@@ -294,7 +316,8 @@ class _Merger:
             has = branch.has_label(ids, label)
             differs = (has != parent.has_label(ids, label)) & parent.nodes_alive(ids)
             if not self._branch_wins:
-                differs &= ~self._assigned.in_column(ids, Column(True, label, is_label=True))
+                differs &= ~self._assigned.in_column(parent, ids, Column(True, label, True))
+                differs &= ~np.isin(ids, self._unrecorded(ids[differs], True))
             for page in pages(ids[differs & has]):
                 data.add_label(page, label)
             for page in pages(ids[differs & ~has]):
@@ -304,9 +327,13 @@ class _Merger:
             ids = _without(all_ids[~self._deleted_in_parent(all_ids, of_nodes)], left_out)
             ids = ids[~same_property(parent, branch, ids, key, of_nodes, self._check)]
             both = ~same_property(parent, base, ids, key, of_nodes, self._check)
-            both |= self._assigned.in_column(ids, Column(of_nodes, key))
+            if self._is_revert:
+                assigned = self._assigned.in_column(parent, ids, Column(of_nodes, key))
+                both |= assigned & alive(parent, ids, of_nodes)
             self._conflicts(Reason.PROPERTY, ids[both], of_nodes, key)
-            for page in pages(ids if self._branch_wins else ids[~both]):
+            if not self._branch_wins:
+                ids = _without(ids[~both], self._unrecorded(ids[~both], of_nodes, key))
+            for page in pages(ids):
                 put(page, key, values(branch, page, key, of_nodes))
 
     def delete(self, nodes: IntArray, relationships: IntArray) -> None:
@@ -331,7 +358,7 @@ class _Merger:
         """
         changed = _union(*(self._changed_in_parent(ids, of_nodes) for ids in pages(deleted)))
         self._conflicts(Reason.DELETED_IN_BRANCH, changed, of_nodes)
-        return changed
+        return _union(changed, self._unrecorded(_without(deleted, changed), of_nodes))
 
     def _changed_in_parent(self, ids: IntArray, of_nodes: bool) -> IntArray:
         """Return the entities with changed properties or labels, or with new relationships.
@@ -355,11 +382,29 @@ class _Merger:
         return ids[changed]
 
 
-def _shapes(root: Root, ids: IntArray) -> Iterator[tuple[tuple[str, int, int], int]]:
-    """Pair the type and the ends of each relationship with its id."""
-    types = map(root.type_name, root.relationship_types(ids).tolist())
-    sources, targets = (ends.tolist() for ends in root.relationship_ends(ids))
-    return zip(zip(types, sources, targets, strict=True), ids.tolist(), strict=True)
+def lacks_changes(sides: Sides, fork: Root, check: Check) -> bool:
+    """Whether a revert that is written to a branch with the base ``fork`` could miss the parent.
+
+    That is so if something which it changes is in ``fork`` as in neither the base nor the parent.
+    """
+    base, parent, _ = sides
+    changed = diff(base, sides.branch, check)
+    for of_nodes, own in ((True, changed.nodes), (False, changed.relationships)):
+        ids = _union(own.created, own.deleted)
+        exist = alive(fork, ids, of_nodes)
+        if ((exist != alive(base, ids, of_nodes)) & (exist != alive(parent, ids, of_nodes))).any():
+            return True
+        for key, ids in own.properties.items():
+            ids = ids[~same_property(fork, base, ids, key, of_nodes, check)]
+            if not same_property(fork, parent, ids, key, of_nodes, check).all():
+                return True
+        for label, ids in own.labels.items():
+            has = fork.has_label(ids, label)
+            if ((has != base.has_label(ids, label)) & (has != parent.has_label(ids, label))).any():
+                return True
+    old, ours, theirs, forked = map(rules_of, (*sides, fork))
+    names = (name for name in old | theirs if old.get(name) != theirs.get(name))
+    return any(forked.get(name) not in (old.get(name), ours.get(name)) for name in names)
 
 
 def _excludes(rule: Rule, new: Rule | None) -> bool:

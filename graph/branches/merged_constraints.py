@@ -70,7 +70,9 @@ def check_constraints(planned: BranchMerge) -> None:
     found += _graph_type_violations(planned, merged)
     planned.add_conflicts(found, len(found))
     if rounds:
-        planned.data = merge(parent, parent, merged, planned.check).data
+        data = merge(parent, parent, merged, planned.check).data
+        data.restores_relationships = planned.data.restores_relationships
+        planned.data = data
 
 
 def _violations(planned: BranchMerge, merged: Root) -> Iterator[Conflict]:

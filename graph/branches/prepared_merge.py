@@ -1,20 +1,23 @@
 """A merge that was planned on an earlier state of the parent, which has been written since.
 
 The merge's write sets are still valid if the parent has changed neither their entities nor its
-schema. In the log, they come after the parent's new writes. Applying a large merge to the newer
-parent would repeat the work. So the parent's few changes are applied to the merged root instead, as
-for any long write (``storage/write_fork.py``).
+schema, and has created no rival of a relationship that comes back. In the log, they come after the
+parent's new writes. Applying a large merge to the newer parent would repeat the work. So the
+parent's few changes are applied to the merged root instead, as for any long write
+(``storage/write_fork.py``).
 """
 
 import numpy as np
 from msgspec import Struct
 
 from rayft.graph.branches.merge import merge
+from rayft.graph.branches.rivals import Restoration
 from rayft.graph.errors import LimitError
 from rayft.graph.storage.base.distinct import among, distinct
+from rayft.graph.storage.entity_changes import NewNode, NewRelationship
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_fork import WriteFork
-from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.write_set import CreateNodes, CreateRelationships, WriteSet, ids_in
 from rayft.graph.storage.writes.conflict_keys import ConflictKeys, conflict_keys, opposite
 from rayft.graph.values.vector import IntArray
 
@@ -28,6 +31,7 @@ class PreparedMerge(Struct):
     start: Root
     write_sets: list[WriteSet]
     keys: list[ConflictKeys]  # the conflict keys of each write set
+    restoration: Restoration | None = None
     merged: Root | None = None
     encoded: tuple[bytes, ...] = ()  # the encoded write sets, if ``merged`` is given
 
@@ -46,6 +50,12 @@ class PreparedMerge(Struct):
         theirs = [opposite(_ascending(conflict_keys(write_set))) for write_set in missed]
         if any(among(each, _ascending(own)).any() for each in theirs for own in self.keys):
             return False
+        nodes, relationships = _created(self.write_sets)
+        if parent.nodes_alive(nodes).any() or parent.relationships_alive(relationships).any():
+            return False  # another revert has restored them
+        restoration = self.restoration
+        if restoration and restoration.rivals_among(parent, _created(missed)[1], lambda: None):
+            return False
         if self.merged is not None:
             fork = WriteFork(self.merged, WriteSet())
             fork.catch_up(missed)
@@ -56,6 +66,13 @@ class PreparedMerge(Struct):
                 root.projections = parent.projections
                 root.skip_ids_of(parent)
         return True
+
+
+def _created(write_sets: list[WriteSet]) -> tuple[IntArray, IntArray]:
+    """The ids of the nodes, and of the relationships, that some write sets create."""
+    steps = [step for write_set in write_sets for step in write_set.steps]
+    nodes = ids_in(steps, (CreateNodes, NewNode))
+    return nodes, ids_in(steps, (CreateRelationships, NewRelationship))
 
 
 def _ascending(keys: ConflictKeys) -> IntArray:

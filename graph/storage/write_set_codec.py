@@ -148,6 +148,7 @@ _LATER_INDEX, _LATER_CONSTRAINT, _SEARCHED_INDEX = 13, 14, 15
 _CAPTURE, _LOG_SETTINGS, _CATALOG_CHANGE = 16, 17, 18
 _TRIGGER_CHANGE = 24
 _DEPENDENT_CONSTRAINT = 25
+_RESTORES_RELATIONSHIPS = 26
 _TYPES = {
     **{tag: kind for kind, tag in _TAGS.items()},
     _LATER_INDEX: CreateIndex,
@@ -176,6 +177,8 @@ def encoded_pieces(write_set: WriteSet, *, matrices: bool = False) -> list[_Piec
     annexes = [(_CAPTURE, write_set.capture)] if write_set.capture else []
     if write_set.log_settings:
         annexes.append((_LOG_SETTINGS, write_set.log_settings))
+    if write_set.restores_relationships:
+        annexes.append((_RESTORES_RELATIONSHIPS, b"\x01"))
     for change in write_set.projections:
         annexes.append((_CATALOG_CHANGE, change.encode()))  # noqa: PERF401 - mostly there is none
     if write_set.triggers:
@@ -564,6 +567,8 @@ def _read_other(reader: ByteReader, write_set: WriteSet) -> int:
         write_set.capture = reader.raw(reader.u32())
     elif tag == _LOG_SETTINGS:
         write_set.log_settings = reader.raw(reader.u32())
+    elif tag == _RESTORES_RELATIONSHIPS:
+        write_set.restores_relationships = any(reader.raw(reader.u32()))
     elif tag == _CATALOG_CHANGE:
         write_set.projections += (CatalogChange.decode(reader.raw(reader.u32())),)
     elif tag == _TRIGGER_CHANGE:

@@ -23,13 +23,15 @@ from typing import Any, Final
 from uuid import uuid4
 
 import numpy as np
+from msgspec import structs
 from neo4j.exceptions import Neo4jError
 
 from rayft.actors.base.thread_pool import ThreadPool
 from rayft.graph.errors import GraphError, LimitError, message_of
 from rayft.graph.library.procedures.bulk_procedures import CREATE_ROWS, MERGE_ROWS
 from rayft.graph.library.procedures.key_checks import OUTDATED
-from rayft.graph.storage.base.distinct import without
+from rayft.graph.storage.base.distinct import distinct, without
+from rayft.graph.storage.confirmations import Confirmation, bounds_of
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.values.nested.float_lists import FloatLists
@@ -369,6 +371,7 @@ class Importer:
             return False
         check_size(data)
         check = self._existing.check(batch, work.matches, new)
+        check = structs.replace(check, confirmations=_confirmations(work, old))
         parameters = {"record": record, "rows": data}
         procedure = MERGE_ROWS if merged else CREATE_ROWS
         answer = self._writes.run(procedure, _WRITTEN, parameters, name, check)
@@ -540,6 +543,20 @@ def _write_set(
     if stale:
         changes.delete_relationships(stale)
     return changes
+
+
+def _confirmations(work: _BatchWork, old: IntArray) -> tuple[Confirmation, ...]:
+    """Name the entities of the rows ``old``, if these have no value to write."""
+    batch = work.batch
+    if batch.match_by is not None and batch.properties.keys() - set(batch.match_by):
+        return ()
+    kinds = batch.kinds[old]
+    return tuple(
+        Confirmation(not batch.ends, name, tuple(batch.properties), bounds_of(ids), False)
+        for kind in distinct(kinds).tolist()
+        for ids in [distinct(work.matches.ids[old[kinds == kind]])]
+        for name in batch.names[kind]
+    )
 
 
 def check_size(row: bytes) -> None:

@@ -92,6 +92,7 @@ def decide_branch(
         created_ms=given.now_ms,
         capture="OFF",
         is_of_past=False,
+        reverts=None,
         # Merged writes stay committed, so a retry must not repeat them.
         key_scope=(found.key_scope or found.number) if change.keeps_writes else 0,
     )

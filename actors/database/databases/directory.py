@@ -33,6 +33,14 @@ def sampler_branch(token: bytes) -> str:
     return f"sampler-{token.hex()}"
 
 
+class BranchReverts(Struct, frozen=True, array_like=True, gc=False):
+    """The reverts that wait in a branch. Its merge checks them against the commits since."""
+
+    ranges: tuple[tuple[str, str], ...]  # the bookmarks before and after each range
+    checked: str  # the bookmark of the parent's state up to which they have been checked
+    checked_ms: int  # the time of that state
+
+
 class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
     """A database's entry in the directory. Fields are stored by position: append new ones."""
 
@@ -73,6 +81,7 @@ class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
     closed_schema: bool = False  # a copy of its graph's ``Schema.is_closed``
     is_of_past: bool = False  # whether a branch began with AS OF, and has not been renewed since
     restored_state: str = ""  # of a branch that a restore has brought: its ``work_state`` then
+    reverts: BranchReverts | None = None
 
     @property
     def is_branch(self) -> bool:
@@ -89,8 +98,11 @@ class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
         return (self.name, *self.aliases)
 
     def stored_fields(self) -> tuple[Any, ...]:
-        """The fields to store. The last six are omitted until they are used."""
+        """The fields to store. The last seven are omitted until they are used."""
         fields = structs.astuple(self)
+        if self.reverts is not None:
+            return *fields[:-1], structs.astuple(self.reverts)
+        fields = fields[:-1]
         if self.restored_state:
             return fields
         fields = fields[:-1]

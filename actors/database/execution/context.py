@@ -230,11 +230,14 @@ class RequestContext(Struct, eq=False):
         request = self.request if self.transaction is None else self.transaction.request
         return request, self.metadata or _metadata_of(request)
 
-    def name_operation(self, operation: str, **details: str) -> None:
+    def name_operation(self, operation: str, **details: object) -> None:
         """Add to the client's metadata which command makes this write, such as a merge."""
         own = {OPERATION: operation} | {f"rayft.{key}": value for key, value in details.items()}
-        given = client_metadata(_metadata_of(self.request))
-        self.metadata = packer_for(HANDLE_DIALECT).pack(given | own)
+        self.add_metadata(own)
+
+    def add_metadata(self, own: dict[str, Any]) -> None:
+        """Add Rayft's own keys to the metadata with which this write is recorded."""
+        self.metadata = packer_for(HANDLE_DIALECT).pack(client_metadata(self.origin()[1]) | own)
 
     def request_as[Kind: Request](self, kind: type[Kind]) -> Kind:
         """Return the request, asserting that it is an instance of ``kind``."""

@@ -190,6 +190,8 @@ class ServerDatabase:
     def __init__(self, record: DatabaseRecord, databases: Databases) -> None:
         self.record = record
         self._databases = databases
+        # If the database keeps its past: the proposed write sets, each with its version.
+        self.uncommitted: list[tuple[int, WriteSet]] = []
 
     @property
     def name(self) -> str:
@@ -525,6 +527,8 @@ class ServerDatabase:
         self.leader_view = View(root, index, term, version, self.ids)
         if version == self.version:
             self.proposed = None
+        if self.uncommitted:
+            self.uncommitted = [pair for pair in self.uncommitted if pair[0] > version]
 
     def propose(self) -> tuple[Root, int]:
         """Give the head a new version, and return the root and version for its later view."""
@@ -566,6 +570,7 @@ class ServerDatabase:
 
     def follow(self) -> None:
         """Stop executing writes as the leader, and drop those that are not committed."""
+        self.uncommitted = []
         if self.version != self.view_version:
             self.head, self.view_version = self.view().fork(), self.version
         self.leader_view = self.proposed = self.ids = self._term_ids = self._quota = None

@@ -11,9 +11,16 @@ from typing import Any, Final, NamedTuple
 
 from rayft.actors.database.databases.positions import position_of
 from rayft.actors.database.execution.rights import PrivilegeGuard
-from rayft.actors.database.past.authors import OPERATION, Author, client_metadata, decode_authors
+from rayft.actors.database.past.authors import (
+    CONFIRMED,
+    OPERATION,
+    Author,
+    client_metadata,
+    decode_authors,
+)
 from rayft.actors.database.past.pasts import Pasts
 from rayft.actors.database.past.states import RetentionWindow, listed_states
+from rayft.actors.database.past.undoing import Undoings
 from rayft.actors.database.rpc.requests import Request
 from rayft.graph.cypher.syntax.literals import shown
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
@@ -33,15 +40,19 @@ class PastAccess(NamedTuple):
     request: Request
     applied_index: int  # a log index that this server has applied
 
-    def states(self, *, with_authors: bool) -> Iterator[tuple[Any, ...]]:
+    def states(self, *, with_authors: bool, with_reverts: bool) -> Iterator[tuple[Any, ...]]:
         """Yield the rows of ``rayft.past.states``: one for each state, or for each author of it."""
-        for row, encoded in listed_states(self.window):
+        window = self.window
+        undoings = Undoings(window)
+        for mark, row, encoded in listed_states(window):
+            undoer = undoings.visit(mark, encoded).undone_by if with_reverts else None
+            reverted_by = None if undoer is None else window.past.bookmark(undoer, window.group)
             authors = decode_authors(encoded) if with_authors else []
             visible = [pair for pair in authors if self._may_see(pair[0])]
             for author, commits in visible:
-                yield *row, *self._described(author), commits
+                yield *row, *self._described(author), commits, reverted_by
             if not visible or len(visible) < len(authors):
-                yield *row, *_UNKNOWN
+                yield *row, *_UNKNOWN, reverted_by
 
     def root_at(self, state: object, present: Root, check: Callable[[], None]) -> Root:
         """Find or build the graph of a state that a client names. Raises ``GraphError``."""
@@ -101,6 +112,7 @@ class PastAccess(NamedTuple):
         """The columns ``user``, ``operation``, ``metadata`` and ``connection``."""
         metadata = client_metadata(author.metadata)
         operation = metadata.pop(OPERATION, "ttl" if "rayft.ttl" in metadata else None)
+        metadata.pop(CONFIRMED, None)
         user = self.guard.users.name_of(author.identity)
         return user or None, operation, metadata, author.connection or None
 
@@ -118,7 +130,7 @@ class PastAccess(NamedTuple):
 
 def _client_of(author: Author) -> tuple[str, str, str]:
     metadata = client_metadata(author.metadata)
-    own = sorted((key, shown(value)) for key, value in metadata.items() if key != OPERATION)
+    own = sorted((key, shown(metadata[key])) for key in metadata.keys() - {OPERATION, CONFIRMED})
     return author.identity, repr(own), author.connection
 
 

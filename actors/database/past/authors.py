@@ -21,12 +21,16 @@ from rayft.graph.errors import CorruptionError
 
 OPERATION: Final = "rayft.operation"
 JOB: Final = "rayft.job"  # is the same for all imports of one process
+CONFIRMED: Final = "rayft.confirmed"  # a commit's ``Confirmation``s, each as a list
+# The ranges that a merged branch had reverted, each as the bookmarks before and after it.
+REVERTS: Final = "rayft.reverts"
+OMITTED: Final = "rayft.omitted"  # is all that remains of too much metadata
 CLIENT_OPERATIONS: Final = ("import", "refresh", "follow")
 # The authors are in the first piece of a log entry, which must not hold up a heartbeat.
 _ENTRY_BYTES_MAX: Final = 128 * 1024
 _PROCESS: Final = secrets.token_hex(4)
 _PACKER: Final = Packer()
-_OMITTED: Final = _PACKER.pack({"rayft.omitted": True})
+_OMITTED: Final = _PACKER.pack({OMITTED: True})
 
 
 def naming(operation: str) -> bytes:

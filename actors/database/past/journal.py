@@ -8,6 +8,11 @@ A second record with the same position has the state's authors: the length 2**32
 bytes (``authors.py``). It is in the journal of the state before, even if its own state begins a
 period. So it is discarded with that one.
 
+A write that is too large for a journal has a record of the cells that it names, without their
+values (``graph/branches/assignments.py``). That record begins like one of authors, but then has the
+byte 0xC1, which MessagePack never uses. The record of the authors always follows, and replaces it
+for a reader that knows only those, as release 0.12.0 does.
+
 The records are kept in a ``ChangeLog``, which compresses them in segments. Checkpoints store that
 as a part of an otherwise empty root, and so write only the new segments.
 """
@@ -27,6 +32,7 @@ from rayft.graph.storage.writes.packed_changes import decode_logged
 _MARK: Final = struct.Struct("<qqqq")
 _LENGTH: Final = struct.Struct("<I")
 _AUTHORS: Final = _LENGTH.pack(2**32 - 1)
+_ASSIGNMENTS: Final = _AUTHORS + b"\xc1"
 
 
 class Mark(NamedTuple):
@@ -52,6 +58,20 @@ def appended(journal: ChangeLog, mark: Mark, write_sets: Sequence[bytes]) -> Cha
 def with_authors(journal: ChangeLog, mark: Mark, authors: bytes) -> ChangeLog:
     """Return the journal extended by the authors of the state at ``mark``, if they are known."""
     return journal.appended(_MARK.pack(*mark) + _AUTHORS + authors) if authors else journal
+
+
+def with_assignments(journal: ChangeLog, mark: Mark, encoded: bytes) -> ChangeLog:
+    """Return the journal extended by the cells that a large write names. Its authors may follow."""
+    head = _MARK.pack(*mark)
+    return journal.appended(head + _ASSIGNMENTS + encoded).appended(head + _AUTHORS)
+
+
+def assignments_in(journal: ChangeLog, shift: int) -> Iterator[tuple[Mark, bytes]]:
+    """Yield each record of a large write's cells. Raises ``CorruptionError``."""
+    for _, record in journal.transactions(0):
+        if record.startswith(_ASSIGNMENTS, _MARK.size):
+            mark = Mark(*_MARK.unpack_from(record)).shifted(shift)
+            yield mark, record[_MARK.size + len(_ASSIGNMENTS) :]
 
 
 def authors_in(journal: ChangeLog, shift: int) -> dict[Mark, bytes]:

@@ -20,10 +20,11 @@ from collections.abc import Iterator, Sequence
 from heapq import merge
 from itertools import pairwise
 from math import inf
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from msgspec import Struct, field, msgpack
 
+from rayft._lazy_modules import LazyModule
 from rayft.actors.base.bookmarks import bookmark_of, place_of
 from rayft.actors.base.timeline import SKEW_MS, Reading
 from rayft.actors.database.databases.positions import PastPosition
@@ -35,6 +36,7 @@ from rayft.actors.database.past.journal import (
     in_memory,
     journal_in,
     records,
+    with_assignments,
     with_authors,
 )
 from rayft.actors.database.past.shelf import FIRST_NUMBER, Shelf
@@ -53,11 +55,18 @@ from rayft.graph.storage.write_set_codec import encode, has_matrices
 from rayft.graph.storage.writes.growth import data_bytes
 from rayft.graph.storage.writes.packed_changes import decode_logged
 
+if TYPE_CHECKING:
+    from rayft.graph.branches import assignments
+else:
+    assignments = LazyModule("rayft.graph.branches.assignments")
+
 # The replay cost at which a period's journal ends, in units of about a microsecond.
 WORK_MAX = 2_000_000
 _ROW_WORK: Final = 8
 _STEP_WORK: Final = 24
 _BYTES_PER_WORK: Final = 8
+# A larger write is not even decoded for the cells that it names, since other writes wait meanwhile.
+DECODED_BYTES_MAX = 64 * 2**20
 
 # A checkpoint identifies each stored graph by a number, and each database's history has a range of
 # this many. The history uses one number for its list of periods, and two for each period.
@@ -207,13 +216,17 @@ class Past:
     ) -> None:
         """Record the write sets of log entry ``index``, which have produced the graph ``root``."""
         period, kept = self.periods[-1], []
-        work = sum(map(len, write_sets), len(authors)) // _BYTES_PER_WORK
-        for encoded in write_sets if work <= WORK_MAX else ():
-            with reading_by(Verbatim.AS_STORED):  # it may be encoded again
-                write_set = decode_logged(encoded)
+        size_bytes = sum(map(len, write_sets), len(authors))
+        work = size_bytes // _BYTES_PER_WORK
+        with reading_by(Verbatim.AS_STORED):  # they may be encoded again
+            decoded = [*map(decode_logged, write_sets)] if size_bytes <= DECODED_BYTES_MAX else []
+        for encoded, write_set in zip(
+            write_sets, decoded if work <= WORK_MAX else (), strict=False
+        ):
             changes = write_set.triggers if with_triggers else ()
             changes = changes and tuple(change for change in changes if type(change) is not Fail)
-            if write_set.steps or changes:
+            # An empty write set stands for a commit that only its metadata describes.
+            if write_set.steps or changes or (authors and write_set.empty):
                 work += _work(write_set, root)
                 has_more = write_set.capture or write_set.projections or write_set.triggers
                 # Re-encode write sets with matrices too: the journal may move to a group whose
@@ -225,7 +238,13 @@ class Past:
         # All servers must agree on the first state that includes triggers. So that state starts a
         # new period, even if this entry adds nothing to the journal.
         begins_triggers = with_triggers and not period.has_triggers
-        if work > WORK_MAX or begins_triggers or (kept and self._is_set_back(time_ms)):
+        is_large = work > WORK_MAX or not decoded
+        if is_large or begins_triggers or (kept and self._is_set_back(time_ms)):
+            if decoded:
+                serial, journal = self._open
+                cells = assignments.Assignments(decoded).encode()
+                mark = self._mark(index, time_ms, root)
+                self._open = serial, with_assignments(journal, mark, cells)
             self.retain(index, time_ms, root, with_triggers=with_triggers, authors=authors)
         elif kept:
             mark = self._mark(index, time_ms, root)

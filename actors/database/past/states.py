@@ -188,8 +188,8 @@ class RetentionWindow(NamedTuple):
         )
 
 
-def listed_states(window: RetentionWindow) -> Iterator[tuple[tuple[Any, ...], bytes]]:
-    """Yield each state that can be read, the newest first: its place and size, and its authors."""
+def listed_states(window: RetentionWindow) -> Iterator[tuple[Mark, tuple[Any, ...], bytes]]:
+    """Yield each state that can be read, the newest first: its mark, its row and its authors."""
     bookmark = partial(window.past.bookmark, own_group=window.group)
     cutoff = window.cutoff
     for state, before in pairwise(chain(window.past.history(), [None])):
@@ -198,11 +198,12 @@ def listed_states(window: RetentionWindow) -> Iterator[tuple[tuple[Any, ...], by
         row = datetime_of(mark.time_ms), bookmark(mark.log_index)
         if before is None or cutoff.is_after(mark):
             oldest = *row, None, mark.nodes, mark.relationships, None, None
-            yield oldest, b"" if cutoff.is_after(mark) else authors
+            yield mark, oldest, b"" if cutoff.is_after(mark) else authors
             return
         earlier = before[0]
         changes = mark.nodes - earlier.nodes, mark.relationships - earlier.relationships
-        yield (*row, bookmark(earlier.log_index), mark.nodes, mark.relationships, *changes), authors
+        previous = bookmark(earlier.log_index)
+        yield mark, (*row, previous, mark.nodes, mark.relationships, *changes), authors
 
 
 def not_kept(name: str) -> GraphError:

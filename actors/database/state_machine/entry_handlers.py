@@ -20,6 +20,7 @@ from rayft.actors.database.state_machine.log_commands import (
     NOBODY,
     BlocksArrived,
     BranchMerged,
+    BranchReverted,
     BranchUpdated,
     ClusterNamed,
     Command,
@@ -124,6 +125,7 @@ HANDLERS: Mapping[type[Command], Callable[[Replica, Any, bool], None]] = {
     BlocksArrived: lambda replica, blocks, _: replica.arrivals.add(blocks.records),
     MoveAdvanced: move_entries.advance_move,
     BranchMerged: fork_entries.merge_branch,
+    BranchReverted: fork_entries.revert_in_branch,
     BranchUpdated: fork_entries.update_branch,
     PastChanged: fork_entries.change_pasts,
     JobsChanged: job_entries.change_jobs,
@@ -149,5 +151,6 @@ Requested = (
 
 def transaction_of(command: Command) -> TransactionId:
     """The id of the request that a command fulfils, or ``NOBODY``."""
-    asked = command.renewal if isinstance(command, BranchMerged | BranchUpdated) else command
-    return asked.transaction if isinstance(asked, Requested) else NOBODY
+    if isinstance(command, BranchMerged | BranchReverted | BranchUpdated):
+        return command.renewal.transaction
+    return command.transaction if isinstance(command, Requested) else NOBODY

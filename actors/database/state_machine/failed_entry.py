@@ -66,7 +66,7 @@ def databases_of(command: log_commands.Command) -> tuple[int, ...]:
             return (command.database,)
         case log_commands.BranchMerged():
             return (command.parent,)
-        case log_commands.BranchUpdated():
+        case log_commands.BranchUpdated() | log_commands.BranchReverted():
             return databases_of(command.renewal)
         case log_commands.MoveAdvanced():
             return (command.transit.move.database,)

@@ -63,6 +63,7 @@ _KIND_RESTORED_BRANCHES = 23
 _KIND_AUTHORS = 51
 _KIND_KEPT_DENIALS = 55
 _KIND_RESTORED_WITHOUT_TTL = 56
+_KIND_BRANCH_REVERTED = 54
 _WITH_AUTHORS = bytes((VERSION, _KIND_AUTHORS))
 _TIMED = bytes((VERSION, _KIND_TIMED))  # the prefix of a payload that has a timestamp
 _STAGED = bytes((VERSION, _KIND_STAGED))
@@ -74,6 +75,7 @@ _TRANSACTIONS = tuple(
 FIRST_FORMATS: dict[int, int] = {
     _KIND_KEPT_DENIALS: formats.KEPT_DENIALS,
     _KIND_RESTORED_WITHOUT_TTL: formats.CAREFUL_RESTORES,
+    _KIND_BRANCH_REVERTED: formats.BRANCH_REVERTS,
 }
 _HEAD = struct.Struct("<BB")
 _COUNT = struct.Struct("<I")
@@ -267,6 +269,13 @@ class BranchUpdated(Struct, frozen=True):
     write_sets: tuple[bytes, ...]
 
 
+class BranchReverted(Struct, frozen=True):
+    """The log command that applies a revert's write sets to a branch, and stores its record."""
+
+    renewal: DatabasesChanged
+    write_sets: tuple[bytes, ...]
+
+
 class PastChange(Struct, frozen=True, omit_defaults=True):
     """A change to the retained history of databases, which are identified by number."""
 
@@ -335,6 +344,7 @@ Command = (
     | MoveAdvanced
     | BranchMerged
     | BranchUpdated
+    | BranchReverted
     | PastChanged
     | FormatRaised
     | LogArchived
@@ -451,6 +461,7 @@ _LAYOUTS: dict[int, tuple[Any, dict[str, _PayloadField]]] = {
         RestoreEnded,
         {**_ENDED, "database": _U32, "capture": _packed(str), "stops_ttl": _packed(bool)},
     ),
+    _KIND_BRANCH_REVERTED: (BranchReverted, {"renewal": _RENEWAL, "write_sets": _WRITE_SETS}),
 }
 
 

@@ -80,7 +80,7 @@ class SharedMemory(Protocol):
 class KeptPast(Protocol):
     """A database's past, as far as the caller may see it."""
 
-    def states(self, *, with_authors: bool) -> Iterator[tuple[Any, ...]]:
+    def states(self, *, with_authors: bool, with_reverts: bool) -> Iterator[tuple[Any, ...]]:
         """The rows of ``rayft.past.states``."""
 
     def root_at(self, state: object, present: Any, check: Callable[[], None]) -> Any:

@@ -48,6 +48,7 @@ _AUTHOR_OUTPUTS: Final = (
     ("connection", "string"),
     ("commits", "integer"),
 )
+_ALL_STATE_OUTPUTS: Final = (*_STATE_OUTPUTS, *_AUTHOR_OUTPUTS, ("revertedBy", "string"))
 _OMITTED: Final = ""  # not null, which a search for a state that found nothing gives
 _FAILED: Final = "Neo.ClientError.Procedure.ProcedureCallFailed"
 
@@ -105,11 +106,11 @@ def _past(call: Call) -> KeptPast:
 def _states(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
     restrictions = call.root.restrictions
     with_authors = any(name in call.wanted for name, _ in _AUTHOR_OUTPUTS)
-    rows = _past(call).states(with_authors=with_authors)
+    rows = _past(call).states(with_authors=with_authors, with_reverts="revertedBy" in call.wanted)
     if restrictions is not None and restrictions.hides:
         end = len(_STATE_OUTPUTS)
         rows = ((*row[: end - _COUNTS], *[None] * _COUNTS, *row[end:]) for row in rows)
-    return _chunks(call, (*_STATE_OUTPUTS, *_AUTHOR_OUTPUTS), rows)
+    return _chunks(call, _ALL_STATE_OUTPUTS, rows)
 
 
 def _chunks(
@@ -170,8 +171,9 @@ BRANCH_PROCEDURES: Final[Procedures] = {
     "rayft.past.states": Procedure(
         "rayft.past.states",
         (),
-        (*_STATE_OUTPUTS, *_AUTHOR_OUTPUTS),
+        _ALL_STATE_OUTPUTS,
         compute=_states,
         description="The readable states of this database, the newest first, and who wrote them.",
+        on_request=("revertedBy",),
     ),
 }

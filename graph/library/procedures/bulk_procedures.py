@@ -58,9 +58,12 @@ def _create(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
 
 def _merge(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
     given = _decoded(MERGE_ROWS, arguments[0], _UPDATES)
-    if arguments[1] is not None:
-        _check_lookups(call, KeyCheck.parse(arguments[1]), given)
     step = WriteSet(allows_nested=call.budget.nested_properties)
+    if arguments[1] is not None:
+        check = KeyCheck.parse(arguments[1])
+        _check_lookups(call, check, given)
+        if check.confirmations and call.budget.caller.past is not None:
+            step.confirmations = check.confirmations
     first = _add_nodes(call, given, step)
     first_relationship = _add_relationships(call, given, step)
     for op in _updates(given):

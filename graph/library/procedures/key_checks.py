@@ -22,6 +22,7 @@ from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.errors import CypherArgumentError, ErrorText, GraphError
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.base.keys import key_of
+from rayft.graph.storage.confirmations import Confirmation
 from rayft.graph.storage.index.ranges import RangeShape
 from rayft.graph.storage.schema import IndexInfo
 from rayft.graph.storage.write_set import CreateNodes, CreateRelationships, WriteSet
@@ -57,6 +58,7 @@ class KeyCheck(msgspec.Struct, frozen=True):
     rules: tuple[KeyRule, ...]
     # The ascending bounds of the ranges of ids that the import has created or seen.
     known_bounds: tuple[_Id, ...] = msgspec.field(name="own_bounds")
+    confirmations: tuple[Confirmation, ...] = ()  # the rows that need no write
 
     @staticmethod
     def parse(argument: Any) -> KeyCheck:
@@ -64,8 +66,9 @@ class KeyCheck(msgspec.Struct, frozen=True):
             check = msgspec.convert(argument, KeyCheck)
         except msgspec.ValidationError as error:
             raise CypherArgumentError(f"The check of an import is not valid: {error}.") from None
-        if len(check.known_bounds) % 2 or list(check.known_bounds) != sorted(check.known_bounds):
-            raise CypherArgumentError("The check of an import needs ascending pairs of bounds.")
+        for bounds in (check.known_bounds, *(each.bounds for each in check.confirmations)):
+            if len(bounds) % 2 or list(bounds) != sorted(bounds):
+                raise CypherArgumentError("The check of an import needs ascending pairs of bounds.")
         return check
 
     def enforce(self, call: Call, batch: WriteSet) -> None:

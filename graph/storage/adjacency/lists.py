@@ -40,7 +40,7 @@ from rayft.graph.storage.cells.packing import NO_PACKS
 from rayft.graph.storage.cells.relationships import RelationshipTable
 from rayft.graph.storage.cells.relocation import Relocation
 from rayft.graph.values.arrays import pieces as row_batches
-from rayft.graph.values.vector import IntArray
+from rayft.graph.values.vector import BoolArray, IntArray
 
 Incident = tuple[Sequence[int], Sequence[int]]  # of one node: relationship ids, neighbour ids
 
@@ -156,6 +156,41 @@ class Adjacency:
                 continue
             for entry in map(tuple, entries[start:stop].tolist()):
                 group.append_one(entry, table)
+
+    def revive(self, numbers: IntArray | int, nodes: IntArray, ids: IntArray) -> BoolArray:
+        """Let new relationships take their dead entries again, and return which had one."""
+        found = np.zeros(len(ids), dtype=np.bool_)
+        slots = self.packing.slots(nodes)
+        groups = self.unbuffered()[0]  # a buffered entry is never dead
+        for number, rows, _, _ in pieces(slots):
+            group = groups.get(number)
+            local = slots[rows] & CHUNK_MASK
+            if group is not None and group.dead and group.nodes_with_dead & node_bits(local):
+                found[rows] = self._own(number).revive(local, ids[rows])
+        if self._copies and found.any():
+            self._mark(nodes[found], numbers)
+        return found
+
+    def has_dead(self, number: int, node: int, relationship: int) -> bool:
+        """Whether the list of ``node`` has a dead entry for a new relationship of a type id."""
+        slot = self.packing.slot(node) if node < self.packing.stop else node
+        group = self.unbuffered()[0].get(slot >> CHUNK_BITS)
+        local = slot & CHUNK_MASK
+        if group is None or not group.nodes_with_dead >> local & 1:
+            return False
+        key = local << TYPE_BITS | number
+        for run in group.runs:
+            offsets, keys, relationships, _, only_type = run.views or run.read()
+            low = offsets[local]
+            high = offsets[local + 1]
+            if only_type == ANY_TYPE:
+                low = bisect_left(keys, key, low, high)
+                high = bisect_right(keys, key, low, high)
+            place = bisect_left(relationships, relationship, low, high)
+            if place < high and relationships[place] == relationship:
+                return True
+        latest = (group.latest or group.decode()).get(local, ()) if group.latest_count else ()
+        return any(entry[1] == relationship for entry in latest)
 
     def _buffer(self, parts: dict[int, bytes], size_bytes: int) -> None:
         buffered = self.groups

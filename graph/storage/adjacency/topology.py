@@ -161,16 +161,31 @@ class Topology:
         ids: IntArray,
         sources: IntArray,
         targets: IntArray,
+        *,
+        may_have_existed: bool = False,
     ) -> None:
-        """Add at least one relationship. ``numbers`` is one type id for all, or one for each."""
+        """Add at least one relationship. ``numbers`` is one type id for all, or one for each.
+
+        Without ``may_have_existed``, no id may be that of a deleted relationship.
+        """
         if isinstance(numbers, int):
             self._tally(numbers, len(ids), int(np.count_nonzero(sources == targets)))
         else:
             self._tally_all(numbers, sources, targets, 1)
         if self._matrices:
             self._outdate(numbers, sources, targets, 1)
-        self.outgoing.add(table, numbers, (sources, ids, targets))
-        self.incoming.add(table, numbers, (targets, ids, sources))
+        sides = (self.outgoing, (sources, ids, targets)), (self.incoming, (targets, ids, sources))
+        for side, edges in sides:
+            if not may_have_existed or not (had := side.revive(numbers, edges[0], ids)).any():
+                side.add(table, numbers, edges)
+            elif not had.all():
+                own = numbers if isinstance(numbers, int) else numbers[~had]
+                side.add(table, own, taken(edges, ~had))
+
+    def has_dead(self, number: int, relationship: int, source: int, target: int) -> bool:
+        """Whether a relationship that comes back still has an entry, which ``add_one`` ignores."""
+        is_listed = self.outgoing.has_dead(number, source, relationship)
+        return is_listed or self.incoming.has_dead(number, target, relationship)
 
     def remove_one(self, table: RelationshipTable, number: int, source: int, target: int) -> None:
         self._tally(number, -1, -(source == target))

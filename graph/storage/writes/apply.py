@@ -244,6 +244,7 @@ def _delete_nodes(root: IndexReads, op: DeleteNodes, counters: Counters) -> None
 def _create_relationships(root: IndexReads, op: CreateRelationships, counters: Counters) -> None:
     ids = op.ids
     count = len(ids)
+    may_have_existed = int(ids.min()) < root.next_relationship_id
     root.next_relationship_id = max(root.next_relationship_id, int(ids.max()) + 1)
     counters.relationships_created += count
     number: IntArray | int = root.type_names.ids[op.type]
@@ -254,7 +255,9 @@ def _create_relationships(root: IndexReads, op: CreateRelationships, counters: C
     key_ids = root.key_names.ids
     parts = pieces(ids)
     table.write(parts, number, op.sources, op.targets)
-    root.own_topology().add(table, number, ids, op.sources, op.targets)
+    root.own_topology().add(
+        table, number, ids, op.sources, op.targets, may_have_existed=may_have_existed
+    )
     for key, vector in op.properties.items():
         columns = root.own_relationship_columns()
         counters.properties_set += _write_column(columns, key_ids[key], ids, vector, parts)

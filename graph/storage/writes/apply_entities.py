@@ -74,7 +74,8 @@ def _create_node(root: IndexReads, change: NewNode, counters: Counters) -> None:
 
 def _create_relationship(root: IndexReads, change: NewRelationship, counters: Counters) -> None:
     relationship, source, target = change.id, change.source, change.target
-    if relationship >= root.next_relationship_id:
+    may_have_existed = relationship < root.next_relationship_id
+    if not may_have_existed:
         root.next_relationship_id = relationship + 1
     if relationship < root.table.packing.stop:
         make_slots(root, False, np.array([relationship]))
@@ -82,7 +83,12 @@ def _create_relationship(root: IndexReads, change: NewRelationship, counters: Co
     number = root.type_names.ids[change.type]
     table = root.own_table()
     table.put(relationship, number, source, target)
-    root.own_topology().add_one(table, number, relationship, source, target)
+    topology = root.own_topology()
+    if may_have_existed and topology.has_dead(number, relationship, source, target):
+        columns = np.array([[relationship], [source], [target]])
+        topology.add(table, number, *columns, may_have_existed=True)
+    else:
+        topology.add_one(table, number, relationship, source, target)
     if change.properties:
         _put_properties(root, root.own_relationship_columns(), change, counters)
         if indexes := root.schema.on_type(change.type):

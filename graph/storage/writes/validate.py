@@ -114,7 +114,7 @@ class _Ids(Struct):
         if new in self.singles:
             raise self._twice()
         if new in self.stored:
-            raise GraphError(f"{self.what} {new} exists already; ids are never used twice")
+            raise GraphError(f"{self.what} {new} exists already")
         self.singles.add(new)
 
     def create(self, ids: IntArray, unused: int) -> None:

@@ -93,6 +93,8 @@ class TableComparison:
                 table.add_graph_ids(ids)
             self._compare_relationships(table)
         self._find_detached()
+        for matcher in (self._nodes, self._relationships):
+            self._difference.confirmations += matcher.confirmations()
         if self._following is None:
             self._difference.seen_nodes = self._nodes.seen()
             self._difference.seen_relationships = self._relationships.seen()

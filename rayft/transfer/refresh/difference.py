@@ -9,6 +9,7 @@ import numpy as np
 
 from rayft.graph.library.procedures.key_checks import KeyRule
 from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.confirmations import Confirmation
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 from rayft.transfer.constraints import Constraint
 from rayft.transfer.entities import Skipped
@@ -141,6 +142,8 @@ class Difference:
     # The bounds of the ranges of ids that the comparison has seen, and so are no rivals.
     seen_nodes: IntArray = field(default_factory=lambda: np.arange(0))
     seen_relationships: IntArray = field(default_factory=lambda: np.arange(0))
+    # The entities that the input has, also those that need no write.
+    confirmations: list[Confirmation] = field(default_factory=list)
 
     def handovers(self, *, of_nodes: bool) -> Handovers:
         return self.node_handovers if of_nodes else self.relationship_handovers

@@ -12,6 +12,7 @@ import numpy as np
 
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.confirmations import Confirmation, bounds_of
 from rayft.graph.storage.write_set import CreateNodes, WriteSet
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 from rayft.transfer.checked_writes import id_ranges
@@ -69,6 +70,9 @@ class Matcher:
         self._ids: list[IntArray] = []
         self._lines: list[tuple[str, IntArray]] = []  # the file and lines of each batch
         self._keeps_origins = keeps_origins
+        # By label or type: the columns of its rows, and their places in ``_ids``.
+        self._columns: dict[str, dict[str, None]] = defaultdict(dict)
+        self._places: dict[str, list[IntArray]] = defaultdict(list)
         self.row_count = 0
         self.changes: dict[str, RefreshChanges] = defaultdict(RefreshChanges)
 
@@ -111,9 +115,34 @@ class Matcher:
 
     def _count(self, batch: Batch, ids: IntArray) -> None:
         self._ids.append(ids)
+        for kind, names in enumerate(batch.names):
+            places = self.row_count + np.flatnonzero(batch.kinds == kind)
+            for name in names:
+                self._columns[name] |= dict.fromkeys(batch.properties)
+                self._places[name].append(places)
         self.row_count += len(batch)
         if self._keeps_origins:
             self._lines.append((batch.file, batch.lines))
+
+    def confirmations(self) -> list[Confirmation]:
+        """Name the stored entities that have a row. ``changes`` must be complete."""
+        ids = joined_ids(self._ids)
+        found = []
+        for name in self._places | self._stored:
+            own = ids[joined_ids(self._places[name])]
+            stored = self._stored.get(name)
+            changes = self.changes.get(name)
+            # Without that, the input stands for only some of these entities.
+            is_whole = (
+                stored is not None
+                and changes is not None
+                and (0 < changes.stored_count == len(stored.ids))
+            )
+            bounds = bounds_of(distinct(own[own < NEW]))
+            if bounds or is_whole:
+                keys = tuple(self._columns[name])
+                found.append(Confirmation(self._of_nodes, name, keys, bounds, is_whole))
+        return found
 
     def origins(self, entities: Sequence[int]) -> dict[int, Origin]:
         """Find the rows that stand for some entities. This needs ``keeps_origins``."""

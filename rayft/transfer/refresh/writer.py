@@ -15,11 +15,12 @@ from typing import Any, Final
 from uuid import uuid4
 
 import numpy as np
+from msgspec import to_builtins
 
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.errors import LimitError
 from rayft.graph.library.procedures.bulk_procedures import MERGE_ROWS
-from rayft.graph.library.procedures.key_checks import KeyRule
+from rayft.graph.library.procedures.key_checks import KeyCheck, KeyRule
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
@@ -34,6 +35,7 @@ from rayft.transfer.tables.table import BLOCK_ROWS
 from rayft.transfer.unfinished import DELETE_NODES, DELETE_RELATIONSHIPS
 
 _MERGE: Final = f"CALL {MERGE_ROWS}($rows) YIELD first RETURN first"
+_CONFIRM: Final = f"CALL {MERGE_ROWS}($rows, $check) YIELD first RETURN first"
 _EACH_NODE: Final = "UNWIND $ids AS i MATCH (n) WHERE id(n) = i"
 
 
@@ -50,6 +52,7 @@ class DifferenceWriter:
     def write_nodes(self) -> bool:
         """Change and add nodes. Return False if an answer with the ids of new ones was lost."""
         knows_ids = True
+        self._confirm()
         groups = self._difference.rows(of_nodes=True)
         self._update_all(groups, self._difference.node_handovers, DELETE_NODES)
         provisional = joined_ids([rows.ids[rows.added] for rows in groups]) - NEW
@@ -63,6 +66,13 @@ class DifferenceWriter:
         for label, ids in self._difference.gained_labels.items():
             self._for_each(f"{_EACH_NODE} SET n:{quoted_name(label)}", ids)
         return knows_ids
+
+    def _confirm(self) -> None:
+        """Name the entities that the input has, so that no revert of earlier commits drops them."""
+        if confirmations := tuple(self._difference.confirmations):
+            check = KeyCheck(True, (), (), confirmations)
+            parameters = {"rows": encode(WriteSet()), "check": to_builtins(check)}
+            self._database.run(_CONFIRM, parameters)
 
     def write_relationships(self) -> None:
         for rows in self._difference.foreign_keys:

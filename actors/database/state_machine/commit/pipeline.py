@@ -18,6 +18,8 @@ here.
 from collections.abc import Callable
 from itertools import chain
 
+from msgspec import to_builtins
+
 from rayft.actors.base import limits
 from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.database.databases.quota import check_names
@@ -27,6 +29,7 @@ from rayft.actors.database.execution.isolation.conflicts import write_conflict
 from rayft.actors.database.execution.isolation.key_set import KeySet
 from rayft.actors.database.execution.isolation.missed_writes import MissedWrites
 from rayft.actors.database.execution.scheduler import Overran
+from rayft.actors.database.past.authors import CONFIRMED
 from rayft.actors.database.state_machine.commit.cdc import Capture
 from rayft.actors.database.state_machine.commit.entry import DraftEntry
 from rayft.actors.database.state_machine.commit.long_writes import LongWrites
@@ -173,7 +176,7 @@ class CommitPipeline:
             if long_writes.writes:
                 long_writes.note(database, part.write_set, len(part.encoded))
         if database.record.past_seconds:
-            self._note_authors(write)
+            self._note_for_past(write)
         if root is not None or database.missed is not None:
             self._note_missed(write)
         if root is None:
@@ -185,12 +188,16 @@ class CommitPipeline:
         if write.own_keys is not None:
             long_writes.runner.firer.note_given_up(database, write.parts[0].write_set)
 
-    def _note_authors(self, write: Write) -> None:
-        for part in write.parts:
-            if part.write_set.steps or part.write_set.triggers:
-                authors = self.entry.authors.setdefault(self.database, [])
-                authors += write.authors or filter(None, [write.author])
-                return
+    def _note_for_past(self, write: Write) -> None:
+        database = self.database
+        write_sets = [part.write_set for part in write.parts]
+        database.uncommitted += [(database.version + 1, each) for each in write_sets]
+        for each in write_sets:
+            if each.confirmations and write.author is not None:
+                write.author.add_metadata({CONFIRMED: to_builtins(each.confirmations)})
+        if any(one.steps or one.triggers or one.confirmations is not None for one in write_sets):
+            authors = self.entry.authors.setdefault(database, [])
+            authors += write.authors or filter(None, [write.author])
 
     def _defer(self, author: RequestContext, part: WritePart, claims: Claims) -> None:
         self._unapplied.append(author)
@@ -235,7 +242,8 @@ class CommitPipeline:
         fork, size = None, 0
         for part in write.parts:
             write_set = part.write_set
-            if author is not None and not part.is_captured:
+            is_mere_record = write_set.confirmations is not None and not write_set.steps
+            if author is not None and not (part.is_captured or is_mere_record):
                 # The transaction keeps its own write set, which it may submit again.
                 part.write_set = write_set = write_set.copy()
                 self._capture(fork or self._graph_before(write), write_set, author)

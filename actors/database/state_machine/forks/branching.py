@@ -41,6 +41,7 @@ from rayft.actors.database.execution.failures import no_room
 from rayft.actors.database.execution.responder import Responder
 from rayft.actors.database.execution.rights import PrivilegeGuard
 from rayft.actors.database.execution.wall_clock import WallClock
+from rayft.actors.database.past.authors import REVERTS
 from rayft.actors.database.past.states import PastState
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import Request
@@ -51,6 +52,7 @@ from rayft.actors.database.state_machine.forks.merge_writes import (
     ATTEMPTS_BESIDE_MAX,
     MergeAttempt,
     MergePreparer,
+    check_format,
     hidden,
     hidden_as_forbidden,
     write_of,
@@ -74,6 +76,7 @@ from rayft.graph.storage.write_set_codec import encode
 
 if TYPE_CHECKING:
     from rayft.actors.database.rpc import conflict_rows
+    from rayft.actors.database.state_machine.forks import later_commits
     from rayft.graph.branches import (
         automation,
         conflicts,
@@ -90,6 +93,7 @@ else:
     conflict_rows = LazyModule("rayft.actors.database.rpc.conflict_rows")
     conflicts = LazyModule("rayft.graph.branches.conflicts")
     diff = LazyModule("rayft.graph.branches.diff")
+    later_commits = LazyModule("rayft.actors.database.state_machine.forks.later_commits")
     merged_constraints = LazyModule("rayft.graph.branches.merged_constraints")
     merging = LazyModule("rayft.graph.branches.merge")
     review = LazyModule("rayft.graph.branches.review")
@@ -281,19 +285,26 @@ class Branching:
             )
         restrictions = self._guard.restrictions(context.request, _written(change, branch))
         premises = branch, branch.version, self._databases.exchange_count, restrictions
+        premises += (branch.record.reverts,)
         attempts = 0
         state = change.state if isinstance(change, MergeReviewed) else None
         propose = partial(self._propose, context, change, branch, restrictions, renewal)
+        reverts = branch.record.reverts
+        later = None
         if isinstance(earlier, MergeAttempt):
             attempts = earlier.number
             if earlier.premises == premises:
                 state = None  # that attempt has checked it
-                # A violation here was caused by a later write. The next attempt reports it.
-                with suppress(ConstraintError):
-                    if earlier.merge.catch_up(parent.head):
-                        propose(earlier.merge)
-                        return
+                if earlier.holds_on(parent.head):
+                    propose(earlier.merge)
+                    return
+            later = earlier.later if earlier.premises[-1] == reverts else None
         is_beside = attempts < ATTEMPTS_BESIDE_MAX and _is_large(parent, branch)
+        if reverts is not None and (later is None or attempts < ATTEMPTS_BESIDE_MAX):
+            is_beside = True  # the past may take long to read
+            window_of = self._states.window_of
+            since = later_commits.checked_index(window_of(parent), reverts)
+            later = later_commits.LaterCommits(window_of, parent, since, reverts)
         # A background merge starts from the committed graphs, because the uncommitted writes in the
         # heads may be undone before it ends.
         ours, theirs = (one.view() if is_beside else one.head for one in (parent, branch))
@@ -313,18 +324,24 @@ class Branching:
                     raise hidden()
             if isinstance(change, MergeBranch):
                 _check_definitions(branch.name, conflicts.Sides(start, ours, theirs), with_names)
-            if isinstance(change, UpdateReviewed):
-                undecided = merging.merge(start, ours, theirs, check, restrictions=restrictions)
-                _check_reviewed(branch.name, undecided, reviewer.sees_schema, change.state)
-            planned = merging.merge(
-                start, ours, theirs, check, winner=winner, restrictions=restrictions
+            assigned = later and (later.read(check) if is_beside else later.up_to_head())
+            plan = partial(
+                merging.merge,
+                start,
+                ours,
+                theirs,
+                check,
+                restrictions=restrictions,
+                assigned=assigned,
             )
-            return self._work_out(context, change, branch, planned, restrictions)
+            if isinstance(change, UpdateReviewed):
+                _check_reviewed(branch.name, plan(), reviewer.sees_schema, change.state)
+            return self._work_out(context, change, branch, plan(winner=winner), restrictions)
 
         if is_beside:
             parent.used_at = branch.used_at = context.deadline  # so that neither is closed
             premises = branch, branch.view_version, *premises[2:]
-            self._beside(context, work, partial(MergeAttempt, attempts + 1, premises))
+            self._beside(context, work, partial(MergeAttempt, attempts + 1, premises, later))
         elif (prepared := work()) is not None:
             propose(prepared)
 
@@ -378,12 +395,24 @@ class Branching:
     ) -> None:
         parent = branch.parent
         assert parent is not None, "it is a branch"
+        check_format(prepared, self._replica.format)
+        window = self._states.window_of(parent)
+        reverts = branch.record.reverts
+        is_kept = reverts is not None and later_commits.checked_index(window, reverts) is not None
+        ranges = reverts.ranges if reverts is not None and is_kept else ()
+        if isinstance(change, UpdateBranch) and reverts is not None and window is not None:
+            record = structs.replace(
+                renewal.stored[0], reverts=later_commits.checked_now(window, ranges)
+            )
+            renewal = structs.replace(renewal, stored=(record,))
         changed = DatabasesChanged(renewal, transaction_id(context))
         if isinstance(change, UpdateBranch):
             payload = log_commands.encode(BranchUpdated(changed, _update_of(branch, prepared)))
             self._writer.propose_directory(payload, [done(context)])
             return
         context.name_operation("merge", branch=branch.name)
+        if ranges:
+            context.add_metadata({REVERTS: [list(ends) for ends in ranges]})
         with hidden_as_forbidden():
             encoded = self._writer.commit_alone(parent, write_of(context, prepared, restrictions))
         payload = log_commands.encode(BranchMerged(changed, tuple(encoded)))

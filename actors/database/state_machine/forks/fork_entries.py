@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 from rayft.actors.database.past.past import reset_root
 from rayft.actors.database.state_machine.log_commands import (
     BranchMerged,
+    BranchReverted,
     BranchUpdated,
     PastChanged,
 )
@@ -20,6 +21,17 @@ def merge_branch(replica: Replica, command: BranchMerged, ours: bool) -> None:
         replica.apply_write_sets(replica.numbered(command.parent), command.write_sets)
     replica.record_past(command.write_sets, repeat(command.parent), ours=ours)
     replica.change_databases(command.renewal.change)
+
+
+def revert_in_branch(replica: Replica, command: BranchReverted, ours: bool) -> None:
+    change = command.renewal.change
+    number = change.stored[0].number
+    if (branch := replica.databases.get(number)) is None:
+        return  # the log is replayed without branches
+    if command.write_sets and not ours:
+        replica.apply_write_sets(branch, command.write_sets)
+    replica.record_past(command.write_sets, repeat(number), ours=ours)
+    replica.change_databases(change)
 
 
 def update_branch(replica: Replica, command: BranchUpdated, _ours: bool) -> None:

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from itertools import zip_longest
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from rayft._lazy_modules import LazyModule
+from rayft.actors.base import formats
 from rayft.actors.database.databases.changes import refused
 from rayft.actors.database.databases.directory import DatabaseRecord
 from rayft.actors.database.execution.context import RequestContext
@@ -19,14 +20,16 @@ from rayft.bolt import status as codes
 from rayft.graph.authorization.privileges import Restrictions
 from rayft.graph.authorization.restricted.view import restricted
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
-from rayft.graph.errors import ConflictError, GraphError
+from rayft.graph.errors import ConflictError, ConstraintError, GraphError
 from rayft.graph.storage import write_set as w
 from rayft.graph.storage.cdc.change_log import OFF
 from rayft.graph.storage.schema import CLOSED_SCHEMA
+from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.storage.writes.conflict_keys import conflict_keys
 
 if TYPE_CHECKING:
+    from rayft.actors.database.state_machine.forks.later_commits import LaterCommits
     from rayft.graph.branches import prepared_merge
     from rayft.graph.branches.merge import BranchMerge
     from rayft.graph.branches.prepared_merge import PreparedMerge
@@ -54,7 +57,17 @@ class MergeAttempt(NamedTuple):
 
     number: int  # counts the attempts, from 1
     premises: tuple[object, ...]  # the state besides the parent's graph that must not have changed
+    later: LaterCommits | None  # for a revert, and for a branch that holds one
     merge: PreparedMerge
+
+    def holds_on(self, head: Root) -> bool:
+        """Whether the merge may commit now, although ``head`` has been written since its plan."""
+        if self.later is not None and self.later.missed().may_concern(self.merge.write_sets):
+            return False
+        # A violation here was caused by a later write. The next attempt reports it.
+        with suppress(ConstraintError):
+            return self.merge.catch_up(head)
+        return False
 
 
 class MergePreparer:
@@ -85,8 +98,10 @@ class MergePreparer:
                 f"'{written.name}' does not store such values. First run ALTER DATABASE "
                 f"`{written.name}` SET OPTION nestedProperties true"
             )
+        if planned.is_revert:  # an open transaction whose MERGE has not seen it must conflict
+            planned.data.note_merged()
         prepared = prepared_merge.PreparedMerge(
-            ours, write_sets, list(map(conflict_keys, write_sets))
+            ours, write_sets, list(map(conflict_keys, write_sets)), planned.restoration
         )
         # Change capture needs the head as of the commit, so no fork can be prepared for it.
         is_captured = ours.changes.mode != OFF
@@ -110,6 +125,12 @@ class MergePreparer:
         for kind, action in _SCHEMA_PRIVILEGES.items():
             if kind in kinds:
                 self._guard.authorize(request, written, action)
+
+
+def check_format(merge: PreparedMerge, in_force: int) -> None:
+    """Raise a retryable error if a server could not apply a merge yet."""
+    if any(write_set.restores_relationships for write_set in merge.write_sets):
+        formats.require(formats.RESTORED_RELATIONSHIPS, in_force, "A restored relationship")
 
 
 def write_of(

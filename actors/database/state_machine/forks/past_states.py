@@ -58,7 +58,7 @@ class PastStates:
     ) -> None:
         self._progress = progress
         self._pasts = pasts
-        self._window = window
+        self.window_of = window
         self._side_work = side_work
         self._responder = responder
         self._runtime = runtime
@@ -70,7 +70,7 @@ class PastStates:
     @any_thread
     def is_settled(self, database: ServerDatabase, position: PastPosition) -> bool:
         """Whether the state at ``position`` is final, because a later write is already applied."""
-        window = self._window(database)
+        window = self.window_of(database)
         if window is None or not (position.is_index or window.is_in_time_order):
             return False
         own = window.past.translated(position, window.group)
@@ -80,7 +80,7 @@ class PastStates:
         """A database's time-travel range. Raises ``GraphError`` if it keeps no history."""
         if database.dropped:
             raise database.unavailable()
-        if (window := self._window(database)) is None:
+        if (window := self.window_of(database)) is None:
             raise not_kept(database.name)
         return window
 

@@ -2,7 +2,8 @@
 
 A revert is a merge whose base is the later of two past states, and whose branch is the earlier one.
 It is computed in a query thread, and checked and repeated as any merge is (``branching.py``). It
-enters the log as an ordinary transaction, which names no past state.
+enters the log as an ordinary transaction, which names no past state. In a branch, its entry also
+notes the range in the branch's record, so that the merge checks the same conflicts again.
 """
 
 from collections.abc import Callable
@@ -10,9 +11,12 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from msgspec import structs
+
+from rayft.actors.base import formats
 from rayft.actors.base.confinement import MACHINE, any_thread, confined_to
 from rayft.actors.database.databases.changes import Revert, RevertConflicts, refused
-from rayft.actors.database.databases.directory import SEPARATOR
+from rayft.actors.database.databases.directory import SEPARATOR, DatabaseRecord, DirectoryChange
 from rayft.actors.database.databases.positions import position_of
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.database import ServerDatabase
@@ -20,32 +24,38 @@ from rayft.actors.database.execution.databases import Databases
 from rayft.actors.database.execution.past_access import PastAccess
 from rayft.actors.database.execution.responder import Responder
 from rayft.actors.database.execution.rights import PrivilegeGuard
-from rayft.actors.database.past.later_writes import write_sets_after
 from rayft.actors.database.past.states import PastState
+from rayft.actors.database.past.undoing import is_undone
 from rayft.actors.database.rpc import conflict_rows
 from rayft.actors.database.rpc.replies import Status
+from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.commit.cdc import check_not_following
+from rayft.actors.database.state_machine.commit.entry import done, transaction_id
 from rayft.actors.database.state_machine.commit.writer import Writer
+from rayft.actors.database.state_machine.forks.later_commits import LaterCommits, checked_now
 from rayft.actors.database.state_machine.forks.merge_writes import (
     ATTEMPTS_BESIDE_MAX,
     MergeAttempt,
     MergePreparer,
+    check_format,
     hidden,
     hidden_as_forbidden,
     write_of,
 )
 from rayft.actors.database.state_machine.forks.past_states import PastStates
 from rayft.actors.database.state_machine.forks.side_work import SideWork
+from rayft.actors.database.state_machine.log_commands import BranchReverted, DatabasesChanged
 from rayft.actors.database.state_machine.progress import Progress
 from rayft.bolt import status as codes
 from rayft.bolt.packer import Packer
 from rayft.graph.authorization.privileges import Restrictions
 from rayft.graph.authorization.rights import Right
 from rayft.graph.branches.assignments import Assignments
-from rayft.graph.branches.conflicts import Side
+from rayft.graph.branches.conflicts import Side, Sides
 from rayft.graph.branches.diff import diff, rules_of
-from rayft.graph.branches.merge import Winner, merge
+from rayft.graph.branches.merge import BranchMerge, Winner, lacks_changes, merge
 from rayft.graph.branches.merged_constraints import check_constraints
+from rayft.graph.branches.prepared_merge import PreparedMerge
 from rayft.graph.branches.review import Reviewer
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.errors import ConflictError, ConstraintError, GraphError
@@ -53,8 +63,9 @@ from rayft.graph.storage.store import IdAllocator, Root
 
 if TYPE_CHECKING:
     from rayft.graph.branches.cells import Check
-    from rayft.graph.branches.prepared_merge import PreparedMerge
 
+# The merge of a branch names all its reverted ranges in its metadata, which is limited.
+RANGES_MAX: Final = 1_000
 _PACKER: Final = Packer()
 _WINNERS: Final = {"present": Side.PARENT, "past": Side.BRANCH}
 
@@ -64,7 +75,6 @@ class _Found(NamedTuple):
 
     states: tuple[PastState, ...] = ()  # the earlier state, and then the later one
     attempt: MergeAttempt | None = None
-    assigned: Assignments | None = None  # by the commits between the range and that attempt
 
 
 class _Task(NamedTuple):
@@ -75,6 +85,7 @@ class _Task(NamedTuple):
     past: PastAccess
     before: PastState
     after: PastState
+    database: ServerDatabase
     target: ServerDatabase  # the database or branch that is written
     ids: IdAllocator
     restrictions: Restrictions | None
@@ -110,8 +121,6 @@ class Reverting:
         self._guard = guard
         self._preparer = preparer
         self._resume = resume
-        # Two reverts at once could each restore a relationship, without sharing a conflict key.
-        self._proposed_count = 0
 
     def execute(self, context: RequestContext, change: Revert, prepared: object) -> None:
         """Take the next step of a revert, or of listing its conflicts. Raises ``GraphError``."""
@@ -136,13 +145,17 @@ class Reverting:
         self._take_lead(target)
         assert target.ids is not None, "this server leads"
         if not isinstance(change, RevertConflicts):
+            if target is not database:
+                _check_branch(target.record, self._progress.format)
             _check_backlogs(after.root, database.view())
         request = context.request
         window = self._states.window(database)
         index = self._progress.applied_index
         past = PastAccess(window, self._databases.pasts, self._guard, request, index)
         restrictions = self._guard.restrictions(request, target.record)
-        task = _Task(context, change, past, before, after, target, target.ids, restrictions)
+        task = _Task(
+            context, change, past, before, after, database, target, target.ids, restrictions
+        )
         self._attempt(task, found)
 
     def _authorized(
@@ -182,30 +195,38 @@ class Reverting:
         context = task.context
         target = task.target
         earlier = found.attempt
-        premises = target, task.restrictions, self._databases.exchange_count, self._proposed_count
-        if earlier is not None and earlier.premises == premises:
-            # A violation here was caused by a later write. The next attempt reports it.
-            with suppress(ConstraintError):
-                if earlier.merge.catch_up(target.head):
-                    self._propose(task, earlier.merge)
-                    return
+        reverts = target.record.reverts
+        premises = target, task.restrictions, self._databases.exchange_count, reverts
+        if earlier is not None and earlier.premises != premises:
+            earlier = earlier._replace(later=None)
+        elif earlier is not None and earlier.holds_on(target.head):
+            self._propose(task, earlier.merge)
+            return
         number = 1 if earlier is None else earlier.number + 1
-        if number > ATTEMPTS_BESIDE_MAX:
+        if earlier is not None and earlier.later is not None and number > ATTEMPTS_BESIDE_MAX:
             check = self._side_work.limits_check(context)
-            if (prepared := self._work_out(task, target.head, found.assigned, check)) is not None:
+            assigned = earlier.later.up_to_head()
+            if (prepared := self._work_out(task, target.head, assigned, check)) is not None:
                 self._propose(task, prepared)
             return
         # The uncommitted writes in the head may be undone before the work ends.
         present = target.view()
+        sides = Sides(task.after.root, task.database.view(), task.before.root)
+        fork = None if target is task.database else target.base
+        since = task.after.start.log_index
+        later = LaterCommits(self._states.window_of, task.database, since, reverts)
 
         def run() -> None:
             check = self._side_work.limits_check(context)
             if earlier is None:
                 self._check_range(task, check)
-            later = write_sets_after(task.past.window, task.after.start.log_index, check)
-            assigned = Assignments(later)
-            if (prepared := self._work_out(task, present, assigned, check)) is not None:
-                further = _Found(found.states, MergeAttempt(number, premises, prepared), assigned)
+            if fork is not None and lacks_changes(sides, fork.recent_root(), check):
+                raise refused(
+                    f"The branch '{target.name}' lacks commits of this range, or later ones that "
+                    f"concern it. Run UPDATE BRANCH `{target.name}` first, or use a new branch"
+                )
+            if (prepared := self._work_out(task, present, later.read(check), check)) is not None:
+                further = _Found(found.states, MergeAttempt(number, premises, later, prepared))
                 self._side_work.submit(partial(self._resume, context, further))
 
         self._side_work.run(context, run)
@@ -244,10 +265,10 @@ class Reverting:
 
     @any_thread
     def _work_out(
-        self, task: _Task, present: Root, assigned: Assignments | None, check: Check
+        self, task: _Task, present: Root, assigned: Assignments, check: Check
     ) -> PreparedMerge | None:
         """Prepare a revert, or answer with its conflicts."""
-        context, change, past, before, after, target, ids, restrictions = task
+        context, change, past, before, after, _, _, ids, restrictions = task
         planned = merge(
             after.root,
             present,
@@ -255,14 +276,12 @@ class Reverting:
             check,
             winner=Winner(_WINNERS[change.keep], ids) if change.keep else None,
             restrictions=restrictions,
-            restoring=ids,
             assigned=assigned,
         )
-        prepare = partial(self._preparer.prepare, context.request, target.record)
         if not (planned.conflict_count or isinstance(change, RevertConflicts)):
             # Most reverts violate no constraint, so try that before searching for violations.
             with suppress(ConstraintError):
-                return prepare(planned, restrictions)
+                return self._prepare(task, planned)
         check_constraints(planned)
         sees_schema = self._guard.sees_schema(context.request, past.window.record)
         if isinstance(change, RevertConflicts):
@@ -270,27 +289,64 @@ class Reverting:
             return None
         if planned.conflict_count and not planned.visible.has_hidden:
             raise conflict_rows.revert_error(planned, sees_schema)
-        return prepare(planned, restrictions)
+        return self._prepare(task, planned)
+
+    @any_thread
+    def _prepare(self, task: _Task, planned: BranchMerge) -> PreparedMerge:
+        first, last = (state.start.log_index for state in (task.before, task.after))
+        is_direct = task.target is task.database
+        if is_direct and not (
+            planned.write_sets or is_undone(task.past.window, first, last, planned.check)
+        ):
+            # The range has changed no value. The past must still record that it no longer counts.
+            planned.data.confirmations = ()
+        request = task.context.request
+        return self._preparer.prepare(request, task.target.record, planned, task.restrictions)
 
     def _propose(self, task: _Task, prepared: PreparedMerge) -> None:
         context = task.context
-        if not prepared.write_sets:
-            self._answer(context, "unchanged")
-            return
+        target = task.target
         window = task.past.window
+        check_format(prepared, self._progress.format)
         before, after = (
             window.past.bookmark(state.start.log_index, window.group)
             for state in (task.before, task.after)
         )
         context.name_operation("revert", before=before, after=after)
         with hidden_as_forbidden():
-            self._writer.propose_alone(task.target, write_of(context, prepared, task.restrictions))
-        self._proposed_count += 1
+            write = write_of(context, prepared, task.restrictions)
+            if target is not task.database:
+                encoded = self._writer.commit_alone(target, write)
+                self._propose_in_branch(task, (before, after), encoded)
+            elif write.parts:
+                self._writer.propose_alone(target, write)
+            else:
+                self._answer(context, "unchanged")
+
+    def _propose_in_branch(self, task: _Task, ends: tuple[str, str], encoded: list[bytes]) -> None:
+        context = task.context
+        branch = task.target
+        reverts = branch.record.reverts or checked_now(task.past.window, ())
+        ranges = tuple(dict.fromkeys((*reverts.ranges, ends)))
+        record = structs.replace(branch.record, reverts=structs.replace(reverts, ranges=ranges))
+        noted = DatabasesChanged(DirectoryChange((record,)), transaction_id(context))
+        payload = log_commands.encode(BranchReverted(noted, tuple(encoded)))
+        self._writer.propose_directory(payload, [done(context)], [branch], {branch: [context]})
 
     @any_thread
     def _answer(self, context: RequestContext, value: Any) -> None:
         reply = context.reply(Status.DONE, self._progress.applied_index, _PACKER.pack(value))
         self._responder.reply(context, reply)
+
+
+def _check_branch(branch: DatabaseRecord, format: int) -> None:
+    """Raise ``GraphError`` unless a branch's record can note another revert."""
+    formats.require(formats.BRANCH_REVERTS, format, "A revert in a branch")
+    if branch.reverts is not None and len(branch.reverts.ranges) >= RANGES_MAX:
+        raise refused(
+            f"The branch '{branch.name}' holds {RANGES_MAX} reverts, which is the limit. Merge it "
+            "first"
+        )
 
 
 def _check_backlogs(after: Root, present: Root) -> None:

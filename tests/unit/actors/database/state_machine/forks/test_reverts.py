@@ -242,7 +242,7 @@ def test_a_repeated_revert_restores_nothing_twice(bench):
             tasks.pop()()
     replies = bench.leader.take()
     bench.leader.for_readers = None
-    assert sorted(code(replies[one.id]) for one in both) == ["", "MergeConflict"]
+    assert sorted(code(replies[one.id]) for one in both) == ["", ""]
     assert values(bench.query("one", LINKS)) == ["ab1"]
 
 
@@ -280,7 +280,7 @@ def test_a_revert_whose_leader_is_lost_is_done_wholly_or_not_at_all(bench, is_lo
         bench.append(*proposal.payloads)
     bench.lead(2)
     assert bench.names("one") == (["a", "b"] if is_logged else ["b", "bad"])
-    assert code(bench.revert(span)) == ("MergeConflict" if is_logged else "")
+    assert code(bench.revert(span)) == ""
     assert (bench.names("one"), values(bench.query("one", LINKS))) == (["a", "b"], ["ab1"])
 
 
@@ -439,14 +439,11 @@ def run_history(seed, monkeypatch):
     model = Model()
     uids = iter(range(100, 999))
 
-    def write(count, *, each_cell_once=False):
+    def write(count):
         steps = []
         concerned = set()
         for _ in range(count):
             step = model.draw(random, next(uids))
-            # A journal that keeps no write cannot show a change that was changed back.
-            if each_cell_once and any(step[:3] == other[:3] for other in steps):
-                continue
             bench.do("one", model.statement(step))
             concerned |= model.concerned(step)
             model.apply(step)
@@ -458,7 +455,7 @@ def run_history(seed, monkeypatch):
     after, _, in_range = write(random.randint(1, 6))
     if random.random() < 0.3:
         bench.restart()
-    _, later, afterwards = write(random.randint(0, 4), each_cell_once=not past.WORK_MAX)
+    _, later, afterwards = write(random.randint(0, 4))
     for step in later:
         expected.apply(step)
     in_branch = random.random() < 0.3

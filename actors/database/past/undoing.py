@@ -1,0 +1,75 @@
+"""Which commits of a past have been undone by reverts and resets, as their metadata says.
+
+The states are visited from the newest to the oldest. A revert that is itself undone undoes nothing,
+so its range counts again after a redo.
+"""
+
+from collections.abc import Callable, Iterable, Sequence
+from typing import Any, Final, NamedTuple
+
+from rayft.actors.database.databases.positions import PastPosition, position_of
+from rayft.actors.database.past.authors import OPERATION, REVERTS, client_metadata, decode_authors
+from rayft.actors.database.past.journal import Mark
+from rayft.actors.database.past.states import RetentionWindow
+
+_BEGINNING: Final = PastPosition(-(2**62), True, "")
+
+
+class VisitedState(NamedTuple):
+    """What the metadata says about the commits of one state."""
+
+    metadata: list[dict[str, Any]]  # of each author
+    undone_by: int | None  # the log index of the revert or reset that has undone them
+    undoes: bool  # whether they are a revert or a reset
+
+
+class Undoings:
+    """Follows the reverts and resets of a past. The ranges ``planned`` count as reverted, too."""
+
+    def __init__(self, window: RetentionWindow, planned: Iterable[Sequence[str]] = ()) -> None:
+        self._window = window
+        self._ranges: list[tuple[PastPosition, PastPosition, int]] = []
+        self._add(planned, window.past.latest.log_index)
+
+    def visit(self, mark: Mark, authors: bytes) -> VisitedState:
+        """Take the next older state, with its encoded authors. Raises ``CorruptionError``."""
+        metadata = [client_metadata(author.metadata) for author, _ in decode_authors(authors)]
+        self._ranges = [one for one in self._ranges if not one[0].includes(*mark[:2])]
+        undoers = (index for _, after, index in self._ranges if after.includes(*mark[:2]))
+        undone_by = next(undoers, None)
+        own = self._window.past.bookmark(mark.log_index, self._window.group)
+        ranges = [found for one in metadata for found in _ranges_in(one, own)]
+        if undone_by is None:
+            self._add(ranges, mark.log_index)
+        return VisitedState(metadata, undone_by, bool(ranges))
+
+    def _add(self, ranges: Iterable[Sequence[str]], index: int) -> None:
+        window = self._window
+        for ends in ranges:
+            before, after = (window.past.translated(position_of(one), window.group) for one in ends)
+            # After a step of the clock, a moment does not tell the states apart.
+            if after is not None and (before is None or before.is_index or window.is_in_time_order):
+                # A state of a group that is forgotten precedes all that are kept.
+                self._ranges.append((before or _BEGINNING, after, index))
+
+
+def is_undone(window: RetentionWindow, before: int, after: int, check: Callable[[], None]) -> bool:
+    """Whether all commits between two log indexes have been undone. Raises ``CorruptionError``."""
+    undoings = Undoings(window)
+    for mark, authors in window.past.history():
+        if mark.log_index <= before:
+            break
+        check()
+        if undoings.visit(mark, authors).undone_by is None and mark.log_index <= after:
+            return False
+    return True
+
+
+def _ranges_in(metadata: dict[str, Any], own_state: str) -> Sequence[Sequence[str]]:
+    match metadata.get(OPERATION):
+        case "revert":
+            return [(metadata["rayft.before"], metadata["rayft.after"])]
+        case "reset":
+            return [(metadata["rayft.to"], own_state)]
+    ranges: Sequence[Sequence[str]] = metadata.get(REVERTS, ())
+    return ranges

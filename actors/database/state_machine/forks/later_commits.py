@@ -1,0 +1,85 @@
+"""The commits that a revert must keep, up to the moment at which the revert itself commits.
+
+A revert and the merge of a branch that holds one are planned in a query thread, which reads the
+past up to some state. The state machine's thread then adds what has been written since.
+"""
+
+from collections.abc import Callable
+
+from rayft.actors.base.confinement import MACHINE, any_thread, confined_to
+from rayft.actors.database.databases.directory import BranchReverts
+from rayft.actors.database.databases.positions import position_of
+from rayft.actors.database.execution.database import ServerDatabase
+from rayft.actors.database.past.later_writes import assigned_after
+from rayft.actors.database.past.states import RetentionWindow
+from rayft.graph.branches.assignments import Assignments
+from rayft.graph.branches.cells import Check
+
+
+@confined_to(MACHINE)
+class LaterCommits:
+    """The commits of ``database`` after the log index ``since``, which is None if they are unknown.
+
+    The ranges in ``reverts`` do not count. ``window_of`` gives a database's past, if it has one.
+    """
+
+    def __init__(
+        self,
+        window_of: Callable[[ServerDatabase], RetentionWindow | None],
+        database: ServerDatabase,
+        since: int | None,
+        reverts: BranchReverts | None,
+    ) -> None:
+        self._window_of = window_of
+        self._database = database
+        self._window = window_of(database)
+        self._since = since
+        is_kept = reverts is not None and checked_index(self._window, reverts) is not None
+        self._reverted = reverts.ranges if reverts is not None and is_kept else ()
+        self._until = 0 if self._window is None else self._window.past.latest.log_index
+        self._assigned = Assignments()
+
+    @any_thread
+    def read(self, check: Check) -> Assignments:
+        """What the commits up to this object's creation have assigned."""
+        if self._window is None or self._since is None:
+            self._assigned.is_incomplete = True
+        else:
+            self._assigned = assigned_after(self._window, self._since, check, self._reverted)
+        return self._assigned
+
+    def missed(self) -> Assignments:
+        """What ``read`` may lack: the commits since, and those that are only proposed."""
+        window = self._window_of(self._database)
+        missed = Assignments()
+        if window is None or self._window is None or window.past is not self._window.past:
+            missed.is_incomplete = True
+        elif window.past.latest.log_index > self._until:
+            missed = assigned_after(window, self._until, lambda: None)
+        for _, write_set in self._database.uncommitted:
+            missed.add(write_set)
+        return missed
+
+    def up_to_head(self) -> Assignments:
+        """What all later commits have assigned. ``read`` must have returned."""
+        self._assigned.extend(self.missed())
+        return self._assigned
+
+
+def checked_index(window: RetentionWindow | None, reverts: BranchReverts) -> int | None:
+    """The log index up to which a branch's reverts were checked; None if the past lacks it."""
+    position = window and window.past.translated(position_of(reverts.checked), window.group)
+    if window is None or position is None:
+        return None
+    past = window.past
+    # The time tells this past from another one with such an index, as after a restore.
+    is_kept = past.oldest.log_index <= position.value and past.oldest.time_ms <= reverts.checked_ms
+    return position.value if is_kept and position.value <= past.latest.log_index else None
+
+
+def checked_now(window: RetentionWindow, ranges: tuple[tuple[str, str], ...]) -> BranchReverts:
+    """The record of reverts that have been checked against all commits so far."""
+    latest = window.past.latest
+    return BranchReverts(
+        ranges, window.past.bookmark(latest.log_index, window.group), latest.time_ms
+    )

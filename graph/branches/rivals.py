@@ -1,0 +1,74 @@
+"""Finds the later relationships that have taken the place of those which a revert restores.
+
+A *rival* has the type and both ends of a restored relationship: the client that created it saw
+none, and would not want two. One end is enough if the reverted commits have moved the relationship
+at that end, and later commits have moved it again.
+"""
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+import numpy as np
+
+from rayft.graph.branches.cells import Check
+from rayft.graph.branches.diff import pages
+from rayft.graph.storage.base.distinct import among, distinct
+from rayft.graph.storage.store import Root
+from rayft.graph.values.vector import IntArray
+
+# A relationship's type, start and end. None stands for any node.
+_Shape = tuple[str, int | None, int | None]
+
+
+class Restoration(NamedTuple):
+    """The relationships ``restored`` that come back from ``before``.
+
+    ``replaced`` are those of ``after`` that the revert would delete if they still existed.
+    """
+
+    before: Root
+    after: Root
+    restored: IntArray
+    replaced: IntArray
+
+    def rivals_in(self, present: Root, check: Check) -> dict[int, int]:
+        """Map each restored relationship that has a rival in ``present`` to that rival."""
+        sources, targets = self.before.relationship_ends(self.restored)
+        targets = targets[np.isin(targets, self.after.relationship_ends(self.replaced)[1])]
+        found = [self.restored[:0]]
+        for nodes, direction in ((distinct(sources), "out"), (distinct(targets), "in")):
+            for page in pages(nodes[present.nodes_alive(nodes)]):
+                check()
+                ids = present.expand(page, direction)[1]
+                found.append(ids[~self.after.relationships_alive(ids)])
+        return self.rivals_among(present, np.concatenate(found), check)
+
+    def rivals_among(self, present: Root, new: IntArray, check: Check) -> dict[int, int]:
+        """Like ``rivals_in``, but only the relationships ``new`` of ``present`` can be rivals."""
+        new = new[~self.before.relationships_alive(new)]
+        if not len(new):
+            return {}
+        nodes = distinct(np.concatenate(present.relationship_ends(new)))
+        moved = {key for _, own in _shapes(self.after, self.replaced, nodes, check) for key in own}
+        later = {
+            key: id
+            for id, own in _shapes(present, new, nodes, check)
+            for key in own
+            if key is own[0] or key in moved
+        }
+        restored = _shapes(self.before, self.restored, nodes, check)
+        return {id: later[key] for id, own in restored for key in own[::-1] if key in later}
+
+
+def _shapes(
+    root: Root, ids: IntArray, nodes: IntArray, check: Check
+) -> Iterator[tuple[int, tuple[_Shape, ...]]]:
+    """Yield each relationship at one of ``nodes`` with its shape, and the shapes of its ends."""
+    for page in pages(ids):
+        check()
+        sources, targets = root.relationship_ends(page)
+        rows = among(sources, nodes) | among(targets, nodes)
+        columns = page, root.relationship_types(page), sources, targets
+        for id, number, source, target in np.column_stack(columns)[rows].tolist():
+            name = root.type_name(number)
+            yield id, ((name, source, target), (name, source, None), (name, None, target))

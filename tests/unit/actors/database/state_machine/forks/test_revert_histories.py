@@ -1,0 +1,390 @@
+"""Several reverts, redos, branches and concurrent writers, on both sides of each threshold."""
+
+from random import Random
+
+import pytest
+
+from rayft.actors.base import formats
+from rayft.actors.base.bookmarks import bookmark_of
+from rayft.actors.database.databases import changes as c
+from rayft.actors.database.past import past
+from rayft.actors.database.rpc.conflict_rows import decode_row
+from rayft.bolt.limits import RESULTS
+from rayft.bolt.packstream import unpack
+from tests.support.make_request import Autocommit
+from tests.unit.actors.database.state_machine.forks.test_branches import TRIAL, rows
+from tests.unit.actors.database.state_machine.forks.test_reverts import (
+    Model,
+    Reverts,
+    entities_of,
+    graph_of,
+)
+from tests.unit.actors.database.state_machine.test_many_databases import code, values
+
+pytestmark = pytest.mark.extended(needs="whole servers")
+
+MOVE = "MATCH (e {name: 'e'})-[r]->(), (d {name: '%s'}) DELETE r CREATE (e)-[:IN]->(d)"
+PLACES = "MATCH ({name: 'e'})-[r]->(d) RETURN [id(r), d.name]"
+PAIRS = "UNWIND range(1, 100) AS i CREATE (:S {i: i})-[:K {i: i}]->(:T {i: i})"
+UNLINK = "MATCH ()-[r:K]->() DELETE r"
+MERGE_PAIR = "MATCH (s:S {i: 7}), (t:T {i: 7}) MERGE (s)-[:K]->(t)"
+SET_X = "MATCH (n {name: 'e'}) SET n.x = %d"
+OTHER = "MATCH (n {name: 'a'}) SET n.x = 9"
+# A later write is journaled, or only its cells are, or nothing is known of it.
+RECORDS = {
+    "journal": (past.WORK_MAX, past.DECODED_BYTES_MAX),
+    "cells": (0, past.DECODED_BYTES_MAX),
+    "none": (0, 0),
+}
+
+
+class Histories(Reverts):
+    def one(self, query):
+        return values(self.query("one", query))[0]
+
+    def x(self):
+        return self.one("MATCH (n {name: 'e'}) RETURN n.x")
+
+    def links(self):
+        """The number of relationships :K, by a scan, and from both ends."""
+        patterns = "()-[r:K]->()", "(n:S) WITH n MATCH (n)-[r]->()", "(n:T) WITH n MATCH (n)<-[r]-()"
+        return {self.one(f"MATCH {pattern} RETURN size(collect(r))") for pattern in patterns}
+
+    def review(self, *spans, **fields):
+        """Revert ranges in a new branch, and return the first error."""
+        self.branch(if_taken=c.IfTaken.REPLACE)
+        outcomes = (code(self.revert(span, branch="trial", **fields)) for span in spans)
+        return next(filter(None, outcomes), "")
+
+    def undo(self, span, way):
+        if way == "direct":
+            return code(self.revert(span))
+        return self.review(span) or code(self.merge())
+
+    def branch_conflicts(self):
+        listed = unpack(self.change(c.BranchConflicts(TRIAL)).body, 0, RESULTS)[0]
+        return [decode_row(row)[4] for row in listed]
+
+    def beside(self, change, meanwhile):
+        """Run a command, and call ``meanwhile`` after each step of it in a query thread."""
+        leader = self.leader
+        tasks = leader.for_readers = []
+        self.submit(request := self.changing(change))
+        self.settle()
+        replies = leader.take()
+        while tasks:
+            leader.for_readers = None
+            submit = leader.machine.commands.turn
+            leader.machine.commands.turn = lambda: None  # the command does not go on yet
+            tasks.pop(0)()
+            meanwhile()
+            leader.machine.commands.turn = submit
+            leader.for_readers = tasks
+            self.settle()
+            replies |= leader.take()
+        leader.for_readers = None
+        return code(replies[request.id])
+
+
+def record(monkeypatch, kind):
+    monkeypatch.setattr(past, "WORK_MAX", RECORDS[kind][0])
+    monkeypatch.setattr(past, "DECODED_BYTES_MAX", RECORDS[kind][1])
+
+
+@pytest.fixture
+def bench():
+    bench = Histories()
+    bench.do("one", "CREATE ({name: 'e', x: 1})-[:IN]->({name: 'a'}), ({name: 'b'}), ({name: 'c'})")
+    return bench
+
+
+@pytest.fixture(params=["direct", "branch"])
+def way(request):
+    return request.param
+
+
+def test_two_moves_are_reverted_the_newest_first(bench, way):
+    original = values(bench.query("one", PLACES))
+    spans = [bench.span(MOVE % place) for place in "bc"]
+    assert bench.conflicts(spans[0]) == ["recreated"]
+    assert [bench.undo(span, way) for span in reversed(spans)] == ["", ""]
+    for _ in range(2):
+        assert values(bench.query("one", PLACES)) == original
+        bench.restart()
+
+
+def test_one_branch_takes_several_reverts(bench):
+    spans = [bench.span(MOVE % place, SET_X % 2) for place in "bc"]
+    assert bench.review(*reversed(spans)) == ""
+    bench.restart()
+    assert (code(bench.merge()), bench.one(PLACES), bench.x()) == ("", [0, "a"], 1)
+
+
+def test_a_leftover_branch_restores_nothing_twice(bench):
+    bench.do("one", PAIRS)
+    span = bench.span(UNLINK)
+    assert (bench.review(span), code(bench.revert(span)), code(bench.merge())) == ("", "", "")
+    assert bench.links() == {100} and len(bench.digests()) == 1
+
+
+@pytest.mark.parametrize("deleted", ["r", "s, r"])
+def test_what_was_deleted_again_stays_deleted(bench, deleted):
+    bench.do("one", PAIRS)
+    span = bench.span(f"MATCH (s:S)-[r]->() DELETE {deleted}")
+    assert (bench.review(span), code(bench.revert(span))) == ("", "")
+    bench.do("one", f"MATCH (s:S {{i: 7}})-[r]->() DELETE {deleted}")
+    assert (bench.conflicts(span), bench.branch_conflicts()) == (
+        ["deletedLater"],
+        ["deletedInParent"],
+    )
+    assert code(bench.change(c.MergeBranch(TRIAL, keep="parent"))) == ""
+    assert bench.links() == {99}
+
+
+@pytest.mark.parametrize("keep", ["", "present"])
+def test_a_pair_that_is_merged_meanwhile_is_not_doubled(bench, keep):
+    bench.do("one", PAIRS)
+    span = bench.span(UNLINK)
+    values(bench.at(span[0]))  # the state is cached now
+    outcome = bench.beside(c.Revert("one", *span, keep=keep), lambda: bench.do("one", MERGE_PAIR))
+    assert (outcome, bench.links()) == (("", {100}) if keep else ("MergeConflict", {1}))
+
+
+def test_a_pair_that_is_merged_while_the_branch_waits_is_not_doubled(bench):
+    bench.do("one", PAIRS)
+    assert bench.review(bench.span(UNLINK)) == ""
+    bench.do("one", MERGE_PAIR)
+    assert (code(bench.merge()), bench.branch_conflicts()) == ("MergeConflict", ["recreated"])
+    assert code(bench.change(c.UpdateBranch(TRIAL, keep="parent"))) == ""
+    bench.do("one", MERGE_PAIR.replace("7", "8"))
+    assert bench.branch_conflicts() == ["recreated"]
+    assert (code(bench.change(c.MergeBranch(TRIAL, keep="parent"))), bench.links()) == ("", {100})
+
+
+@pytest.mark.parametrize("kind", RECORDS)
+@pytest.mark.parametrize("when", ["before", "beside", "waiting", "beside the merge"])
+def test_a_later_commit_of_the_same_value_conflicts(bench, monkeypatch, kind, when):
+    span = bench.span(SET_X % 2)
+    values(bench.at(span[0]))
+    record(monkeypatch, kind)
+
+    def write():
+        bench.do("one", SET_X % 2)
+
+    change = c.Revert("one", *span)
+    if when in ("waiting", "beside the merge"):
+        assert bench.review(span) == ""
+        change = c.MergeBranch(TRIAL)
+    if when in ("before", "waiting"):
+        write()
+    assert bench.beside(change, write if "beside" in when else lambda: None) == "MergeConflict"
+    assert bench.x() == 2
+    assert bench.conflicts(span) == ["unrecorded" if kind == "none" else "property"]
+
+
+@pytest.mark.parametrize("kind", ["journal", "cells"])
+def test_recorded_commits_of_other_cells_never_conflict(bench, monkeypatch, kind, way):
+    span = bench.span(SET_X % 2)
+    record(monkeypatch, kind)
+    bench.do("one", OTHER, "CREATE INDEX FOR (n:S) ON (n.i)", PAIRS)
+    bench.restart()
+    assert way == "direct" or bench.review(span) == ""
+    change = c.Revert("one", *span) if way == "direct" else c.MergeBranch(TRIAL)
+    # Each attempt meets a write to the same node, so the last one blocks the writes.
+    assert bench.beside(change, lambda: bench.do("one", "MATCH (n {name: 'e'}) SET n.y = 1")) == ""
+    assert bench.x() == 1
+
+
+def test_a_write_that_is_only_proposed_counts(bench):
+    span = bench.span(SET_X % 2)
+    values(bench.at(span[0]))
+
+    def propose():
+        bench.submit(bench.request(Autocommit, query=SET_X % 2, database="one"))
+        bench.leader.machine.turn()
+        assert bench.leader.machine.replica.pending
+
+    assert (bench.beside(c.Revert("one", *span), propose), bench.x()) == ("MergeConflict", 2)
+
+
+@pytest.mark.parametrize(("keep", "x", "count"), [("present", 2, 5), ("past", 1, 4)])
+def test_a_winner_decides_what_an_unrecorded_commit_may_have_written(
+    bench, monkeypatch, keep, x, count
+):
+    span = bench.span(SET_X % 2, "CREATE ()", "MATCH ()-[r]->() DELETE r")
+    record(monkeypatch, "none")
+    bench.do("one", OTHER)
+    assert bench.conflicts(span) == ["unrecorded"] * 2
+    assert code(bench.revert(span, keep=keep)) == ""
+    assert (bench.x(), bench.one("MATCH (n) RETURN count(n)")) == (x, count)
+    assert bench.one(PLACES) == [0, "a"]
+
+
+@pytest.mark.parametrize("loss", [c.ErasePast("one"), c.AlterDatabase("one", past_seconds=0)])
+def test_a_waiting_revert_conflicts_once_the_past_is_gone(bench, loss):
+    assert bench.review(bench.span(SET_X % 2)) == ""
+    assert (code(bench.change(loss)), bench.branch_conflicts()) == ("", ["unrecorded"])
+    assert code(bench.change(c.UpdateBranch(TRIAL, keep="branch"))) == ""
+    assert (code(bench.merge()), bench.x()) == ("", 1)
+
+
+@pytest.mark.parametrize(
+    "bad",
+    [
+        SET_X % 2,
+        "CREATE ()",
+        "MATCH ()-[r]->() DELETE r",
+        "MATCH (n) SET n:L",
+        "CREATE INDEX FOR (n:S) ON (n.i)",
+    ],
+)
+def test_a_branch_that_is_older_than_the_range_must_be_updated(bench, bad):
+    bench.branch()
+    span = bench.span(bad)
+    refusal = bench.revert(span, branch="trial")
+    assert code(refusal) == "ArgumentError" and b"Run UPDATE BRANCH `one@trial`" in refusal.body
+    for change in (c.UpdateBranch(TRIAL), c.Revert("one", *span, "trial"), c.MergeBranch(TRIAL)):
+        assert code(bench.change(change)) == ""
+    assert bench.mark() != span[1] and not rows(
+        bench.query("one", f"CALL rayft.past.diff('{span[0]}')")
+    )
+
+
+def test_a_commit_that_changed_no_value_can_be_reverted_and_redone(bench):
+    first, second = (bench.span(SET_X % 2) for _ in range(2))
+    before = bench.mark()
+    assert code(bench.revert(second)) == ""
+    after = bench.mark()
+    assert (code(bench.revert(second)), bench.mark(), bench.conflicts(first)) == ("", after, [])
+    assert (code(bench.revert((before, after))), bench.conflicts(first)) == ("", ["property"])
+
+
+def test_states_say_what_has_undone_them(bench, way):
+    def undoers():
+        listed = rows(bench.query("one", "CALL rayft.past.states() YIELD bookmark, revertedBy"))
+        return {state: undoer for state, undoer in listed if undoer}
+
+    span = bench.span(SET_X % 2)
+    bench.do("one", OTHER)
+    before = bench.mark()
+    assert bench.undo(span, way) == ""
+    revert = bench.mark()
+    assert undoers() == {span[1]: revert}
+    assert code(bench.revert((before, revert))) == ""
+    assert undoers() == {revert: bench.mark()}
+    moment, _ = bench.write_at(OTHER)
+    _, last = bench.write_at(SET_X % 3)
+    assert code(bench.change(c.ResetDatabase("one", moment))) == ""
+    assert undoers()[last] == bench.mark() and len(undoers()) == 2
+
+
+def test_only_what_the_last_release_cannot_apply_waits_for_the_upgrade(bench):
+    unlink = bench.span("MATCH ()-[r]->() DELETE r")
+    setting = bench.span(SET_X % 2)
+    bench.leader.machine.replica.format = formats.RESTORED_RELATIONSHIPS - 1
+    bench.leader.machine.replica.newest_format = formats.RESTORED_RELATIONSHIPS - 1
+    assert code(bench.revert(unlink)) == bench.review(setting) == "DatabaseUnavailable"
+    assert (code(bench.revert(setting)), bench.x()) == ("", 1)
+
+
+# --------------------------------------------------------------------- drawn histories
+
+
+class DrawnHistory:
+    """A database, and the steps that should be in force in it."""
+
+    def __init__(self, seed, monkeypatch):
+        self.random = Random(seed)
+        self.monkeypatch = monkeypatch
+        self.bench = Histories()
+        self.bench.do("one", "CREATE CONSTRAINT FOR (n:N) REQUIRE n.key IS UNIQUE")
+        self.uids = iter(range(100, 9_999))
+        self.steps = []
+        self.undone = set()  # places in ``steps``
+        # What may be reverted: its range, its step's place, and the place of its event.
+        self.targets = []
+        self.events = []  # for each commit or revert: its step's place, and what it concerns
+        self.has_gaps = self.random.random() < 0.2
+
+    def model(self):
+        model = Model()
+        for place, step in enumerate(self.steps):
+            if place not in self.undone:
+                model.apply(step)
+        return model
+
+    def write(self):
+        random = self.random
+        record(self.monkeypatch, random.choice([*RECORDS][: 2 + self.has_gaps]))
+        model = self.model()
+        step = model.draw(random, next(self.uids))
+        if step[0] == "set" and step[2] in "xy" and step[3] is not None:
+            step = *step[:3], random.randrange(2)  # often the value that is there
+        span = self.bench.span(model.statement(step))
+        self.steps.append(step)
+        self.note(span, len(self.steps) - 1, model.concerned(step))
+
+    def note(self, span, place, concerned):
+        self.targets.append((span, place, len(self.events)))
+        self.events.append((place, concerned))
+
+    def sometimes_write(self):
+        if self.random.random() < 0.4:
+            self.write()
+
+    def revert(self):
+        """Revert a commit or a revert in some way, and return the error code."""
+        bench = self.bench
+        target = self.random.choice(self.targets[-5:])
+        span, place, event = target
+        concerned = self.events[event][1]
+        way = self.random.choice(["direct", "direct", "branch", "leftover"])
+        outcome = "" if way == "direct" else bench.review(span)
+        if way != "direct":
+            self.sometimes_write()
+        change = c.MergeBranch(TRIAL) if way == "branch" else c.Revert("one", *span)
+        outcome = outcome or bench.beside(change, self.sometimes_write)
+        last = len(bench.log)
+        later = [own for own, ids in self.events[event + 1 :] if ids & concerned]
+        in_force = [own for own in later if own < place or own not in self.undone]
+        if outcome:
+            assert outcome == "MergeConflict"
+            assert in_force or self.has_gaps, "all later commits that concern it are undone"
+            return outcome
+        if way == "leftover":
+            assert code(bench.merge()) == "" or self.has_gaps or in_force
+        self.undone ^= {place}
+        self.targets.remove(target)
+        # A commit's range has the values of the earlier ones, which may now be undone.
+        if in_force:
+            self.targets.clear()
+        else:
+            self.targets = [one for one in self.targets if one[1] not in later]
+            newest = "CALL rayft.past.states() YIELD bookmark, operation RETURN * LIMIT 1"
+            state, operation = rows(bench.query("one", newest))[0]
+            if operation and state == bookmark_of(last):
+                self.note((bookmark_of(last - 1), state), place, concerned)
+        return outcome
+
+    def run(self):
+        outcomes = []
+        for _ in range(8):
+            self.write()
+        for _ in range(14):
+            if self.targets and self.random.random() < 0.6:
+                outcomes.append(self.revert())
+            else:
+                self.write()
+            if self.random.random() < 0.1:
+                self.bench.restart()
+            assert graph_of(self.bench, "one") == entities_of(self.model())
+        assert len(self.bench.digests()) == 1
+        return outcomes
+
+
+@pytest.mark.parametrize(
+    "first", [0, 6, *(pytest.param(n, marks=pytest.mark.slow) for n in range(12, 120, 6))]
+)
+def test_each_drawn_revert_is_as_if_its_commit_had_never_been_or_conflicts(first, monkeypatch):
+    histories = (DrawnHistory(seed, monkeypatch) for seed in range(first, first + 6))
+    assert {outcome for one in histories for outcome in one.run()} == {"", "MergeConflict"}
