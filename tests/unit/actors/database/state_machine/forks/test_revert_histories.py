@@ -77,6 +77,7 @@ class Histories(Reverts):
             submit = leader.machine.commands.turn
             leader.machine.commands.turn = lambda: None  # the command does not go on yet
             tasks.pop(0)()
+            replies |= leader.take()
             meanwhile()
             leader.machine.commands.turn = submit
             leader.for_readers = tasks
