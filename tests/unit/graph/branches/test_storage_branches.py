@@ -275,6 +275,7 @@ def test_a_winner_keeps_its_changes_whether_it_is_the_parent_or_the_branch():
         merged = merge(base, winner, loser, winner=Winner(Side.PARENT, ids)).applied_to(winner)
         mirror = merge(base, loser, winner, winner=Winner(Side.BRANCH, ids)).applied_to(loser)
         assert contents(merged) == contents(mirror) == contents(BlockStore().reopened(mirror)), seed
+        assert facts(merged) == facts(mirror), "what comes back has its id"
         old, won, lost, new = map(facts, (base, winner, loser, merged))
         assert not differing(old, won) & differing(won, new), seed
         for fact in differing(old, lost) - differing(old, won):

@@ -37,6 +37,7 @@ class Modelled:
         self.rng, self.root, self.first_id = Random(seed), Root.empty(), first_id
         self.nodes = [first_id + node for node in range(0, 12_000, 97)]
         self.edges: dict[int, tuple[str, int, int]] = {}
+        self.deleted: dict[int, tuple[str, int, int]] = {}
         write_set = WriteSet()
         write_set.create_nodes(self.nodes, (), {})
         self.root.apply(write_set)
@@ -58,7 +59,19 @@ class Modelled:
         write_set, ids = WriteSet(), self.rng.sample(list(self.edges), min(count, len(self.edges)))
         write_set.delete_relationships(ids)
         self.root.apply(write_set)
-        self.edges = {key: self.edges[key] for key in self.edges.keys() - set(ids)}
+        self.deleted |= {key: self.edges.pop(key) for key in ids}
+
+    def restore(self, count: int) -> None:
+        """Bring deleted relationships back with their ids, one by one or in columns."""
+        write_set = WriteSet()
+        by_type = defaultdict(list)
+        for old in self.rng.sample(list(self.deleted), min(count, len(self.deleted))):
+            name, *ends = self.edges[old] = self.deleted.pop(old)
+            by_type[name].append((old, *ends))
+        for name, rows in by_type.items():
+            ids, sources, targets = zip(*rows, strict=True)
+            write_set.create_relationships(ids, name, sources, targets, {})
+        self.root.apply(write_set)
 
     def check(self, direction: str, types: tuple[str, ...] | None) -> None:
         root, entries = self.root, defaultdict(list)
@@ -110,6 +123,25 @@ def test_a_random_history_in_both_versions(seed: int, first_id: int, monkeypatch
             adopt(graph.root, store)
         for types in rng.sample(SELECTIONS, 2):
             graph.check(rng.choice(["out", "in", "both"]), types)
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_a_relationship_that_comes_back_is_listed_once(seed: int, monkeypatch) -> None:
+    monkeypatch.setattr(groups, "_TAIL_MAX", 1_024 if seed % 2 else 40)
+    monkeypatch.setattr(lists, "_BUFFERED_GROUPS_MIN", 1 if seed > 1 else 64)
+    monkeypatch.setattr(lists, "_BULK_ENTRIES", 8 if seed > 1 else 512)
+    graph = Modelled(seed)
+    store = BlockStore()
+    rng = graph.rng
+    graph.create(1_500)
+    for _ in range(12):
+        for change in (graph.delete, graph.create, graph.restore, graph.restore):
+            change(rng.choice([1, 1, 5, 30, 300, 1_200] if change != graph.create else [1, 30, 300]))
+            if rng.random() < 0.2:
+                graph.root = store.reopened(graph.root)
+        graph.check(rng.choice(["out", "in", "both"]), rng.choice(SELECTIONS[:2]))
+        for side in graph.root.topology.sides():
+            assert sum(one.size - one.dead for one in side.groups.values()) == len(graph.edges)
 
 
 def test_joined_creations_equal_their_steps() -> None:
