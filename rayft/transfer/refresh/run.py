@@ -141,6 +141,7 @@ def _add_and_update(database: ImportTarget, difference: Difference) -> Differenc
     """
     writer = DifferenceWriter(database, difference)
     try:
+        writer.confirm()
         if not writer.write_nodes() and difference.types:
             return None
         writer.write_relationships()

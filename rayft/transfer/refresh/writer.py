@@ -26,7 +26,7 @@ from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.values.vector import IntArray
 from rayft.transfer.checked_writes import CheckedWrites, CreatedIds
-from rayft.transfer.cluster import ImportTarget
+from rayft.transfer.cluster import ImportTarget, rows_if_allowed
 from rayft.transfer.entity_batches import Batch
 from rayft.transfer.importer import BATCH_BYTES, check_size
 from rayft.transfer.refresh.difference import NEW, Difference, Handovers, RefreshRows
@@ -52,7 +52,6 @@ class DifferenceWriter:
     def write_nodes(self) -> bool:
         """Change and add nodes. Return False if an answer with the ids of new ones was lost."""
         knows_ids = True
-        self._confirm()
         groups = self._difference.rows(of_nodes=True)
         self._update_all(groups, self._difference.node_handovers, DELETE_NODES)
         provisional = joined_ids([rows.ids[rows.added] for rows in groups]) - NEW
@@ -67,12 +66,11 @@ class DifferenceWriter:
             self._for_each(f"{_EACH_NODE} SET n:{quoted_name(label)}", ids)
         return knows_ids
 
-    def _confirm(self) -> None:
+    def confirm(self) -> None:
         """Name the entities that the input has, so that no revert of earlier commits drops them."""
-        if confirmations := tuple(self._difference.confirmations):
-            check = KeyCheck(True, (), (), confirmations)
-            parameters = {"rows": encode(WriteSet()), "check": to_builtins(check)}
-            self._database.run(_CONFIRM, parameters)
+        if self._difference.confirmations and _may_keep_past(self._database):
+            check = KeyCheck(True, (), (), tuple(self._difference.confirmations))
+            self._database.run(_CONFIRM, {"rows": encode(WriteSet()), "check": to_builtins(check)})
 
     def write_relationships(self) -> None:
         for rows in self._difference.foreign_keys:
@@ -158,6 +156,14 @@ class DifferenceWriter:
 
     def _write(self, statement: str, **parameters: Any) -> list[list[Any]]:
         return self._database.run(statement, parameters, uuid4().hex)
+
+
+def _may_keep_past(database: ImportTarget) -> bool:
+    """Whether a database keeps its past, or its user may not ask."""
+    names = rows_if_allowed(database, "CALL db.info() YIELD name")
+    shown = "SHOW DATABASE $name YIELD options"
+    rows = [row for (name,) in names for row in database.run(shown, {"name": name})]
+    return not rows or any("pastRetention" in (options or {}) for (options,) in rows)
 
 
 def _components(pairs: list[tuple[int, int]]) -> tuple[IntArray, IntArray]:

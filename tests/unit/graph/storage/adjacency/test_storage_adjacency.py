@@ -136,7 +136,9 @@ def test_a_relationship_that_comes_back_is_listed_once(seed: int, monkeypatch) -
     graph.create(1_500)
     for _ in range(12):
         for change in (graph.delete, graph.create, graph.restore, graph.restore):
-            change(rng.choice([1, 1, 5, 30, 300, 1_200] if change != graph.create else [1, 30, 300]))
+            change(
+                rng.choice([1, 1, 5, 30, 300, 1_200] if change != graph.create else [1, 30, 300])
+            )
             if rng.random() < 0.2:
                 graph.root = store.reopened(graph.root)
         graph.check(rng.choice(["out", "in", "both"]), rng.choice(SELECTIONS[:2]))

@@ -47,7 +47,11 @@ class Histories(Reverts):
 
     def links(self):
         """The number of relationships :K, by a scan, and from both ends."""
-        patterns = "()-[r:K]->()", "(n:S) WITH n MATCH (n)-[r]->()", "(n:T) WITH n MATCH (n)<-[r]-()"
+        patterns = (
+            "()-[r:K]->()",
+            "(n:S) WITH n MATCH (n)-[r]->()",
+            "(n:T) WITH n MATCH (n)<-[r]-()",
+        )
         return {self.one(f"MATCH {pattern} RETURN size(collect(r))") for pattern in patterns}
 
     def review(self, *spans, **fields):
