@@ -60,8 +60,6 @@ class PreparedMerge(Struct):
             fork = WriteFork(self.merged, WriteSet())
             fork.catch_up(missed)
             self.merged = root = fork.in_place_of(parent)
-            if root is None and parent.schema.constraints:
-                return False  # a new plan names the conflict, if a later write has taken a key
             # The fork caught up through a diff, which omits projections and the ids of entities
             # that were created and deleted again. Take both from the parent.
             if root is not None:

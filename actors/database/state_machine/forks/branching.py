@@ -295,8 +295,7 @@ class Branching:
             attempts = earlier.number
             if earlier.premises == premises:
                 state = None  # that attempt has checked it
-                if earlier.holds_on(parent.head):
-                    propose(earlier.merge)
+                if earlier.commit(parent.head, propose):
                     return
             later = earlier.later if earlier.premises[-1] == reverts else None
         is_beside = attempts < ATTEMPTS_BESIDE_MAX and _is_large(parent, branch)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from itertools import zip_longest
 from typing import TYPE_CHECKING, Final, NamedTuple
@@ -60,13 +60,15 @@ class MergeAttempt(NamedTuple):
     later: LaterCommits | None  # for a revert, and for a branch that holds one
     merge: PreparedMerge
 
-    def holds_on(self, head: Root) -> bool:
-        """Whether the merge may commit now, although ``head`` has been written since its plan."""
+    def commit(self, head: Root, propose: Callable[[PreparedMerge], None]) -> bool:
+        """Propose the merge and return True, unless the writes since its plan concern it."""
         if self.later is not None and self.later.missed().may_concern(self.merge.write_sets):
             return False
         # A violation here was caused by a later write. The next attempt reports it.
         with suppress(ConstraintError):
-            return self.merge.catch_up(head)
+            if self.merge.catch_up(head):
+                propose(self.merge)
+                return True
         return False
 
 

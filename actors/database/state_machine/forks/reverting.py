@@ -199,8 +199,7 @@ class Reverting:
         premises = target, task.restrictions, self._databases.exchange_count, reverts
         if earlier is not None and earlier.premises != premises:
             earlier = earlier._replace(later=None)
-        elif earlier is not None and earlier.holds_on(target.head):
-            self._propose(task, earlier.merge)
+        elif earlier is not None and earlier.commit(target.head, partial(self._propose, task)):
             return
         number = 1 if earlier is None else earlier.number + 1
         if earlier is not None and earlier.later is not None and number > ATTEMPTS_BESIDE_MAX:
