@@ -157,7 +157,7 @@ class MoveDriver:
         """
         move, rounds = self._move, Rounds(self._clock())
         copy = self._caller.view.key ^ self._caller.router.delivery.new_id()
-        fetches = (Fetch(move, copy, n, b"" if n else target.data) for n in count())
+        fetches = (Fetch(move, copy, n, b"" if n else target.data, target.format) for n in count())
         deadline = inf
         while True:
             piece = await self._copy_round(fetches, rounds)
