@@ -270,26 +270,13 @@ class Branching:
         ``earlier`` is the attempt that a query thread has computed, if any. It is used if it is
         still valid. ``renewal`` resets the branch after the merge.
         """
-        parent, replica = branch.parent, self._replica
-        assert parent is not None, "it is a branch"
-        if not branch.is_available:
-            raise branch.unavailable()
-        if isinstance(change, MergeBranch):
-            parent.check_writable()
-        replica.take_lead(parent)  # it may have been closed while only the branch was in use
-        replica.take_lead(branch)
-        if change.keeps_writes and branch.head.triggers.backlog_count:
-            raise ConflictError(
-                f"Triggers have yet to run in '{branch.name}', and their writes would be left "
-                "out. Nothing was done; try again. SHOW TRIGGERS shows the backlog there."
-            )
+        parent = self._lead_both(change, branch)
         restrictions = self._guard.restrictions(context.request, _written(change, branch))
-        premises = branch, branch.version, self._databases.exchange_count, restrictions
-        premises += (branch.record.reverts,)
+        reverts = branch.record.reverts
+        premises = branch, branch.version, self._databases.exchange_count, restrictions, reverts
         attempts = 0
         state = change.state if isinstance(change, MergeReviewed) else None
         propose = partial(self._propose, context, change, branch, restrictions, renewal)
-        reverts = branch.record.reverts
         later = None
         if isinstance(earlier, MergeAttempt):
             attempts = earlier.number
@@ -301,9 +288,8 @@ class Branching:
         is_beside = attempts < ATTEMPTS_BESIDE_MAX and _is_large(parent, branch)
         if reverts is not None and (later is None or attempts < ATTEMPTS_BESIDE_MAX):
             is_beside = True  # the past may take long to read
-            window_of = self._states.window_of
-            since = later_commits.checked_index(window_of(parent), reverts)
-            later = later_commits.LaterCommits(window_of, parent, since, reverts)
+            since = later_commits.checked_index(self._states.window_of(parent), reverts)
+            later = later_commits.LaterCommits(self._states.window_of, parent, since, reverts)
         # A background merge starts from the committed graphs, because the uncommitted writes in the
         # heads may be undone before it ends.
         ours, theirs = (one.view() if is_beside else one.head for one in (parent, branch))
@@ -324,18 +310,12 @@ class Branching:
             if isinstance(change, MergeBranch):
                 _check_definitions(branch.name, conflicts.Sides(start, ours, theirs), with_names)
             assigned = later and (later.read(check) if is_beside else later.up_to_head())
-            plan = partial(
-                merging.merge,
-                start,
-                ours,
-                theirs,
-                check,
-                restrictions=restrictions,
-                assigned=assigned,
-            )
+            plan = partial(merging.merge, start, ours, theirs, check, restrictions=restrictions)
             if isinstance(change, UpdateReviewed):
-                _check_reviewed(branch.name, plan(), reviewer.sees_schema, change.state)
-            return self._work_out(context, change, branch, plan(winner=winner), restrictions)
+                undecided = plan(assigned=assigned)
+                _check_reviewed(branch.name, undecided, reviewer.sees_schema, change.state)
+            planned = plan(assigned=assigned, winner=winner)
+            return self._work_out(context, change, branch, planned, restrictions)
 
         if is_beside:
             parent.used_at = branch.used_at = context.deadline  # so that neither is closed
@@ -343,6 +323,23 @@ class Branching:
             self._beside(context, work, partial(MergeAttempt, attempts + 1, premises, later))
         elif (prepared := work()) is not None:
             propose(prepared)
+
+    def _lead_both(self, change: _Merging, branch: ServerDatabase) -> ServerDatabase:
+        """Make a branch and its parent ready for a merge, and return the parent."""
+        parent = branch.parent
+        assert parent is not None, "it is a branch"
+        if not branch.is_available:
+            raise branch.unavailable()
+        if isinstance(change, MergeBranch):
+            parent.check_writable()
+        self._replica.take_lead(parent)  # it may have been closed while only the branch was in use
+        self._replica.take_lead(branch)
+        if change.keeps_writes and branch.head.triggers.backlog_count:
+            raise ConflictError(
+                f"Triggers have yet to run in '{branch.name}', and their writes would be left "
+                "out. Nothing was done; try again. SHOW TRIGGERS shows the backlog there."
+            )
+        return parent
 
     def _beside(
         self,
@@ -397,12 +394,10 @@ class Branching:
         check_format(prepared, self._replica.format)
         window = self._states.window_of(parent)
         reverts = branch.record.reverts
-        is_kept = reverts is not None and later_commits.checked_index(window, reverts) is not None
-        ranges = reverts.ranges if reverts is not None and is_kept else ()
+        ranges = () if reverts is None else later_commits.kept_ranges(window, reverts)
         if isinstance(change, UpdateBranch) and reverts is not None and window is not None:
-            record = structs.replace(
-                renewal.stored[0], reverts=later_commits.checked_now(window, ranges)
-            )
+            checked = later_commits.checked_now(window, ranges)
+            record = structs.replace(renewal.stored[0], reverts=checked)
             renewal = structs.replace(renewal, stored=(record,))
         changed = DatabasesChanged(renewal, transaction_id(context))
         if isinstance(change, UpdateBranch):

@@ -15,6 +15,8 @@ from rayft.actors.database.past.states import RetentionWindow
 from rayft.graph.branches.assignments import Assignments
 from rayft.graph.branches.cells import Check
 
+type Ranges = tuple[tuple[str, str], ...]
+
 
 @confined_to(MACHINE)
 class LaterCommits:
@@ -34,8 +36,7 @@ class LaterCommits:
         self._database = database
         self._window = window_of(database)
         self._since = since
-        is_kept = reverts is not None and checked_index(self._window, reverts) is not None
-        self._reverted = reverts.ranges if reverts is not None and is_kept else ()
+        self._reverted = () if reverts is None else kept_ranges(self._window, reverts)
         self._until = 0 if self._window is None else self._window.past.latest.log_index
         self._assigned = Assignments()
 
@@ -77,7 +78,12 @@ def checked_index(window: RetentionWindow | None, reverts: BranchReverts) -> int
     return position.value if is_kept and position.value <= past.latest.log_index else None
 
 
-def checked_now(window: RetentionWindow, ranges: tuple[tuple[str, str], ...]) -> BranchReverts:
+def kept_ranges(window: RetentionWindow | None, reverts: BranchReverts) -> Ranges:
+    """The ranges that a branch has reverted, if their bookmarks are those of this past."""
+    return () if checked_index(window, reverts) is None else reverts.ranges
+
+
+def checked_now(window: RetentionWindow, ranges: Ranges) -> BranchReverts:
     """The record of reverts that have been checked against all commits so far."""
     latest = window.past.latest
     return BranchReverts(
