@@ -13,6 +13,9 @@ from reader_cluster import ClientTransaction, Pending, ReaderCluster, rows_of
 from rayft.actors.base import limits
 from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.base.errors import NotLeader
+from rayft.actors.database.auth.passwords import hash_password
+from rayft.actors.database.auth.role_changes import ChangePrivileges, CreateRole
+from rayft.actors.database.auth.user_changes import CreateUser, GrantRoles, change_record
 from rayft.actors.database.databases.changes import (
     AlterDatabase,
     CreateBranch,
@@ -36,6 +39,7 @@ from rayft.actors.platform.process_memory import ProcessMemory
 from rayft.actors.raft.messages import TransferLeadership
 from rayft.bolt import status as codes
 from rayft.bolt.limits import RESULTS
+from rayft.bolt.packer import Packer
 from rayft.bolt.packstream import unpack
 from rayft.graph.cypher.codegen.policy import Generated
 from rayft.graph.errors import GraphError
@@ -212,6 +216,23 @@ def test_readers_have_all_databases_and_branches() -> None:
         assert counts == [[[300]], [[0]], [[301]]]
         cluster.checkpoint(server)
         cluster.pass_time(0.2)
+
+
+def test_readers_guard_older_branches() -> None:
+    cluster, server = filled()
+    for request in (
+        CreateUser("bob", hash_password("secret"), change_required=False),
+        CreateRole("clerk", "reader"),
+        ChangePrivileges("DENY", "traverse", ("clerk",), elements=("NODE",), names=("Secret",)),
+        GrantRoles(("clerk",), ("bob",)),
+    ):
+        packed = Packer().pack(change_record(request))
+        assert cluster.ask(requests.ChangeUsers, change=packed).status is Status.DONE
+    change(cluster, CreateBranch("trial", parent="neo4j"))
+    as_bob = {"database": "neo4j@trial", "impersonated": "bob"}
+    assert in_reader(cluster, server, COUNT, **as_bob) == [[300]]
+    cluster.write("MATCH (n:N {i: 7}) SET n:Secret")
+    assert code_of(cluster.begin(server, autocommit=True, **as_bob).run, COUNT) == codes.FORBIDDEN
 
 
 @pytest.mark.parametrize("checkpointed", [False, True])

@@ -8,11 +8,14 @@ from typing import Any
 
 import neo4j
 import pytest
-from neo4j.exceptions import ClientError, Forbidden
+from bolt_cluster import BoltCluster
+from neo4j.exceptions import ClientError, Forbidden, TransientError
 
 import rayft
+from rayft.actors.base import formats
 from rayft.actors.database.auth import kept_denials
 from tests.servers.life.site import ADMINISTRATOR, PASSWORD, Site
+from tests.unit.backup.test_tools_on_groups import Groups
 
 pytestmark = pytest.mark.extended(needs="whole servers")
 
@@ -30,23 +33,24 @@ def as_bob(site: Site, text: str, on: str, server: int = 0, mode: str = neo4j.WR
         return session.run(text).values()
 
 
-def with_clerk(size: int) -> Iterator[Site]:
-    with Site(size) as site:
-        user = f"CREATE USER bob SET PASSWORD '{PASSWORD}' CHANGE NOT REQUIRED"
-        run(site, "CREATE DATABASE staff", "CREATE ROLE clerk", user)
-        run(site, "GRANT ROLE reader, clerk TO bob")
-        run(site, LOAD, on="staff")
-        yield site
+def with_clerk(site: Site) -> Site:
+    user = f"CREATE USER bob SET PASSWORD '{PASSWORD}' CHANGE NOT REQUIRED"
+    run(site, "CREATE DATABASE staff", "CREATE ROLE clerk", user)
+    run(site, "GRANT ROLE reader, clerk TO bob")
+    run(site, LOAD, on="staff")
+    return site
 
 
 @pytest.fixture
 def site() -> Iterator[Site]:
-    yield from with_clerk(1)
+    with Site(1) as one:
+        yield with_clerk(one)
 
 
 @pytest.fixture
 def three() -> Iterator[Site]:
-    yield from with_clerk(3)
+    with Site(3) as one:
+        yield with_clerk(one)
 
 
 def salaries(site: Site, name: str) -> list[list[Any]]:
@@ -120,6 +124,28 @@ def test_all_servers_keep_the_denials_through_a_restart(three: Site) -> None:
     three.settle()
     for server in (1, 2, 3):
         assert as_bob(three, SALARY, "staff", server, neo4j.READ_ACCESS) == [[None]]
+
+
+def test_the_denials_reach_the_group_that_gets_the_name() -> None:
+    with Groups(1) as site:
+        with_clerk(site)
+        group = site.add_group()
+        run(site, DENIAL, f"CREATE DATABASE other OPTIONS {{group: {group}}}")
+        run(site, "RENAME DATABASE staff TO old", "RENAME DATABASE other TO staff")
+        assert salaries(site, "staff") == [[None]]
+        run(site, "CREATE OR REPLACE DATABASE staff")
+        assert salaries(site, "staff") == [[None]]
+
+
+def test_beside_the_last_release_only_names_without_denials_change() -> None:
+    with BoltCluster(1, newest_format=formats.OLDEST_PEER) as cluster, cluster.driver(1) as driver:
+        session = driver.session(database="system")
+        for text in ("CREATE DATABASE staff", "CREATE OR REPLACE DATABASE staff"):
+            session.run(text).consume()
+        for text in ("CREATE ROLE clerk", DENIAL):
+            session.run(text).consume()
+        with session, pytest.raises(TransientError, match="runs an older version"):
+            session.run("CREATE OR REPLACE DATABASE staff").consume()
 
 
 # --- Drawn sequences ------------------------------------------------------------------------------
