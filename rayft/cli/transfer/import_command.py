@@ -219,6 +219,7 @@ def _repeated_option(flag: str, metavar: str, text: str, *name: str) -> Callable
     type=click.Choice(["dmy", "mdy"]),
     help="Order of day and month in dates such as 01/02/2024.",
 )
+@_repeated_option("--convention", "TABLE=VALUE", "The --decimal or --dates of one table.")
 @click.option(
     "--bad-tolerance",
     type=click.IntRange(min=0),

@@ -74,12 +74,12 @@ export class ImportView {
   /** Takes further files, in place of those with the same names, and proposes a graph for all. */
   add(files) {
     if (this.form.disabled) throw new Error("Wait until the running import has ended.");
-    if (files.some((file) => this.#files.has(file.name))) this.#forgetAnswers();
+    this.#forgetAnswers();
     for (const file of files) this.#files.set(file.name, file);
     this.#propose();
   }
 
-  /** An answer was about the files that were there, and may be wrong for their successors. */
+  /** An answer was about the files that were there, and may be wrong for others. */
   #forgetAnswers() {
     for (const flags of this.#answers.splice(0))
       this.flags.value = ` ${this.flags.value} `.replace(` ${flags} `, " ").trim();

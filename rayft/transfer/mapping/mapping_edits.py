@@ -120,7 +120,7 @@ def updated_entry(
     # A new foreign key of rows that stay relationships can only be a property.
     for name in {*added} & proposed.used_columns - entry.used_columns:
         entry.columns[name] = replace(_as_map(proposed.columns[name]), property=None)
-    return _with_stated_conventions(entry, proposed, options), notes
+    return _with_stated_conventions(entry, proposed, options.for_table(table)), notes
 
 
 def _identifying(entry: TableEntry) -> set[str]:

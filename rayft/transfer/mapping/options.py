@@ -13,6 +13,8 @@ from rayft.transfer.typed_text import TextConventions
 NODES: Final = "nodes"
 RELATIONSHIPS: Final = "relationships"
 ID_TYPES: Final = ("string", "integer", "actual")
+# The option that each value of ``--convention`` sets for its table.
+_CONVENTIONS: Final = {",": "decimal", ".": "decimal", "dmy": "dates", "mdy": "dates"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,12 +79,22 @@ class MappingOptions:
     unnest: tuple[str, ...] = ()  # COLUMN with lists of JSON objects, or the path of such a list
     split: tuple[str, ...] = ()  # COLUMN with the type of each JSON object
     type_column: tuple[str, ...] = ()  # COLUMN with the type of each relationship
+    convention: tuple[str, ...] = ()  # TABLE=VALUE: the ``decimal`` or ``dates`` of one table
 
     @property
     def reading(self) -> TextConventions:
         return TextConventions(
             self.array_delimiter, self.dates, self.decimal, nulls=frozenset(self.null)
         )
+
+    def for_table(self, table: Table) -> MappingOptions:
+        """These options, with the ``decimal`` and ``dates`` that ``--convention`` gives a table."""
+        names = table.name.lower(), table.family.lower()
+        pairs = (text.rpartition("=") for text in self.convention)
+        own: dict[str, Any] = {
+            _CONVENTIONS[value]: value for name, _, value in pairs if name.lower() in names
+        }
+        return replace(self, **own)
 
     def of_files(self, saved: MappingOptions | None = None) -> MappingOptions:
         """Keep only the options for parsing files, taking any that are unset from ``saved``."""
@@ -106,6 +118,10 @@ class MappingOptions:
         for name, allowed in choices.items():
             if getattr(self, name) not in ("", *allowed):
                 raise ValueError(f"--{name} takes {' or '.join(allowed)}")
+        for name, _, value in (text.rpartition("=") for text in self.convention):
+            if not name or value not in _CONVENTIONS:
+                forms = " or ".join(f"TABLE={one}" for one in _CONVENTIONS)
+                raise ValueError(f"--convention takes {forms}")
         if self.id_type.lower() not in ("", *ID_TYPES):
             raise ValueError(f"--id-type takes {' or '.join(ID_TYPES)}")
         marks: dict[str, Any] = {"id_type": self.id_type.lower()}

@@ -57,6 +57,7 @@ class TableProfile:
 
     def __init__(self, named: NamedTable, options: MappingOptions) -> None:
         self.table = table = named.table
+        options = options.for_table(table)
         self.notes: list[str] = []
         # Columns with an ambiguous decimal separator or date order.
         self.open: dict[str, Guessed] = {}

@@ -379,7 +379,12 @@ class _Proposer:
             self._ask(draft, f"no property can hold the column {name!r}, {reason}", answers)
         for name, guessed in profile.open.items():
             flag = guessed.open_flag
-            choices = {meaning: [(flag, way)] for way, meaning in _WAYS[flag].items()}
+            # --decimal and --dates would also answer for the other tables.
+            is_alone = len(self._drafts) == 1
+            choices = {
+                meaning: [(flag, way) if is_alone else ("convention", f"{table}={way}")]
+                for way, meaning in _WAYS[flag].items()
+            }
             choices["it is text"] = [("column", f"{table}.{name}={name}:string")]
             self._ask(draft, f"what does {guessed.example} in the column {name!r} mean?", choices)
         for name, example in profile.rounded.items():

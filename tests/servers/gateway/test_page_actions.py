@@ -209,3 +209,23 @@ def test_a_file_that_was_mended_is_chosen_and_asked_about_again(
     screenshot(page, "mended")
     give_files(page, tmp_path, days=mended)
     page.get_by_text("what does 03/04/2024").wait_for()
+
+
+def test_an_answer_about_one_file_is_not_taken_for_another(
+    page: Any, db: rayft.Database, tmp_path: Path
+) -> None:
+    comma = "The comma is the decimal separator"
+    give_files(page, tmp_path, prices="id;price\n1;2.500\n")
+    press(page, comma)
+    page.get_by_role("button", name="Import", exact=True).wait_for()
+    give_files(page, tmp_path, weights="id;weight\n2;1.250\n")
+    page.get_by_text("prices.csv: what does 2.500").wait_for()
+    press(page, comma)
+    page.get_by_text("weights.csv: what does 1.250").wait_for()
+    press(page, "The point is the decimal separator")
+    press(page, "Import")
+    page.get_by_role("heading", name="Imported:").wait_for()
+    assert db.query("MATCH (n) RETURN max(n.price), max(n.weight)").single().values() == [
+        2500,
+        1.25,
+    ]

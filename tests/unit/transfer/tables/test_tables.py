@@ -71,6 +71,28 @@ def test_what_can_mean_two_things_stops_it(command: Command, text: str, said: st
 
 
 @pytest.mark.parametrize(
+    ("cell", "ways", "values"),
+    [
+        ("1.250", (",", "."), [1250, 1.25]),
+        ("01/02/2024", ("dmy", "mdy"), [Date(2024, 2, 1), Date(2024, 1, 2)]),
+    ],
+)
+def test_an_answer_is_about_one_table(
+    command: Command, cell: str, ways: tuple[str, str], values: list[Any]
+) -> None:
+    command.write({"a.csv": f"id;x\n1;{cell}\n", "b.csv": f"id;x\n2;{cell}\n"})
+    first = f"--convention a={ways[0]}"
+    second = f"--convention b={ways[1]}"
+    command("a.csv b.csv", status=1)
+    assert first in command.said
+    command(f"a.csv b.csv {first}", status=1)
+    assert second in command.said and first not in command.said
+    command(f"a.csv b.csv {first} {second}")
+    found = {node["id"]: node["x"] for node in command.nodes()}
+    assert repr([found[1], found[2]]) == repr(values)
+
+
+@pytest.mark.parametrize(
     ("text", "said"),
     [
         ("id,score\n1,1.5\n2,NULL\n3,NA\n", "in 'score', NA and NULL is a missing value"),
