@@ -70,7 +70,7 @@ _SENTENCES: Final = {
     Reason.DUPLICATE: "each side has given this unique key to another entity",
     Reason.CONSTRAINT: "the merged data would break the constraint",
     Reason.UNDECLARED: "the closed schema would not declare this label, type or property",
-    Reason.RECREATED: "a later commit has created such a relationship in its place",
+    Reason.RECREATED: "a later commit has created another one in its place",
     Reason.UNRECORDED: "a later commit may have written it, and the past has no record of that",
 }
 # The kind and the reason with which a revert shows a conflict, where they differ from a merge's.

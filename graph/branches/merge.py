@@ -24,7 +24,7 @@ revert has more conflicts, and so has the merge of a branch that holds one:
 * what the parent has *assigned* counts as changed, even if its value is the same. If the
   assignments are incomplete, so does all that the merge would overwrite or delete;
 * an entity does not come back if the parent has deleted it again, or has ruled it out;
-* a relationship does not come back beside a rival (``rivals.py``).
+* nor does it come back beside a rival (``rivals.py``, ``rival_nodes.py``).
 """
 
 from collections.abc import Iterable
@@ -50,6 +50,7 @@ from rayft.graph.branches.diff import (
     same_property,
     values,
 )
+from rayft.graph.branches.rival_nodes import node_rivals
 from rayft.graph.branches.rivals import Restoration
 from rayft.graph.branches.visible_changes import VisibleChanges
 from rayft.graph.errors import GraphError
@@ -226,7 +227,9 @@ class _Merger:
         branch = self._branch
         new_nodes = nodes.created[~parent.nodes_alive(nodes.created)]
         unwanted = self._unwanted(new_nodes, True)
-        for ids in pages(_without(new_nodes, unwanted)):
+        unwanted = _union(unwanted, self._nodes_with_rivals(_without(new_nodes, unwanted)))
+        new_nodes = _without(new_nodes, unwanted)
+        for ids in pages(new_nodes):
             copies.create_nodes(self._data, branch, ids)
         new = relationships.created[~parent.relationships_alive(relationships.created)]
         ends = branch.relationship_ends(new)
@@ -240,7 +243,8 @@ class _Merger:
         else:
             left_out = new[np.isin(ends, _union(gone_nodes, unwanted)).any(axis=0)]
         if self._is_revert:
-            left_out = _union(left_out, self._with_rivals(_without(new, left_out), relationships))
+            taken = self._with_rivals(_without(new, left_out), relationships, new_nodes)
+            left_out = _union(left_out, taken)
             left_out = _union(left_out, self._unwanted(_without(new, left_out), False))
             self._data.restores_relationships |= len(left_out) < len(new)
         for ids in pages(_without(new, left_out)):
@@ -270,19 +274,34 @@ class _Merger:
                     found[rows[self._parent.index_lookup_rows(index, keys)[0]]] = True
         return found
 
-    def _with_rivals(self, restored: IntArray, changed: EntityDiff) -> IntArray:
+    def _nodes_with_rivals(self, restored: IntArray) -> IntArray:
+        """Return the nodes whose place is taken, unless by a duplicate. Record the conflicts."""
+        if self._branch_wins or not (self._is_revert and len(restored)):
+            return _union()
+        visible = self._planned.visible.views.parent
+        new = diff(self._base, self._parent, self._check, keys=()).nodes.created
+        new = new[visible.nodes_alive(new)]
+        rivals = node_rivals(self._branch, restored, visible, new, self._check)
+        ids = np.array(list(rivals), dtype=np.int64)
+        ids = ids[~self._have_taken_keys(ids)]
+        return self._rivalled({id: rivals[id] for id in ids.tolist()}, True)
+
+    def _rivalled(self, rivals: dict[int, int], of_nodes: bool) -> IntArray:
+        if self._planned.winner is None:
+            found = (Conflict(Reason.RECREATED, of_nodes, id, other=rivals[id]) for id in rivals)
+            self._planned.add_conflicts(found, len(rivals))
+        return np.array(list(rivals), dtype=np.int64)
+
+    def _with_rivals(self, restored: IntArray, changed: EntityDiff, nodes: IntArray) -> IntArray:
         """Return the relationships whose place is taken, and record them as conflicts."""
         if self._branch_wins:
             return _union()
         planned = self._planned
         replaced = self._gone(False, changed.deleted)
-        planned.restoration = Restoration(self._branch, self._base, restored, replaced)
-        rivals = planned.restoration.rivals_in(planned.visible.views.parent, self._check)
-        if planned.winner is None:
-            found = (Conflict(Reason.RECREATED, id=old, other=new) for old, new in rivals.items())
-            planned.add_conflicts(found, len(rivals))
-        left_out = np.array(list(rivals), dtype=np.int64)
-        planned.restoration = planned.restoration._replace(restored=_without(restored, left_out))
+        restoration = Restoration(self._branch, self._base, restored, replaced, nodes)
+        rivals = restoration.rivals_in(planned.visible.views.parent, self._check)
+        left_out = self._rivalled(rivals, False)
+        planned.restoration = restoration._replace(restored=_without(restored, left_out))
         return left_out
 
     def _bring_back(self, nodes: IntArray, relationships: IntArray) -> None:

@@ -1,7 +1,7 @@
 """A merge that was planned on an earlier state of the parent, which has been written since.
 
 The merge's write sets are still valid if the parent has changed neither their entities nor its
-schema, and has created no rival of a relationship that comes back. In the log, they come after the
+schema, and has created no rival of an entity that comes back. In the log, they come after the
 parent's new writes. Applying a large merge to the newer parent would repeat the work. So the
 parent's few changes are applied to the merged root instead, as for any long write
 (``storage/write_fork.py``).
@@ -53,8 +53,7 @@ class PreparedMerge(Struct):
         nodes, relationships = _created(self.write_sets)
         if parent.nodes_alive(nodes).any() or parent.relationships_alive(relationships).any():
             return False  # another revert has restored them
-        restoration = self.restoration
-        if restoration and restoration.rivals_among(parent, _created(missed)[1], lambda: None):
+        if self.restoration is not None and self.restoration.has_rivals(parent, *_created(missed)):
             return False
         if self.merged is not None:
             fork = WriteFork(self.merged, WriteSet())

@@ -12,6 +12,7 @@ import numpy as np
 
 from rayft.graph.branches.cells import Check
 from rayft.graph.branches.diff import pages
+from rayft.graph.branches.rival_nodes import node_rivals
 from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.storage.store import Root
 from rayft.graph.values.vector import IntArray
@@ -21,7 +22,7 @@ _Shape = tuple[str, int | None, int | None]
 
 
 class Restoration(NamedTuple):
-    """The relationships ``restored`` that come back from ``before``.
+    """The relationships ``restored``, and the ``nodes``, that come back from ``before``.
 
     ``replaced`` are those of ``after`` that the revert would delete if they still existed.
     """
@@ -30,6 +31,7 @@ class Restoration(NamedTuple):
     after: Root
     restored: IntArray
     replaced: IntArray
+    nodes: IntArray
 
     def rivals_in(self, present: Root, check: Check) -> dict[int, int]:
         """Map each restored relationship that has a rival in ``present`` to that rival."""
@@ -41,9 +43,14 @@ class Restoration(NamedTuple):
                 check()
                 ids = present.expand(page, direction)[1]
                 found.append(ids[~self.after.relationships_alive(ids)])
-        return self.rivals_among(present, np.concatenate(found), check)
+        return self._rivals_among(present, np.concatenate(found), check)
 
-    def rivals_among(self, present: Root, new: IntArray, check: Check) -> dict[int, int]:
+    def has_rivals(self, present: Root, nodes: IntArray, relationships: IntArray) -> bool:
+        """Whether any of these new entities of ``present`` is a rival."""
+        found = node_rivals(self.before, self.nodes, present, nodes, lambda: None)
+        return bool(found or self._rivals_among(present, relationships, lambda: None))
+
+    def _rivals_among(self, present: Root, new: IntArray, check: Check) -> dict[int, int]:
         """Like ``rivals_in``, but only the relationships ``new`` of ``present`` can be rivals."""
         new = new[~self.before.relationships_alive(new)]
         if not len(new):

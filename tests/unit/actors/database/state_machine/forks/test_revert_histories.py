@@ -155,6 +155,34 @@ def test_a_pair_that_is_merged_meanwhile_is_not_doubled(bench, keep):
     assert (outcome, bench.links()) == (("", {100}) if keep else ("MergeConflict", {1}))
 
 
+@pytest.mark.parametrize("when", ["before", "beside", "waiting"])
+@pytest.mark.parametrize(
+    ("later", "is_rival"),
+    [
+        ("MERGE (:C {name: 'Ada'})", True),
+        ("MERGE (c:C {id: 1}) SET c.name = 'Lady Lovelace'", True),
+        ("CREATE (:C {name: 'Ada', city: 'Rome'})", False),
+        ("CREATE (:C {id: 3, name: 'Ada'}), (:D {id: 1}), ({id: 1}), (:C)", False),
+    ],
+)
+def test_a_node_that_was_created_again_is_not_doubled(bench, later, is_rival, when):
+    bench.do("one", "CREATE (:C {id: 1, name: 'Ada', city: 'Bath'})-[:K]->(:C {city: 'Rome'})")
+    span = bench.span("MATCH (c:C) DETACH DELETE c")
+    values(bench.at(span[0]))
+    change = c.Revert("one", *span)
+    if when == "waiting":
+        assert bench.review(span) == ""
+        change = c.MergeBranch(TRIAL)
+    if when != "beside":
+        bench.do("one", later)
+    outcome = bench.beside(change, lambda: when == "beside" and bench.do("one", later))
+    assert (outcome, bench.conflicts(span)) == (
+        ("MergeConflict", ["recreated"]) if is_rival else ("", [])
+    )
+    assert code(bench.revert(span, keep="present")) == ""
+    assert bench.one("MATCH (c:C {city: 'Bath'})-->() RETURN count(c)") == (not is_rival)
+
+
 def test_a_pair_that_is_merged_while_the_branch_waits_is_not_doubled(bench):
     bench.do("one", PAIRS)
     assert bench.review(bench.span(UNLINK)) == ""
