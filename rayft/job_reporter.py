@@ -7,13 +7,16 @@ replaced by the next one.
 import threading
 import time
 from collections.abc import Callable
-from typing import Any, Final, Self
+from typing import TYPE_CHECKING, Final, Self
 
 from msgspec import json
 
 from rayft.actors.database.jobs.reports import REPORT_SECONDS, JobReport, JobState
 from rayft.bolt import status as codes
 from rayft.graph.errors import ErrorText, code_of
+
+if TYPE_CHECKING:
+    from rayft.client.handle import Database
 
 LIST_JOBS: Final = "CALL rayft.cluster.jobs()"
 FORGET_JOB: Final = "CALL rayft.cluster.forgetJob($job)"
@@ -28,9 +31,6 @@ SUCCESS_SECONDS_MAX: Final = 15.0
 _RETRY_SECONDS: Final = 0.25
 _REFUSALS: Final = (codes.FORBIDDEN, codes.STATEMENT_ARGUMENT_ERROR)
 
-# A function that runs an autocommit statement with parameters in write mode. It may raise anything.
-type RunStatement = Callable[[str, dict[str, Any]], object]
-
 
 class JobReporter:
     """Reports a job from ``start`` to ``finish``, or during a ``with`` block.
@@ -42,11 +42,11 @@ class JobReporter:
 
     def __init__(
         self,
-        run: RunStatement,
+        db: Database,
         describe: Callable[[], JobReport | None],
         warn: Callable[[str], None],
     ) -> None:
-        self._run = run
+        self._db = db
         self._describe = describe
         self._warn = warn
         self._has_warned = False
@@ -92,7 +92,7 @@ class JobReporter:
     def _send(self, report: JobReport) -> bool:
         """Send a report. Returns False if it is worth sending again soon."""
         try:
-            self._run(_REPORT, {"report": json.encode(report.cleaned()).decode()})
+            self._db.query(_REPORT, {"report": json.encode(report.cleaned()).decode()})
         except Exception as error:
             code = code_of(error)
             if code in _REFUSALS and not self._has_warned:

@@ -72,9 +72,9 @@ _UNCHANGED: Final = frozenset((type(None), bool, int, str))
 def _forms() -> dict[type, Callable[[Any, bool], Any]]:
     """A type that is not listed is converted as its first listed base class."""
     return {
-        **dict.fromkeys((Relationship, driver.Relationship), _relationship),
-        **dict.fromkeys((Node, driver.Node), _node),
-        **dict.fromkeys((Path, driver.Path), lambda path, api: _list(path_steps(path), api)),
+        Relationship: _relationship,
+        Node: _node,
+        Path: lambda path, api: _list(path_steps(path), api),
         **dict.fromkeys(driver.TEMPORALS, _temporal),
         **dict.fromkeys((driver.Point, driver.CartesianPoint, driver.WGS84Point), _point),
         **dict.fromkeys((bytes, bytearray), lambda value, _: b64encode(value).decode()),
@@ -89,14 +89,12 @@ def _forms() -> dict[type, Callable[[Any, bool], Any]]:
     }
 
 
-def end_ids(found: Relationship | driver.Relationship) -> list[str | None]:
+def end_ids(found: Relationship) -> list[str]:
     """The element ids of a relationship's nodes."""
-    if isinstance(found, Relationship):
-        return [node_element_id(found.database, end) for end in (found.start, found.end)]
-    return [None if node is None else node.element_id for node in found.nodes]
+    return [node_element_id(found.database, end) for end in (found.start, found.end)]
 
 
-def path_steps(path: Path | driver.Path) -> list[Any]:
+def path_steps(path: Path) -> list[Any]:
     """The nodes and relationships of a path, alternating."""
     steps: list[Any] = [path.nodes[0]]
     for pair in zip(path.relationships, path.nodes[1:], strict=True):

@@ -1,19 +1,11 @@
 """Refuses servers that are older than the last release, for which the tools have no code."""
 
-from collections.abc import Callable, Sequence
-from typing import Any
-
 from rayft.actors.base.errors import RayftError
 from rayft.actors.base.formats import OLDEST_PEER_RELEASE, is_before
 
 
 class ServerTooOld(RayftError):
     """A server runs a release before ``OLDEST_PEER_RELEASE``. Nothing was done."""
-
-
-def check_server(run: Callable[[str], Sequence[Any]], server: str = "The server") -> None:
-    """Raise ``ServerTooOld``, or what ``run`` raises. Each release answers without a leader."""
-    check_release(run("SHOW VERSION")[0][0], server)
 
 
 def check_release(release: str, server: str) -> None:

@@ -2,7 +2,7 @@
 
 Date-times that differ only in that are not equal in Cypher. The driver asks ``pytz.FixedOffset``
 for each offset, and that returns the named zone for zero. The driver has no option for this, and
-commands need the driver to read other products. The handle does not use the driver's decoding.
+the tools need the driver to read other products. The handle does not use the driver's decoding.
 """
 
 from collections.abc import Iterator

@@ -7,7 +7,6 @@ All other modules take them from here. Those that every program loads do so thro
 # The package comes before its modules, so that a thread of the user's that imports it at the same
 # time takes Python's locks in the same order.
 import neo4j  # noqa: F401
-from neo4j.graph import Node, Path, Relationship
 from neo4j.spatial import CartesianPoint, Point, WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 
@@ -18,10 +17,7 @@ __all__ = [
     "Date",
     "DateTime",
     "Duration",
-    "Node",
-    "Path",
     "Point",
-    "Relationship",
     "Time",
     "WGS84Point",
     "WideDate",

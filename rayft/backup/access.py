@@ -4,6 +4,7 @@ The cluster's leader decides what to restore (``auth/restored_access.py``).
 """
 
 from collections.abc import Iterable, Mapping
+from typing import TYPE_CHECKING
 
 from msgspec import json
 
@@ -12,27 +13,30 @@ from rayft.actors.database.auth.restored_access import AccessReport, AccessReque
 from rayft.actors.database.auth.saved_access import decode_access, denials_on, encode_access
 from rayft.actors.database.auth.users import Users
 from rayft.actors.database.databases.directory import (
-    SYSTEM_DATABASE,
     DatabaseDirectory,
     DatabaseRecord,
 )
 from rayft.actors.database.storage.backup_file import BackupContents
 from rayft.backup.files import BackupRefused
-from rayft.backup.remote_directory import Run, listed, read_directory
+from rayft.backup.remote_directory import in_system, listed, read_directory
 from rayft.bolt import status as codes
-from rayft.graph.errors import ErrorText, code_of
+from rayft.client.errors import QueryError
+from rayft.graph.errors import ErrorText
+
+if TYPE_CHECKING:
+    from rayft.client.handle import Database
 
 
 class SavedAccess:
     """Restores the users, roles and denials of one backup into a cluster.
 
-    Methods raise ``BackupRefused``, and pass on the errors of ``run``.
+    Methods raise ``BackupRefused``, and pass on the handle's errors.
     """
 
-    def __init__(self, contents: BackupContents, run: Run, *, with_users: bool = False) -> None:
+    def __init__(self, contents: BackupContents, db: Database, *, with_users: bool = False) -> None:
         self._manifest = manifest = contents.manifest
         self._cluster_id = (manifest or contents.head).cluster_id
-        self._run = run
+        self._db = db
         self._with_users = with_users
         # Maps a graph's UUID to the names of its databases in groups other than the first.
         self._elsewhere: dict[str, list[str]] = {}
@@ -85,12 +89,12 @@ class SavedAccess:
         """
         try:
             report = self._send(Users(), {}, with_users=True)
-        except Exception as error:  # from the handle or the driver
-            if not _has_code(error, codes.FORBIDDEN):
+        except QueryError as error:
+            if error.code != codes.FORBIDDEN:
                 raise
             raise BackupRefused(
                 f"the users cannot be restored. {ErrorText.from_error(error).reason}. To go "
-                "without them, add --no_users (in Python, users=False)"
+                "without them, add --no_users"
             ) from error
         if is_asked_for or not report.is_same_cluster:
             return
@@ -98,8 +102,7 @@ class SavedAccess:
         if gaining := self._send(self._saved, targets, with_users=True, is_dry_run=True).gaining:
             raise BackupRefused(
                 "these users and roles were dropped, or have lost privileges, since the backup: "
-                f"{listed(gaining)}. Add --users to give them their access back, or --no_users "
-                "(in Python, users=True or users=False)"
+                f"{listed(gaining)}. Add --users to give them their access back, or --no_users"
             )
 
     def check_exposure(self, targets: Mapping[DatabaseRecord, str]) -> None:
@@ -116,7 +119,7 @@ class SavedAccess:
             planned=planned,
             lists_members=self._manifest.holds.users,
         )
-        if exposed := send_access(self._run, request).exposed:
+        if exposed := send_access(self._db, request).exposed:
             raise BackupRefused(
                 f"{listed(exposed)} could read here what the backup's roles deny. First create "
                 "those roles, and grant them; or accept that with --users or --no_users"
@@ -125,7 +128,7 @@ class SavedAccess:
     def restore_users(self, targets: Mapping[DatabaseRecord, str]) -> None:
         """Restore all users and roles, with their privileges on these databases."""
         saved, targets = self._saved, {self._guarded(one): name for one, name in targets.items()}
-        self.note_databases(read_directory(self._run))
+        self.note_databases(read_directory(self._db))
         report = self._send(saved, targets, with_users=True)
         self.has_changed = True
         by_number = {record.number: record for record in targets}
@@ -165,24 +168,18 @@ class SavedAccess:
         request = AccessRequest(
             self._cluster_id, saved, tuple(targets.items()), with_users, uuids, is_dry_run
         )
-        return send_access(self._run, request)
+        return send_access(self._db, request)
 
 
-def send_access(run: Run, request: AccessRequest) -> AccessReport:
-    """Run RESTORE DATABASE ACCESS. Raises ``BackupRefused``, and the errors of ``run``."""
+def send_access(db: Database, request: AccessRequest) -> AccessReport:
+    """Run RESTORE DATABASE ACCESS. Raises ``BackupRefused``, and the handle's errors."""
     # After a change of leader, the answer may be only "done", without a report. The request is
     # safe to repeat, so it is sent once more.
     for _ in range(2):
-        values = {"access": json.encode(request)}
-        ((result,),) = run(SYSTEM_DATABASE, "RESTORE DATABASE ACCESS", values)
+        ((result,),) = in_system(db, "RESTORE DATABASE ACCESS", access=json.encode(request))
         if result != "done":
             return json.decode(result, type=AccessReport)
     raise BackupRefused("the cluster's leader keeps changing")
-
-
-def _has_code(error: Exception, code: str) -> bool:
-    """Whether the handle's or the driver's error has a code. A command may have wrapped it."""
-    return code in (code_of(error), code_of(error.__cause__))
 
 
 def _once(names: list[str]) -> str:

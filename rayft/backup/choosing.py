@@ -42,7 +42,7 @@ from rayft.backup.point_in_time import (
     replay,
 )
 from rayft.backup.remote_directory import listed
-from rayft.backup.restoring import RestoreChoice, check_holds
+from rayft.backup.restoring import RestoreOptions, check_holds
 from rayft.backup.saved import SavedBackup, opened_saved
 from rayft.backup.scratch import Scratch
 
@@ -133,7 +133,7 @@ def last_state_of_group(
         raise BackupRefused(f"no backup in {location.describe()} has group {group}")
     outlines = backup_outlines(location).readable
     manifest = outlines[names[-1]].manifest if names[-1] in outlines else None
-    choice = RestoreChoice(branches=bool(manifest and manifest.holds.branches))
+    choice = RestoreOptions(branches=bool(manifest and manifest.holds.branches))
     point = _point(folder, names, group, until) or latest_point(folder, names, choice, group)
     plans = _plans(folder, names, point, group)
     # Without a log, use the backup's time, minus the maximum lag of the server that made it.
@@ -144,7 +144,7 @@ def last_state_of_group(
 
 
 def latest_points(
-    location: Location, names: Sequence[str], choice: RestoreChoice, warn: Callable[[str], None]
+    location: Location, names: Sequence[str], choice: RestoreOptions, warn: Callable[[str], None]
 ) -> dict[int, LogPoint]:
     """Return the end of each group's archived log, if that extends past the newest backup."""
     outlines, ends = backup_outlines(location).readable, {}
@@ -176,7 +176,7 @@ def state_at(
     names: Sequence[str],
     points: Mapping[int, LogPoint],
     others_at: datetime | None,
-    choice: RestoreChoice,
+    choice: RestoreOptions,
     report: Callable[[str], None],
 ) -> Iterator[SavedBackup]:
     """Yield a backup of an earlier state, by replaying the log on the newest usable backup.
@@ -282,7 +282,7 @@ def _write_by_any(
     location: Location,
     plans: Sequence[RestorePlan],
     moment: datetime,
-    choice: RestoreChoice,
+    choice: RestoreOptions,
     file: Path,
 ) -> list[str]:
     """Write the state at ``moment`` to ``file``, trying one plan after another.
@@ -305,7 +305,7 @@ def _write_by_any(
 
 
 def _write_state(
-    location: Location, plan: RestorePlan, moment: datetime, choice: RestoreChoice, file: Path
+    location: Location, plan: RestorePlan, moment: datetime, choice: RestoreOptions, file: Path
 ) -> tuple[int, bool]:
     """Follow a restore plan, and write the state at ``moment`` to a backup file.
 

@@ -4,22 +4,32 @@ They are code, so a cluster takes them only over a connection that may register 
 them without loading them, and runs them only on servers that allow functions.
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from contextlib import AbstractContextManager
+from typing import TYPE_CHECKING
 
-from rayft.actors.database.databases.directory import SYSTEM_DATABASE
 from rayft.backup.files import BackupRefused
-from rayft.backup.remote_directory import Run, listed
+from rayft.backup.remote_directory import in_system, listed
+from rayft.client.errors import QueryError
 from rayft.graph.errors import ErrorText
 
+if TYPE_CHECKING:
+    from rayft.client.handle import Database
+
 _CALL = "CALL rayft.handle.restoreFunction($name, $registration, $replace, $dry_run)"
+# Takes a handle, and gives one over which its cluster accepts functions, if there is one.
+type Trusting = Callable[[Database], AbstractContextManager[Database]]
 
 
 class SavedFunctions:
     """Restores functions. With ``replace``, they may take the place of others of the same name."""
 
-    def __init__(self, registrations: Mapping[str, bytes], run: Run, *, replace: bool) -> None:
+    def __init__(
+        self, registrations: Mapping[str, bytes], db: Database, trusting: Trusting, *, replace: bool
+    ) -> None:
         self._registrations = registrations
-        self._run = run
+        self._db = db
+        self._trusting = trusting
         self._replace = replace
         self.restored: list[str] = []
 
@@ -28,14 +38,14 @@ class SavedFunctions:
         for name in self._registrations:
             try:
                 self._send(name, dry_run=True)
-            except Exception as error:  # from the handle or the driver
+            except QueryError as error:
                 raise BackupRefused(
                     f"the function {name} cannot be restored. {ErrorText.from_error(error).reason}"
-                    ". To go without functions, add --no_functions (in Python, functions=False)"
+                    ". To go without functions, add --no_functions"
                 ) from error
 
     def restore(self, *, dry_run: bool = False) -> None:
-        """Store the functions. Passes on the errors of ``run``."""
+        """Store the functions. Passes on the handle's errors."""
         for name in self._registrations:
             self._send(name, dry_run=dry_run)
             self.restored.append(name)
@@ -47,4 +57,5 @@ class SavedFunctions:
 
     def _send(self, name: str, *, dry_run: bool) -> None:
         values = {"name": name, "registration": self._registrations[name]}
-        self._run(SYSTEM_DATABASE, _CALL, values | {"replace": self._replace, "dry_run": dry_run})
+        with self._trusting(self._db) as db:
+            in_system(db, _CALL, **values, replace=self._replace, dry_run=dry_run)

@@ -16,7 +16,7 @@ from rayft.backup.file_names import log_names
 from rayft.backup.files import BackupRefused, damage_refused
 from rayft.backup.listing import outline_of
 from rayft.backup.locations import Location
-from rayft.backup.log_archive import AskLog, LogArchiver, ReportedJob, Scope
+from rayft.backup.log_archive import AskLog, LogArchiver, ReportedJob
 
 
 def with_log_of(location: Location, group: int) -> Location:
@@ -82,7 +82,7 @@ class ClusterArchiver(LogArchiver):
         # The other groups' archivers. The dict is replaced, and never changed in place.
         self._further: dict[int, LogArchiver] = {}
         self._further_lock = threading.Lock()
-        self._scope: Scope | None = None
+        self._is_started = False
 
     def archived_in(self, group: int) -> int:
         """The last index of a group's log that is archived."""
@@ -93,11 +93,11 @@ class ClusterArchiver(LogArchiver):
     def archived_until(self) -> float:
         return min([super().archived_until, *(a.archived_until for a in self._further.values())])
 
-    def start(self, scope: Scope = lambda run: run()) -> None:
-        self._scope = scope
+    def start(self) -> None:
+        self._is_started = True
         for archiver in self._further.values():
-            archiver.start(scope)
-        super().start(scope)
+            archiver.start()
+        super().start()
 
     def stop(self) -> None:
         for archiver in self._further.values():
@@ -124,8 +124,8 @@ class ClusterArchiver(LogArchiver):
             job=self._job_of(group),
         )
         archiver.turn()
-        if self._scope is not None:
-            archiver.start(self._scope)
+        if self._is_started:
+            archiver.start()
         return archiver
 
     def before_backup(self) -> None:

@@ -22,7 +22,7 @@ from rayft.backup.point_in_time import (
     milliseconds_of,
     moment_text,
 )
-from rayft.backup.restoring import RestoreChoice
+from rayft.backup.restoring import RestoreOptions
 
 _SKEW = timedelta(milliseconds=SKEW_MS)
 
@@ -30,7 +30,7 @@ _SKEW = timedelta(milliseconds=SKEW_MS)
 def latest_point(
     location: Location,
     names: Sequence[str],
-    choice: RestoreChoice,
+    choice: RestoreOptions,
     group: int = 0,
     warn: Callable[[str], None] = lambda text: None,
 ) -> LogPoint | None:

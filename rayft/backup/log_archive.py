@@ -74,8 +74,6 @@ class AnswerOfLog:
 
 # Runs ``BACKUP LOG`` with the arguments (after, archived, archived_ms). Raises ``BackupRefused``.
 AskLog = Callable[[int, int, int], AnswerOfLog]
-# A wrapper that is given a thread's main function, and runs it.
-Scope = Callable[[Callable[[], None]], None]
 # A context within which a job's progress is reported to its cluster.
 ReportedJob = AbstractContextManager[JobProgress | None]
 
@@ -129,8 +127,8 @@ class LogArchiver:
         """The proposal time of the last archived entry, in seconds since 1970."""
         return self._latest_ms / 1000
 
-    def start(self, scope: Scope = lambda run: run()) -> None:
-        """Start archiving in a thread until ``stop``. ``scope`` wraps the thread's work."""
+    def start(self) -> None:
+        """Start archiving in a thread until ``stop``."""
 
         def work() -> None:
             with self._job as progress:
@@ -146,7 +144,7 @@ class LogArchiver:
                     self._ask(-1, self.archived, self._latest_ms)
                 self._has_finished = True
 
-        self._thread = threading.Thread(target=scope, args=(work,), name="log-archive", daemon=True)
+        self._thread = threading.Thread(target=work, name="log-archive", daemon=True)
         self._thread.start()
 
     def _show(self, progress: JobProgress | None) -> None:

@@ -13,14 +13,15 @@ from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from functools import partial
+from typing import TYPE_CHECKING
 
 from msgspec import structs
 
 from rayft.actors.database.databases.directory import (
-    SYSTEM_DATABASE,
     DatabaseDirectory,
     DatabaseRecord,
 )
+from rayft.actors.database.storage.backup_file import BackupHead
 from rayft.actors.database.storage.backup_manifest import graph_records
 from rayft.backup.choosing import last_state_of_group
 from rayft.backup.files import BackupRefused, ShowProgress
@@ -29,7 +30,7 @@ from rayft.backup.locations import Location
 from rayft.backup.log_points import Until
 from rayft.backup.point_in_time import moment_text
 from rayft.backup.remote_directory import (
-    Run,
+    in_system,
     listed,
     read_directory,
     setting_statements,
@@ -38,6 +39,9 @@ from rayft.backup.restoring import PartlyRestored
 from rayft.backup.saved import SavedBackup
 from rayft.backup.upload import Uploader
 from rayft.graph.errors import ErrorText
+
+if TYPE_CHECKING:
+    from rayft.client.handle import Database
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,16 +67,16 @@ class GroupArchive(ExitStack):
         groups = {one.number for name in outlines.keys() & names for one in outlines[name].groups}
         self._unread = groups - {group}
         self.group = group
-        self.end = self._read(group)
+        self.head, self.end = self._read(group)
 
-    def _read(self, group: int) -> datetime:
+    def _read(self, group: int) -> tuple[BackupHead, datetime]:
         state, end = self.enter_context(self._state_of(group))
         for part in state.contents.groups:
             own = {r.number for r in DatabaseDirectory.decode(part.directory) if r.group == group}
             for record in state.contents.directory:
                 found = _ArchivedDatabase(record, state, record.number not in own)
                 self._found.setdefault(record.created_ms, []).append(found)
-        return end
+        return state.contents.head, end
 
     def find(self, present: DatabaseRecord) -> _ArchivedDatabase | None:
         """Find the newest archived state of a database, even if it has been renamed since."""
@@ -92,15 +96,15 @@ class GroupArchive(ExitStack):
 
 
 def restore_lost_group(
-    archive: GroupArchive, run: Run, report: Callable[[str], None], progress: ShowProgress
+    archive: GroupArchive, db: Database, report: Callable[[str], None], progress: ShowProgress
 ) -> None:
     """Drop the lost group, and restore its databases from the archive.
 
-    An error before the first change is raised as ``BackupRefused``, or as ``run`` raised it. A
+    An error before the first change is raised as ``BackupRefused``, or as the handle raised it. A
     later error is raised as ``PartlyRestored``.
     """
     group = archive.group
-    before = {one.name: one for one in _databases(run) if group in (one.group, one.lost_group)}
+    before = {one.name: one for one in _databases(db) if group in (one.group, one.lost_group)}
     if not before:
         raise BackupRefused(
             f"the cluster has no database of group {group}. Add --database NAME to restore one "
@@ -111,7 +115,7 @@ def restore_lost_group(
             f"these backups have none of the databases of group {group}: {listed([*before])}. "
             "They are of another cluster, or older than those databases"
         )
-    run(SYSTEM_DATABASE, f"DROP GROUP {group:d} IF EXISTS FORCE", {})
+    in_system(db, f"DROP GROUP {group:d} IF EXISTS FORCE")
     age = timedelta(seconds=max(round((datetime.now(UTC) - archive.end).total_seconds()), 0))
     report(
         f"group {group} is given up. Its writes up to {moment_text(archive.end)} ({age} ago) are "
@@ -119,12 +123,12 @@ def restore_lost_group(
     )
     problems = []
     try:
-        for present in [one for one in _databases(run) if one.lost_group == group]:
+        for present in [one for one in _databases(db) if one.lost_group == group]:
             if (found := archive.find(present)) is None:
                 problems.append(f"{present.name} is not archived; START DATABASE starts it empty")
                 continue
             earlier = before.get(present.name, present)
-            _restore(found, present, found.record if earlier.lost_group else earlier, run, progress)
+            _restore(found, present, found.record if earlier.lost_group else earlier, db, progress)
             report(_described(found, present, group))
     except Exception as error:  # after any error, the user must learn that the group is gone
         reason = ErrorText.from_error(error).reason
@@ -133,11 +137,11 @@ def restore_lost_group(
         raise PartlyRestored(f"not all databases were restored: {'. '.join(problems)}")
 
 
-def _databases(run: Run) -> Iterator[DatabaseRecord]:
+def _databases(db: Database) -> Iterator[DatabaseRecord]:
     """Yield the cluster's databases with their creation times, which the archive uses as ids."""
-    rows = run(SYSTEM_DATABASE, "SHOW DATABASES YIELD name, creationTime", {})
+    rows = in_system(db, "SHOW DATABASES YIELD name, creationTime")
     times = {name: created.to_native() for name, created in rows if created is not None}
-    for record in (one for one in read_directory(run) if one.name in times):
+    for record in (one for one in read_directory(db) if one.name in times):
         yield structs.replace(record, created_ms=round(times[record.name].timestamp() * 1000))
 
 
@@ -145,7 +149,7 @@ def _restore(
     found: _ArchivedDatabase,
     present: DatabaseRecord,
     former: DatabaseRecord,
-    run: Run,
+    db: Database,
     progress: ShowProgress,
 ) -> None:
     """Upload a graph with its branches, then restore the access mode and status of ``former``."""
@@ -153,7 +157,7 @@ def _restore(
     def alter(before: DatabaseRecord, **settings: object) -> DatabaseRecord:
         after = structs.replace(before, **settings)
         for statement in setting_statements(before, after):
-            run(SYSTEM_DATABASE, statement, {"name": present.name})
+            in_system(db, statement, name=present.name)
         return after
 
     records = graph_records([found.record], found.state.contents.manifest)
@@ -161,7 +165,7 @@ def _restore(
     graphs = (graph for _, graph in found.state.graphs({one.number for one in records}))
     writable = alter(present, read_only=False)
     uploader = Uploader(replace=True, progress=progress)
-    uploader.send(next(graphs), partial(run, present.name), branches, graphs)
+    uploader.send(next(graphs), db.use(present.name), branches, graphs)
     started = alter(writable, capture=found.record.capture, read_only=former.read_only, online=True)
     alter(started, online=former.online)
 

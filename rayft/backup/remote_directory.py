@@ -1,12 +1,11 @@
 """Reads a cluster's list of databases as a client, and builds statements that change it."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Final
-
-from neo4j import Session
 
 from rayft._lazy_modules import LazyModule
 from rayft.actors.base.cypher_dialects import DIALECTS, NEO4J
+from rayft.actors.base.server_release import check_release
 from rayft.actors.database.databases.directory import (
     SYSTEM_DATABASE,
     DatabaseDirectory,
@@ -14,13 +13,12 @@ from rayft.actors.database.databases.directory import (
 )
 
 if TYPE_CHECKING:
+    from rayft.client.handle import Database
+    from rayft.client.handle_result import Record
     from rayft.graph.storage.cdc import change_log
 else:
     change_log = LazyModule("rayft.graph.storage.cdc.change_log")
 
-
-# Runs a statement with parameters in a database, and returns its rows.
-Run = Callable[[str, str, dict[str, Any]], Sequence[Any]]
 
 SET_FALLBACK: Final = "ALTER DATABASE neo4j SET OPTION fallback true"
 NAMES_SHOWN_MAX: Final = 10
@@ -31,17 +29,24 @@ def system_of(group: int) -> str:
     return f"{SYSTEM_DATABASE}@{group}" if group else SYSTEM_DATABASE
 
 
-def further_groups(session: Session) -> list[int]:
-    """The numbers of all groups but the first. Raises the driver's errors."""
-    return [row["group"] for row in session.run("SHOW GROUPS") if row["group"]]
+def in_system(db: Database, statement: str, **values: Any) -> list[Record]:
+    """Run a statement in the database ``system``, and return its rows."""
+    return db.use(SYSTEM_DATABASE).query(statement, values).all()
 
 
-def read_directory(run: Run) -> DatabaseDirectory:
-    """List the databases with SHOW DATABASES. Their numbers are local, not the servers' own.
+def check_server(db: Database, server: str = "The server") -> None:
+    """Raise ``ServerTooOld``. Each release answers without a leader."""
+    check_release(db.use(SYSTEM_DATABASE).query("SHOW VERSION", read=True).all()[0][0], server)
 
-    ``run`` must return records with keys.
-    """
-    rows = {row["name"]: row for row in run(SYSTEM_DATABASE, "SHOW DATABASES YIELD *", {})}
+
+def further_groups(db: Database) -> list[int]:
+    """The numbers of all groups but the first."""
+    return [row["group"] for row in db.query("SHOW GROUPS") if row["group"]]
+
+
+def read_directory(db: Database) -> DatabaseDirectory:
+    """List the databases with SHOW DATABASES. Their numbers are local, not the servers' own."""
+    rows = {row["name"]: row for row in in_system(db, "SHOW DATABASES YIELD *")}
     rows.pop(SYSTEM_DATABASE, None)
     records, inherited = [], False
     for number, (name, row) in enumerate(rows.items()):

@@ -11,16 +11,15 @@ Its time to live is stopped.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from itertools import islice
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from msgspec import structs
 
 from rayft.actors.base.errors import RayftError
-from rayft.actors.base.server_release import check_server
 from rayft.actors.database.auth.saved_access import encode_access
 from rayft.actors.database.auth.users import Users
 from rayft.actors.database.databases.directory import (
@@ -29,15 +28,17 @@ from rayft.actors.database.databases.directory import (
     SYSTEM_DATABASE,
     DatabaseRecord,
 )
-from rayft.actors.database.storage.backup_file import BackupContents, BackupHead, DatabasesHead
+from rayft.actors.database.storage.backup_file import BackupContents, DatabasesHead
 from rayft.actors.database.storage.backup_manifest import BackupRequest, graph_records
 from rayft.backup.access import SavedAccess
 from rayft.backup.files import BackupRefused, ShowProgress
-from rayft.backup.functions import SavedFunctions
+from rayft.backup.functions import SavedFunctions, Trusting
+from rayft.backup.log_points import Until
 from rayft.backup.remote_directory import (
     SET_FALLBACK,
-    Run,
     alias_statement,
+    check_server,
+    in_system,
     listed,
     read_directory,
     setting_statements,
@@ -45,7 +46,11 @@ from rayft.backup.remote_directory import (
 from rayft.backup.saved import SavedBackup, SavedGraph
 from rayft.backup.upload import Uploader
 from rayft.bolt import status as codes
-from rayft.graph.errors import ErrorText, code_of
+from rayft.client.errors import QueryError
+from rayft.graph.errors import ErrorText
+
+if TYPE_CHECKING:
+    from rayft.client.handle import Database
 
 NEVER_SAVED = "past states, captured changes"
 _PARTS = ("users", "branches", "functions")
@@ -56,8 +61,8 @@ class PartlyRestored(RayftError):
 
 
 @dataclass(frozen=True, slots=True)
-class RestoreChoice:
-    """Which databases of a backup are restored, and how."""
+class RestoreOptions:
+    """The options of ``rayft restore`` and of ``Database.restore``."""
 
     # The database to restore. An empty name selects all, and ``system`` selects none.
     only: str = ""
@@ -68,12 +73,28 @@ class RestoreChoice:
     users: bool | None = None  # with their roles and privileges
     branches: bool | None = None
     functions: bool | None = None
+    until: str = ""  # a moment, bookmarks or ``latest``, as ``Until.parse`` takes them
+    cluster: str = ""  # the beginning of the cluster's id, if a folder has the backups of several
+    lost_group: int = 0  # the group to give up, whose databases are restored into the others
+
+    def validate(self) -> None:
+        """Raise ``ValueError`` for options that do not go together, or a wrong ``until``."""
+        needs_database = not self.only and (self.target or self.replace)
+        if self.lost_group and (self.users or self.functions or needs_database):
+            raise ValueError(
+                "--lost_group cannot be combined with --users or --functions, and needs "
+                "--database for --as or --replace"
+            )
+        try:
+            Until.parse(self.until or "latest")
+        except ValueError as error:
+            raise ValueError(f"the value of --until is invalid: {error}") from None
 
     def lacking_in(self, holds: BackupRequest) -> list[str]:
         """The parts that are asked for by name, and that a backup does not hold."""
         return [part for part in _PARTS if getattr(self, part) and not getattr(holds, part)]
 
-    def for_backup(self, contents: BackupContents) -> RestoreChoice:
+    def for_backup(self, contents: BackupContents) -> RestoreOptions:
         """Decide each None."""
         manifest = contents.manifest
         is_system = self.only.lower() == SYSTEM_DATABASE
@@ -93,7 +114,6 @@ class RestoreChoice:
 class RestoreSummary:
     """What a restore has done."""
 
-    head: BackupHead
     names: tuple[str, ...]  # the names of the restored databases in the cluster
     remarks: tuple[str, ...]  # notes for the user
     # Warnings about users who can now read data that was denied to them.
@@ -104,15 +124,15 @@ class RestoreSummary:
 
 def restore_backup(
     backup: SavedBackup,
-    run: Run,
-    choice: RestoreChoice,
+    db: Database,
+    choice: RestoreOptions,
     progress: ShowProgress = lambda done, size: None,
-    run_trusted: Run | None = None,
+    trusting: Trusting = nullcontext,
 ) -> RestoreSummary:
-    """Restore a backup. ``run_trusted`` takes the place of ``run`` for the backup's functions.
+    """Restore a backup. ``trusting`` gives the handle that sends its functions.
 
-    An error after the first change is raised as ``PartlyRestored``. After ``BackupRefused`` or an
-    error of ``run``, no database has changed, unless the outcome of the last statement is unknown.
+    An error after the first change is raised as ``PartlyRestored``. After ``BackupRefused`` or
+    the handle's errors, no database has changed, unless the last statement's outcome is unknown.
     """
     contents = backup.contents
     check_holds(backup, choice)
@@ -120,8 +140,8 @@ def restore_backup(
     asks_for_users = bool(choice.users) or choice.only.lower() == SYSTEM_DATABASE
     has_chosen_users = choice.users is not None
     choice = choice.for_backup(contents)
-    check_server(lambda text: run(SYSTEM_DATABASE, text, {}))
-    restore = _RestoreRun(contents, run, choice, progress, run_trusted or run)
+    check_server(db)
+    restore = _RestoreRun(contents, db, choice, progress, trusting)
     records = graph_records(restore.targets, contents.manifest if choice.branches else None)
     graphs = backup.graphs({record.number for record in records})
     restore.check(backup, asks_for_users=asks_for_users)
@@ -141,10 +161,10 @@ def restore_backup(
     restore.remarks += [*restore.access.remarks, *restore.functions.remarks()]
     remarks = (*restore.remarks, *_left_out(contents, choice))
     missing = tuple(_lost_data(contents, restore.targets, choice))
-    return RestoreSummary(contents.head, names, remarks, tuple(restore.access.warnings), missing)
+    return RestoreSummary(names, remarks, tuple(restore.access.warnings), missing)
 
 
-def _check_branches_are_whole(contents: BackupContents, choice: RestoreChoice) -> None:
+def _check_branches_are_whole(contents: BackupContents, choice: RestoreOptions) -> None:
     """Raise if a replay could not rebuild a branch, unless the user has decided about branches."""
     manifest = contents.manifest
     if choice.branches is not None or manifest is None or not manifest.holds.branches:
@@ -158,7 +178,7 @@ def _check_branches_are_whole(contents: BackupContents, choice: RestoreChoice) -
 
 
 def _lost_data(
-    contents: BackupContents, chosen: Iterable[DatabaseRecord], choice: RestoreChoice
+    contents: BackupContents, chosen: Iterable[DatabaseRecord], choice: RestoreOptions
 ) -> Iterator[str]:
     for group in () if choice.only else contents.missing_groups:
         yield (
@@ -172,7 +192,7 @@ def _lost_data(
         )
 
 
-def check_holds(backup: SavedBackup, choice: RestoreChoice) -> None:
+def check_holds(backup: SavedBackup, choice: RestoreOptions) -> None:
     """Raise ``BackupRefused`` if a part is asked for by name, and a backup lacks it."""
     holds = backup.contents.manifest.holds if backup.contents.manifest else BackupRequest()
     if lacking := choice.lacking_in(holds):
@@ -182,7 +202,7 @@ def check_holds(backup: SavedBackup, choice: RestoreChoice) -> None:
         )
 
 
-def _left_out(contents: BackupContents, choice: RestoreChoice) -> Iterator[str]:
+def _left_out(contents: BackupContents, choice: RestoreOptions) -> Iterator[str]:
     manifest = contents.manifest
     holds = manifest.holds if manifest else BackupRequest()
     if contents.groups and not (choice.only or choice.target):
@@ -191,7 +211,7 @@ def _left_out(contents: BackupContents, choice: RestoreChoice) -> Iterator[str]:
             "databases were spread over the groups that this cluster has"
         )
     lacking = []
-    available = RestoreChoice().for_backup(contents)
+    available = RestoreOptions().for_backup(contents)
     for part, what in zip(_PARTS, ("users, roles, grants", "branches", "functions"), strict=True):
         if not getattr(holds, part):
             lacking.append(what)
@@ -209,23 +229,23 @@ class _RestoreRun:
     def __init__(
         self,
         contents: BackupContents,
-        run: Run,
-        choice: RestoreChoice,
+        db: Database,
+        choice: RestoreOptions,
         progress: ShowProgress,
-        run_trusted: Run,
+        trusting: Trusting,
     ) -> None:
         self._uploader = Uploader(replace=choice.replace, progress=progress)
-        self.access = SavedAccess(contents, run, with_users=bool(choice.users))
+        self.access = SavedAccess(contents, db, with_users=bool(choice.users))
         saved = contents.manifest.functions if contents.manifest and choice.functions else {}
-        self.functions = SavedFunctions(saved, run_trusted, replace=choice.replace)
+        self.functions = SavedFunctions(saved, db, trusting, replace=choice.replace)
         self._contents = contents
-        self._run = run
+        self._db = db
         self._choice = choice
         self.targets = _targets(contents, choice)
         head = contents.head
         is_part = isinstance(head, DatabasesHead) and head.only
         self.is_whole = not (is_part or choice.only or choice.target)
-        self._present = read_directory(run)
+        self._present = read_directory(db)
         self.access.note_databases(self._present)
         # Maps each name and alias in the cluster to the name of its database.
         self.existing = {name: each.name for each in self._present for name in each.names}
@@ -272,11 +292,11 @@ class _RestoreRun:
         The states of the saved ``branches`` take a pass over their graphs. So they are filled in
         only if the database has branches with changes.
         """
-        check = partial(self._uploader.check, partial(self._run, name), branches)
+        check = partial(self._uploader.check, self._db.use(name), branches)
         try:
             check()
-        except Exception as error:  # from the handle or the driver
-            if codes.BRANCH_CHANGED not in (code_of(error), code_of(error.__cause__)):
+        except QueryError as error:
+            if error.code != codes.BRANCH_CHANGED:
                 raise
             branches[:] = map(backup.with_work_state, branches)
             check()
@@ -293,9 +313,7 @@ class _RestoreRun:
             self.access.restore_denials(records[number], name)
             of_branches = (one for _, one in islice(graphs, 2 * len(branches)))
             is_copy = name != records[number].name
-            self._uploader.send(
-                graph, partial(self._run, name), branches, of_branches, is_copy=is_copy
-            )
+            self._uploader.send(graph, self._db.use(name), branches, of_branches, is_copy=is_copy)
             if branches:
                 names = [branch.name.partition("@")[2] for branch in branches]
                 self.remarks.append(f"restored the branches of {name}: {listed(names)}")
@@ -336,7 +354,7 @@ class _RestoreRun:
     def _remark_on_expiry(self, name: str) -> None:
         """Say so if time to live, which ran when the database was saved, is stopped now."""
         with suppress(Exception):  # the database may be stopped, or the user lack the privilege
-            if self._run(name, "SHOW TTL YIELD state", {})[0][0] == "stopped":
+            if self._db.use(name).query("SHOW TTL YIELD state").all()[0][0] == "stopped":
                 self.remarks.append(f"time to live is stopped in {name}. ENABLE TTL starts it")
 
     def _keep_fallback(self) -> None:
@@ -389,7 +407,7 @@ class _RestoreRun:
         ]
 
     def _command(self, statement: str, **parameters: Any) -> None:
-        self._run(SYSTEM_DATABASE, statement, parameters)
+        in_system(self._db, statement, **parameters)
 
     def progress_text(self, error: Exception) -> str:
         """Build an error message that also lists the changes made before the error."""
@@ -403,7 +421,7 @@ class _RestoreRun:
         return f"{text}To complete the restore, run it again with --replace"
 
 
-def _targets(contents: BackupContents, choice: RestoreChoice) -> Mapping[DatabaseRecord, str]:
+def _targets(contents: BackupContents, choice: RestoreOptions) -> Mapping[DatabaseRecord, str]:
     """Map each database that is chosen from a backup to the name under which it is restored."""
     if choice.only.lower() == SYSTEM_DATABASE:
         if choice.target or choice.branches:
@@ -423,8 +441,7 @@ def _targets(contents: BackupContents, choice: RestoreChoice) -> Mapping[Databas
     if choice.target and len(records) > 1:
         if (record := contents.directory.named(choice.target)) is None:
             raise BackupRefused(
-                f"the backup has several databases ({names}). Choose one with --database, or in "
-                "Python with source="
+                f"the backup has several databases ({names}). Choose one with --database"
             )
         records = [record]
     return {record: choice.target.lower() or record.name for record in records}

@@ -6,10 +6,10 @@ shared blocks are not repeated.
 """
 
 import time
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import suppress
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from itertools import chain, islice
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from msgspec import json
 
@@ -21,7 +21,11 @@ from rayft.actors.database.storage.packed_blocks import PackedBlock
 from rayft.backup.files import BackupRefused, ShowProgress
 from rayft.backup.saved import SavedGraph
 from rayft.backup.scratch import Scratch
+from rayft.client.errors import NotReachable, QueryError
 from rayft.graph.errors import ErrorText
+
+if TYPE_CHECKING:
+    from rayft.client.handle import Database
 
 # The approximate limit on the uncompressed size of one RESTORE DATABASE PART. The leader verifies a
 # part's blocks between two writes.
@@ -29,14 +33,22 @@ UNPACKED_BYTES = 8 * 2**20
 # The retry interval and the total timeout while the servers have no room for a part.
 PAUSE_SECONDS, WAIT_SECONDS_MAX = 0.1, 120.0
 
-# Runs a statement with parameters, and returns its rows.
-RunStep = Callable[[str, dict[str, Any]], Sequence[Any]]
+
+@contextmanager
+def _nothing_done() -> Iterator[None]:
+    """Only END changes a graph, so the outcome of an upload's other statements does not matter."""
+    try:
+        yield
+    except QueryError as error:
+        if error.outcome != "unknown":
+            raise
+        raise NotReachable("The server was lost during the upload. Nothing was done.") from error
 
 
 class Uploader:
     """Restores graphs in one cluster.
 
-    Methods raise ``BackupRefused``, and the errors of ``run``.
+    Methods raise ``BackupRefused``, and the handle's errors.
     """
 
     def __init__(
@@ -52,27 +64,28 @@ class Uploader:
         self._progress = progress
         self._sent_bytes = 0
 
-    def check(self, run: RunStep, branches: Sequence[DatabaseRecord] = ()) -> None:
+    @_nothing_done()
+    def check(self, db: Database, branches: Sequence[DatabaseRecord] = ()) -> None:
         """Begin a restore and cancel it, so that a refusal is raised early."""
-        run("RESTORE DATABASE CANCEL", {"restore": self._begin(run, "", branches)})
+        db.query("RESTORE DATABASE CANCEL", {"restore": self._begin(db, "", branches)})
         self._is_checked = True
 
     def send(
         self,
         graph: SavedGraph,
-        run: RunStep,
+        db: Database,
         branches: Sequence[DatabaseRecord] = (),
         branch_graphs: Iterable[SavedGraph] = (),
         *,
         is_copy: bool = False,
     ) -> None:
-        """Replace the graph of the database in which ``run`` runs statements.
+        """Replace the graph of the database that ``db`` uses.
 
         ``branch_graphs`` holds two graphs for each branch: its base state, then its current state.
         A copy arrives with time to live stopped.
         """
         if not self._is_checked or branches:
-            self.check(run, branches)
+            self.check(db, branches)
         with Scratch() as scratch:
             tops: list[bytes] = []
             uuid, blocks = graph.reporting(self._progress).blocks(scratch)
@@ -80,26 +93,27 @@ class Uploader:
                 shown = (one.reporting(self._progress) for one in branch_graphs)
                 others = (one.blocks(scratch)[1] for one in shown)
                 blocks = _with_branches(blocks, others, tops)
-            self._send(run, self._begin(run, uuid, branches, is_copy), _parts(blocks), tops)
+            self._send(db, self._begin(db, uuid, branches, is_copy), _parts(blocks), tops)
 
+    @_nothing_done()
     def _begin(
-        self, run: RunStep, uuid: str, branches: Sequence[DatabaseRecord], is_copy: bool = False
+        self, db: Database, uuid: str, branches: Sequence[DatabaseRecord], is_copy: bool = False
     ) -> str:
         """Begin a restore, and return its name."""
         values: dict[str, Any] = {"replace": self._replace, "blocks": uuid, "copy": is_copy}
         values |= {"follows": self._follows, "branches": json.encode(branches)}
-        return str(run("RESTORE DATABASE BEGIN", values)[0][0])
+        return str(db.query("RESTORE DATABASE BEGIN", values).all()[0][0])
 
-    def _send(self, run: RunStep, restore: str, parts: Iterator[bytes], tops: list[bytes]) -> None:
+    def _send(self, db: Database, restore: str, parts: Iterator[bytes], tops: list[bytes]) -> None:
         try:
-            for sent in _send_parts(run, restore, parts, Pace(limits.RESTORE_PARTS_JOINED_MAX)):
+            for sent in _send_parts(db, restore, parts, Pace(limits.RESTORE_PARTS_JOINED_MAX)):
                 self._sent_bytes += sent
                 self._progress(self._sent_bytes, 0)
         except BaseException:
             with suppress(Exception):  # do not mask the original error
-                run("RESTORE DATABASE CANCEL", {"restore": restore})
+                db.query("RESTORE DATABASE CANCEL", {"restore": restore})
             raise
-        run("RESTORE DATABASE END", {"restore": restore, "tops": json.encode(tops)})
+        db.query("RESTORE DATABASE END", {"restore": restore, "tops": json.encode(tops)})
 
 
 def _with_branches(
@@ -122,31 +136,32 @@ def _with_branches(
     yield lasts[0]
 
 
-def _send_parts(run: RunStep, restore: str, parts: Iterator[bytes], pace: Pace) -> Iterator[int]:
+def _send_parts(db: Database, restore: str, parts: Iterator[bytes], pace: Pace) -> Iterator[int]:
     """Send parts, several in one request if the cluster is far away, and yield the bytes sent."""
     offset = 0
     while some := list(islice(parts, pace.scale)):
         started, size = time.monotonic(), sum(map(len, some))
         values = {"restore": restore, "offset": offset}
         # Servers that have no room for the joined parts may have it for one at a time.
-        if len(some) > 1 and _try_part(run, values | {"data": b"".join(some)}) == "done":
+        if len(some) > 1 and _try_part(db, values | {"data": b"".join(some)}) == "done":
             offset += size
         else:
             for data in some:
-                _send_part(run, values | {"offset": offset, "data": data})
+                _send_part(db, values | {"offset": offset, "data": data})
                 offset += len(data)
         pace.note(time.monotonic() - started)
         yield size
 
 
-def _try_part(run: RunStep, values: dict[str, Any]) -> Any:
+@_nothing_done()
+def _try_part(db: Database, values: dict[str, Any]) -> Any:
     """Send a part once. Returns "done", or the reason for which the servers cannot take it yet."""
-    return run("RESTORE DATABASE PART", values)[0][0]
+    return db.query("RESTORE DATABASE PART", values).all()[0][0]
 
 
-def _send_part(run: RunStep, values: dict[str, Any]) -> None:
+def _send_part(db: Database, values: dict[str, Any]) -> None:
     deadline = time.monotonic() + WAIT_SECONDS_MAX
-    while (result := _try_part(run, values)) != "done":
+    while (result := _try_part(db, values)) != "done":
         if time.monotonic() >= deadline:
             reason = ErrorText.parse(str(result)).cause.rstrip(".")
             raise BackupRefused(

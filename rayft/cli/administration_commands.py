@@ -9,13 +9,11 @@ import json
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import contextmanager, suppress
 from dataclasses import replace
-from functools import partial
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any
 
 import click
-from neo4j.exceptions import DriverError, Neo4jError
 
 from rayft._lazy_modules import LazyModule
 from rayft.actors.base.config import SERVER_ID_MAX
@@ -46,21 +44,22 @@ from rayft.cli.command_client import (
     ServerAddress,
     address_option,
     connected,
-    served,
+    failures,
     server_option,
 )
 from rayft.cli.job_table import FORGET_HINT, job_lines
 from rayft.cli.rolling_restart import MEMBERS, NotHealthy, restart_servers
 from rayft.cli.subcommand import NOT_DONE_STATUS, Subcommand
 from rayft.cli.text_table import table_lines
+from rayft.client.handle import Database
 from rayft.graph.cypher.syntax import commands as c
 from rayft.graph.errors import code_of
 from rayft.job_reporter import LIST_JOBS
 
 if TYPE_CHECKING:
-    from rayft.cli import directory_port as directories
+    from rayft.cli import directory_status as directories
 else:
-    directories = LazyModule("rayft.cli.directory_port")
+    directories = LazyModule("rayft.cli.directory_status")
 
 
 POLL_SECONDS = 0.5
@@ -108,9 +107,9 @@ _timeout = click.option(
 @address_option
 def servers(group: int | None, address: str) -> None:
     """Show the servers of the cluster."""
-    with _asking(address) as ask:
+    with connected(address) as db:
         rows, problems = (
-            _rows_of_all_groups(ask) if group is None else (_rows(partial(ask, group=group)), [])
+            _rows_of_all_groups(db) if group is None else (_rows(_of_group(db, group)), [])
         )
     if rows:
         _print_table(["group"] * ("group" in rows[0]) + _with_zone(SERVER_COLUMNS, rows), rows)
@@ -147,8 +146,8 @@ def status(as_json: bool, watch: float | None, target: str | None, address: str)
         except RayftError as error:
             raise Failed(str(error)) from None
         # A directory is open only for one report, so that --watch keeps no other program out.
-        with ExitStack() as opened, _asking(served(address, writes=False, until=opened)) as ask:
-            groups, jobs = _statuses_by(ask), _jobs_by(ask)
+        with connected(address) as db:
+            groups, jobs = _statuses_by(db), _jobs_by(db)
         if watch and not as_json:
             click.clear()
         _print_status(groups, jobs, as_json, directory)
@@ -159,56 +158,56 @@ def status(as_json: bool, watch: float | None, target: str | None, address: str)
         raise click.exceptions.Exit(NOT_DONE_STATUS)
 
 
-def _statuses_by(ask: StatementSender) -> dict[int, ClusterStatus]:
+def _statuses_by(db: Database) -> dict[int, ClusterStatus]:
     """Fetch the status of each Raft group, keyed by group number."""
     try:
-        groups = _groups_after_elections(ask)
+        groups = _groups_after_elections(db)
     except NotNow:  # no server answers
-        status = _status_without_groups(ask)
+        status = _status_without_groups(db)
         return {FIRST_GROUP: replace(status, problems=status.problems or ("no server answers",))}
     if not groups:
-        return {FIRST_GROUP: _status_without_groups(ask)}
-    clients = _client_counts(ask)  # before the threads below open more connections
+        return {FIRST_GROUP: _status_without_groups(db)}
+    clients = _client_counts(db)  # before the threads below open more connections
     with ThreadPoolExecutor(GROUPS_AT_ONCE) as pool:  # each group may wait for a silent host
-        statuses = list(pool.map(lambda one: _status_of_group(ask, one, clients), groups))
+        statuses = list(pool.map(lambda one: _status_of_group(db, one, clients), groups))
     return together({one["group"]: status for one, status in zip(groups, statuses, strict=True)})
 
 
-def _jobs_by(ask: StatementSender) -> list[dict[str, Any]] | None:
+def _jobs_by(db: Database) -> list[dict[str, Any]] | None:
     """The jobs that the user may see, or None. Their problems are among the leaders' notes."""
     with suppress(Failed, CommandOutcomeUnknown):
-        rows = ask(LIST_JOBS, group=FIRST_GROUP)
+        rows = _ask(_of_group(db, FIRST_GROUP), LIST_JOBS)
         return [dict(zip(JOB_COLUMNS, row, strict=False)) for row in rows]
     return None
 
 
-def _client_counts(ask: StatementSender) -> list[list[Any]]:
+def _client_counts(db: Database) -> list[list[Any]]:
     with suppress(Failed, CommandOutcomeUnknown):
-        return ask("CALL rayft.handle.clients()", group=None)
+        return _ask(db.use(None), "CALL rayft.handle.clients()")
     return []
 
 
-def _status_without_groups(ask: StatementSender) -> ClusterStatus:
-    rows, storage = _rows_and_storage(ask)
-    return _status_by(ask, rows, storage, _client_counts(ask))
+def _status_without_groups(db: Database) -> ClusterStatus:
+    rows, storage = _rows_and_storage(db)
+    return _status_by(db, rows, storage, _client_counts(db))
 
 
 def _status_of_group(
-    ask: StatementSender, group: dict[str, Any], clients: list[list[Any]]
+    db: Database, group: dict[str, Any], clients: list[list[Any]]
 ) -> ClusterStatus:
-    storage = ask("SHOW STORAGE INFO", group=group["group"])
+    storage = _ask(_of_group(db, group["group"]), "SHOW STORAGE INFO")
     answering = {server for server, _, _ in storage}
     if group["leader"] in answering and 2 * len(answering) <= len(group["servers"]):
         # The leader may have stepped down meanwhile, and SHOW SERVERS would wait for a new one.
         with suppress(Failed):
-            group = next((one for one in _groups(ask) if one["group"] == group["group"]), group)
-    ask = partial(ask, group=group["group"])
+            group = next((one for one in _groups(db) if one["group"] == group["group"]), group)
+    db = _of_group(db, group["group"])
     known = [(server, None) for server in group["servers"]]
     rows = [dict(row) for row in rows_without_leader(known, storage)]
     if group["leader"] in answering:
         with suppress(Failed):  # the leader was lost just now
-            rows = _rows(ask)
-    status = _status_by(ask, rows, storage, clients, with_databases=group["group"] == FIRST_GROUP)
+            rows = _rows(db)
+    status = _status_by(db, rows, storage, clients, with_databases=group["group"] == FIRST_GROUP)
     if group["status"] == "behind":
         problem = "it has not yet applied a change of users or databases"
         return replace(status, problems=(*status.problems, problem))
@@ -216,7 +215,7 @@ def _status_of_group(
 
 
 def _status_by(
-    ask: StatementSender,
+    db: Database,
     rows: list[dict[str, Any]],
     storage: list[list[Any]],
     clients: list[list[Any]],
@@ -227,13 +226,13 @@ def _status_by(
     databases: list[list[Any]] = []
     # This fails if the gateway that we ask has lost its own server.
     with suppress(Failed, CommandOutcomeUnknown):
-        ((_, term),) = ask("SHOW RAFT INFO")
+        ((_, term),) = _ask(db, "SHOW RAFT INFO")
     with suppress(Failed, CommandOutcomeUnknown):
-        databases = ask(_DATABASES) if with_databases else []
+        databases = _ask(db, _DATABASES) if with_databases else []
     return replace(status_of(rows, storage, term, dict(clients)), databases=databases_of(databases))
 
 
-def _rows_and_storage(ask: StatementSender) -> tuple[list[dict[str, Any]], list[list[Any]]]:
+def _rows_and_storage(db: Database) -> tuple[list[dict[str, Any]], list[list[Any]]]:
     """Return the rows of SHOW SERVERS and of SHOW STORAGE INFO.
 
     Without a leader, the rows of SHOW SERVERS are built from what the gateway knows.
@@ -241,15 +240,15 @@ def _rows_and_storage(ask: StatementSender) -> tuple[list[dict[str, Any]], list[
     for look in range(LOOKS_FOR_LEADER):
         if look:
             time.sleep(POLL_SECONDS)
-        storage = ask("SHOW STORAGE INFO")
-        databases = ask("SHOW DATABASE system YIELD name, serverID, address, writer")
+        storage = _ask(db, "SHOW STORAGE INFO")
+        databases = _ask(db, "SHOW DATABASE system YIELD name, serverID, address, writer")
         answering = {server for server, _, _ in storage}
         if any(writer and int(server) in answering for _, server, _, writer in databases):
             break
     else:
         known = [(server, address) for _, server, address, _ in databases]
         return [dict(row) for row in rows_without_leader(known, storage)], storage
-    return _rows(ask), storage
+    return _rows(db), storage
 
 
 def _print_status(
@@ -319,10 +318,10 @@ def add_server(
     """Add a server, which must run with --join."""
     if learner and witness:
         raise click.UsageError("A server is either a learner or a witness.")
-    with _asking(address, group) as ask:
-        _change(ask, c.AddServer(server_id, place, learner, witness))
+    with _asking(address, group) as db:
+        _change(db, c.AddServer(server_id, place, learner, witness))
         if wait:
-            _wait_for(ask, server_id, 0, timeout)
+            _wait_for(db, server_id, 0, timeout)
 
 
 @click.command(cls=Subcommand)
@@ -345,10 +344,10 @@ def replace_server(
     address: str,
 ) -> None:
     """Replace server OLD_ID, which may be dead, by a new one, which must run with --join."""
-    with _asking(address, group) as ask:
-        _change(ask, c.ReplaceServer(old_id, server_id, place, witness))
+    with _asking(address, group) as db:
+        _change(db, c.ReplaceServer(old_id, server_id, place, witness))
         if wait:
-            _wait_for(ask, server_id, old_id, timeout)
+            _wait_for(db, server_id, old_id, timeout)
 
 
 def _about_one(name: str, statement: Callable[[int], c.ServerAction], help_text: str) -> Subcommand:
@@ -359,8 +358,8 @@ def _about_one(name: str, statement: Callable[[int], c.ServerAction], help_text:
     @_in_group
     @address_option
     def _command(server_id: int, group: int, address: str) -> None:
-        with _asking(address, group) as ask:
-            _change(ask, statement(server_id))
+        with _asking(address, group) as db:
+            _change(db, statement(server_id))
 
     return _command
 
@@ -380,8 +379,8 @@ demote_server = _about_one(
 @address_option
 def transfer_leadership(server_id: int | None, group: int, address: str) -> None:
     """Make SERVER_ID the leader, or by default the most up-to-date follower."""
-    with _asking(address, group) as ask:
-        _change(ask, c.TransferTo(server_id or 0))
+    with _asking(address, group) as db:
+        _change(db, c.TransferTo(server_id or 0))
 
 
 @click.command(cls=Subcommand)
@@ -425,11 +424,11 @@ class _Running:
 
     def rows(self) -> list[dict[str, Any]] | None:
         try:
-            with _asking(self._address) as ask:
-                rows, problems = _rows_of_all_groups(ask)
+            with connected(self._address) as db:
+                rows, problems = _rows_of_all_groups(db)
                 if problems:
                     raise NotNow(problems[0])
-                self._add_items(ask, rows)
+                self._add_items(db, rows)
         except Failed, CommandOutcomeUnknown:
             if self._answered:
                 return None
@@ -439,12 +438,11 @@ class _Running:
         self._groups = {row["id"]: row.get("group", FIRST_GROUP) for row in members}
         return rows
 
-    def _add_items(self, ask: StatementSender, rows: list[dict[str, Any]]) -> None:
+    def _add_items(self, db: Database, rows: list[dict[str, Any]]) -> None:
         """Give each row its server's items of SHOW STORAGE INFO, if the user may see them."""
         for group in {row.get("group") for row in rows}:
-            ask_group = ask if group is None else partial(ask, group=group)
             try:
-                storage = ask_group("SHOW STORAGE INFO")
+                storage = _ask(db if group is None else _of_group(db, group), "SHOW STORAGE INFO")
             except Failed as error:
                 if self._has_items or isinstance(error, NotNow | NoAnswer):
                     raise
@@ -456,18 +454,18 @@ class _Running:
     def hosts(self) -> HostReports:
         storage: list[list[Any]] = []
         for group in set(self._groups.values()):
-            with suppress(Failed, CommandOutcomeUnknown), _asking(self._address, group) as ask:
-                storage += ask("SHOW STORAGE INFO")
+            with suppress(Failed, CommandOutcomeUnknown), _asking(self._address, group) as db:
+                storage += _ask(db, "SHOW STORAGE INFO")
         return host_reports(storage)
 
     def restart(self, server_id: int) -> None:
         # Retry for a while: the server that we contact may reconnect to a restarted peer slightly
         # later than the leader does.
         deadline = time.monotonic() + MEETING_SECONDS
-        with _asking(self._address, self._groups.get(server_id, FIRST_GROUP)) as ask:
+        with _asking(self._address, self._groups.get(server_id, FIRST_GROUP)) as db:
             while True:
                 try:
-                    ask(c.RestartServer(server_id))
+                    _ask(db, c.RestartServer(server_id))
                 except NotNow:
                     if time.monotonic() > deadline:
                         raise
@@ -479,86 +477,66 @@ class _Running:
 # --- Asking ---------------------------------------------------------------------------------------
 
 
-class StatementSender(Protocol):
-    """A function that runs a statement and returns its rows.
-
-    ``group`` selects a Raft group. With None, the statement runs in the home database.
-    """
-
-    def __call__(
-        self, statement: c.ServerAction | str, *, group: int | None = ...
-    ) -> list[list[Any]]: ...
-
-
 @contextmanager
-def _asking(address: str, group: int = FIRST_GROUP) -> Iterator[StatementSender]:
-    """Connect, and yield a function that sends a statement and returns its rows."""
-    with connected(address) as driver:
-
-        def ask(
-            statement: c.ServerAction | str, *, group: int | None = group or None
-        ) -> list[list[Any]]:
-            with driver.session(database=None if group is None else system_of(group)) as session:
-                try:
-                    return [record.values() for record in session.run(str(statement))]
-                except Neo4jError as error:
-                    if error.code == codes.COMMIT_OUTCOME_UNKNOWN:
-                        raise CommandOutcomeUnknown(f"{error.message}") from None
-                    unavailable = error.code == codes.DATABASE_UNAVAILABLE
-                    raise (NotNow if unavailable else Failed)(f"{error.message}") from error
-                except DriverError as error:
-                    raise CommandOutcomeUnknown(
-                        f"the connection to {address} was lost ({error}). It is unknown whether "
-                        "this was done: check with rayft servers."
-                    ) from None
-
-        yield ask
+def _asking(address: str, group: int = FIRST_GROUP) -> Iterator[Database]:
+    """Connect, and yield a handle for the statements about one group."""
+    with connected(address) as db:
+        yield _of_group(db, group) if group else db
 
 
-def _change(ask: StatementSender, statement: c.ServerAction) -> None:
-    ((result,),) = ask(statement)
+def _of_group(db: Database, group: int) -> Database:
+    return db.use(system_of(group))
+
+
+def _ask(db: Database, statement: c.ServerAction | str) -> list[list[Any]]:
+    with failures():
+        return [row.values() for row in db.query(str(statement))]
+
+
+def _change(db: Database, statement: c.ServerAction) -> None:
+    ((result,),) = _ask(db, statement)
     click.echo(result)
 
 
-def _rows(ask: StatementSender) -> list[dict[str, Any]]:
-    rows = ask("SHOW SERVERS YIELD *")
+def _rows(db: Database) -> list[dict[str, Any]]:
+    rows = _ask(db, "SHOW SERVERS YIELD *")
     return [dict(zip(YIELDED_SERVER_COLUMNS, row, strict=False)) for row in rows]
 
 
-def _groups(ask: StatementSender) -> list[dict[str, Any]]:
+def _groups(db: Database) -> list[dict[str, Any]]:
     """The rows of SHOW GROUPS; none if the cluster has one group."""
     columns = "group", "servers", "leader", "status"
     try:
         # Only a cluster with groups has this column. A gateway answers even without a leader.
-        ask("SHOW DATABASE system YIELD group")
+        _ask(db, "SHOW DATABASE system YIELD group")
     except Failed as error:
         if code_of(error.__cause__) != codes.STATEMENT_SYNTAX_ERROR:
             raise
         return []
-    rows = ask(f"SHOW GROUPS YIELD {', '.join(columns)}")
+    rows = _ask(db, f"SHOW GROUPS YIELD {', '.join(columns)}")
     return [dict(zip(columns, row, strict=True)) for row in rows] if len(rows) > 1 else []
 
 
-def _groups_after_elections(ask: StatementSender) -> list[dict[str, Any]]:
+def _groups_after_elections(db: Database) -> list[dict[str, Any]]:
     """The rows of SHOW GROUPS, after a short wait for an election if a group has no leader.
 
     The wait includes the time of the queries, which are slow while servers hang.
     """
     deadline = time.monotonic() + LOOKS_FOR_LEADER * POLL_SECONDS
-    groups = _groups(ask)
+    groups = _groups(db)
     while not all(group["leader"] for group in groups) and time.monotonic() < deadline:
         time.sleep(POLL_SECONDS)
-        groups = _groups(ask) or groups
+        groups = _groups(db) or groups
     return groups
 
 
-def _rows_of_all_groups(ask: StatementSender) -> tuple[list[dict[str, Any]], list[str]]:
+def _rows_of_all_groups(db: Database) -> tuple[list[dict[str, Any]], list[str]]:
     """Return the rows of SHOW SERVERS for all groups, and an error text for each missing group.
 
     If the cluster has several groups, each row also has the key ``group``.
     """
     rows, problems = [], []
-    for group in (groups := _groups_after_elections(ask)):
+    for group in (groups := _groups_after_elections(db)):
         number = group["group"]
         if not group["leader"]:
             problems.append(
@@ -566,18 +544,18 @@ def _rows_of_all_groups(ask: StatementSender) -> tuple[list[dict[str, Any]], lis
             )
             continue
         try:
-            rows += [{"group": number, **row} for row in _rows(partial(ask, group=number))]
+            rows += [{"group": number, **row} for row in _rows(_of_group(db, number))]
         except Failed as error:
             problems.append(f"group {number}: {error.message.removeprefix(f'Group {number}: ')}")
-    return rows if groups else _rows(ask), problems
+    return rows if groups else _rows(db), problems
 
 
-def _wait_for(ask: StatementSender, server_id: int, old_id: int, timeout: float) -> None:
+def _wait_for(db: Database, server_id: int, old_id: int, timeout: float) -> None:
     """Wait until a new server has caught up, and the one that it replaces is gone."""
     deadline = time.monotonic() + timeout
     said = ""
     while True:
-        rows = {row["id"]: row for row in _rows(ask)}
+        rows = {row["id"]: row for row in _rows(db)}
         new = rows.get(server_id)
         if new is None or new["role"] in ("waiting", "removed"):
             raise Failed(

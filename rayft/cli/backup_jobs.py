@@ -2,22 +2,20 @@
 
 import os
 import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from datetime import timedelta
-from functools import partial
-from typing import Any
 
 from msgspec import structs
-from neo4j.exceptions import DriverError
 
 from rayft.actors.database.databases.catalog import FIRST_GROUP
 from rayft.actors.database.jobs.reports import SECONDS_MAX, JobKind, JobReport, JobState
 from rayft.backup.job_progress import JobProgress
 from rayft.backup.locations import Location
+from rayft.backup.making import BackupStart
 from rayft.backup.remote_directory import system_of
-from rayft.cli.command_client import driver_with
+from rayft.client.handle import Database
 from rayft.job_reporter import JobReporter
 
 
@@ -27,26 +25,17 @@ def job_name(location: Location) -> str:
     return text if "://" in text else os.path.abspath(text)
 
 
-@dataclass(slots=True)
-class BackupStart:
-    """How far a command has come. A mistake in its arguments must not raise an alarm."""
-
-    has_begun: bool = False  # a server has accepted a request
-    is_refused: bool = False  # the file's name is taken, or a server has rejected the request
-
-
 @dataclass(frozen=True, slots=True)
 class BackupJobs:
-    """The jobs of one command. They report to the first of ``addresses`` that answers."""
+    """The jobs of one command."""
 
-    addresses: Sequence[str]
-    login: tuple[str, str] | None
+    db: Database
     name: str
     database: str  # empty for all
     period: timedelta | None
     is_named: bool  # whether a flag says that this is a job
     warn: Callable[[str], None]
-    start: BackupStart = field(default_factory=BackupStart)
+    start: BackupStart
 
     @contextmanager
     def single(self) -> Iterator[None]:
@@ -108,18 +97,4 @@ class BackupJobs:
         )
 
     def _reporter(self, group: int, describe: Callable[[], JobReport | None]) -> JobReporter:
-        return JobReporter(partial(self._run, group), describe, self.warn)
-
-    def _run(self, group: int, text: str, parameters: dict[str, Any]) -> None:
-        addresses = list(self.addresses)
-        for address in addresses:
-            try:
-                with (
-                    driver_with(address, self.login) as driver,
-                    driver.session(database=system_of(group)) as session,
-                ):
-                    session.run(text, parameters).consume()
-                    return
-            except DriverError:
-                if address == addresses[-1]:
-                    raise
+        return JobReporter(self.db.use(system_of(group)), describe, self.warn)

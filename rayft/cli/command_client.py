@@ -1,4 +1,4 @@
-"""Connects CLI commands to a running cluster over Bolt.
+"""Gives a command its handle, to a running cluster or to a directory.
 
 All of them take the same flags and environment variables (``client/cluster_address.py``).
 
@@ -12,20 +12,24 @@ import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any, cast
 
 import click
-import neo4j
-from neo4j.exceptions import AuthError, DriverError, Neo4jError
+from click.core import ParameterSource
 
+from rayft._lazy_modules import LazyModule
 from rayft.actors.base.addresses import join_host_port, parse_address
 from rayft.actors.base.config import ConfigurationError, read_text
 from rayft.actors.base.errors import RayftError
-from rayft.actors.base.server_release import ServerTooOld, check_server
+from rayft.actors.base.server_release import ServerTooOld
+from rayft.actors.database.databases.directory import SYSTEM_DATABASE
+from rayft.actors.database.rpc.local_sockets import found_sockets, port_of
 from rayft.actors.launch.flags import flags
-from rayft.actors.platform.driver_zones import zero_offset_kept
-from rayft.backup.remote_directory import listed
+from rayft.backup.remote_directory import check_server
+from rayft.bolt import status as codes
 from rayft.cli.subcommand import NOT_DONE_STATUS
+from rayft.client import connecting
+from rayft.client.bolt_connection import BoltConnection, ConnectionLost, Endpoint, Refused
 from rayft.client.cluster_address import (
     ADDRESS_VARIABLES,
     DATABASE_VARIABLE,
@@ -38,17 +42,23 @@ from rayft.client.cluster_address import (
     names_directory,
     unclear_replacement,
 )
+from rayft.client.connection_pool import ConnectionPool, JobPool
+from rayft.client.discovery import Fixed, place_at, token_of
+from rayft.client.errors import NotReachable, QueryError
+from rayft.client.handle import Database
+from rayft.client.parameters import ParameterError
+from rayft.graph.errors import ErrorText
 
-# Silence the driver's log: the commands report the same errors themselves.
-logging.getLogger("neo4j").addHandler(logging.NullHandler())
+if TYPE_CHECKING:
+    from rayft.actors.launch.in_process import directory_sharing
+    from rayft.client.opened import DirectoryPool
+else:
+    directory_sharing = LazyModule("rayft.actors.launch.in_process.directory_sharing")
+
+# The commands print the servers' warnings themselves, where the user has written the statement.
+logging.getLogger("rayft.notifications").addHandler(logging.NullHandler())
 
 UNKNOWN_STATUS = 3
-CONNECT_SECONDS_MAX = 10.0
-_LIMITS: dict[str, Any] = {
-    "connection_timeout": CONNECT_SECONDS_MAX,
-    "connection_acquisition_timeout": CONNECT_SECONDS_MAX,
-    "telemetry_disabled": True,
-}
 DEFAULT_ADDRESS = f"127.0.0.1:{DEFAULT_PORT}"
 
 
@@ -64,6 +74,10 @@ class NotNow(Failed):
 
 class NoAnswer(Failed):
     """No server has answered at an address."""
+
+
+class OtherProduct(Failed):
+    """The server at an address is not Rayft."""
 
 
 class CommandOutcomeUnknown(click.ClickException):
@@ -94,7 +108,7 @@ class ServerAddress(click.ParamType):  # type: ignore[type-arg]  # generic only 
 
     A ``routed`` command fails over to other servers, unless the scheme is ``bolt``. Other commands
     talk only to the named server, because they must work while the cluster has no leader. With
-    ``opens``, a data directory is accepted too, and the command must pass the value to ``served``.
+    ``opens``, a data directory is accepted too.
     """
 
     name = "address"
@@ -192,112 +206,160 @@ def directory_as_address(arguments: Sequence[str]) -> list[str]:
     return ["--address", *arguments] if is_directory else list(arguments)
 
 
-def served(address: str, *, writes: bool, until: ExitStack | None = None) -> str:
-    """Return a Bolt address. If ``address`` is a directory, serve it until the command ends.
+@contextmanager
+def connected(
+    address: str,
+    *,
+    writes: bool = False,
+    waits: bool = False,
+    ask_name: bool = False,
+    any_product: bool = False,
+) -> Iterator[Database]:
+    """Yield a handle to the home database. Its errors are raised as by ``failures``.
 
-    With ``writes``, a missing database is created. With ``until``, the directory is closed with
-    that stack. Raises ``Failed``.
+    Args:
+        address: a server, or the absolute path of a directory.
+        writes: whether the command writes, and so creates a database that a directory lacks.
+        waits: whether the handle waits for a lost server, and reads its own writes.
+        ask_name: prompt for a user name if the server requires a login.
+        any_product: accept a server that is not Rayft.
     """
-    if not address.startswith("/"):
-        return address
-    # Imported late, because they load the whole handle.
-    from rayft.actors.launch.in_process.directory_sharing import check_readable
-    from rayft.cli.directory_port import directory_port
+    with failures():
+        if address.startswith("/"):
+            db = _opened(Path(address), writes=writes)
+        else:
+            pool = ConnectionPool if waits else JobPool
+            first = _first_connection(address, ask_name=ask_name)
+            if not (first.is_rayft or any_product):
+                first.close()
+                raise OtherProduct(f"{address} is not a Rayft server. Nothing was done.")
+            db = Database._made(pool(_place(address), first))
+        with db:
+            if not address.startswith("/") and first.is_rayft:
+                with suppress(QueryError):  # the command's own statements report the cause
+                    check_server(db, address)
+            yield db
 
-    root, context = Path(address), click.get_current_context()
-    try:
-        check_readable(root)
-        is_new = not any(root.glob("server_*"))
-        if is_new and not writes:
-            raise Failed(f"{root} holds no database. Nothing was done.")
-        keep = context.with_resource if until is None else until.enter_context
-        address = keep(directory_port(root, writes=writes))
-    except RayftError as error:
-        text = str(error).rstrip(".")
-        raise Failed(
-            f"{text}." if "Nothing was done" in text else f"{text}. Nothing was done."
-        ) from None
-    if is_new:
-        click.echo(f"note: {root} is a new database", err=True)
-    context.meta[f"{__name__}.username"] = None  # whoever can open the files needs no login
-    return address
+
+def unconnected(address: str) -> Database:
+    """A handle for a job that begins while its servers are down, too."""
+    return Database._made(JobPool(_place(address)))
 
 
 @contextmanager
-def connected(address: str, *, ask_name: bool = False) -> Iterator[neo4j.Driver]:
-    """Yield a driver that is connected to a server. Raises ``Failed`` if it cannot connect.
-
-    With ``ask_name``, prompt for a user name if the server requires a login.
-    """
-    meta, name = click.get_current_context().meta, f"{__name__}.username"
-    if ask_name and not meta.get(name) and _wants_login(address):
-        meta[name] = click.prompt("User name", err=True)
-    with zero_offset_kept(), new_driver(address) as driver:
-        try:
-            driver.verify_connectivity()
-        except AuthError as error:
-            raise Failed(
-                f"{address} refused the login: {error.message} Use --username with "
-                f"--password_file or the variable {PASSWORD_VARIABLE}. Nothing was done."
-            ) from None
-        except (DriverError, Neo4jError) as error:
-            raise NoAnswer(
-                f"no answer from {address} ({error}). Give the Bolt address of a running server "
-                "with --address host:port, or --address bolt+s://host:port if it requires "
-                "encryption. Nothing was done."
-            ) from None
-        _refuse_old_server(driver, address)
-        yield driver
-
-
-def _refuse_old_server(driver: neo4j.Driver, address: str) -> None:
-    """Raise ``Failed``. Other errors are left to the command's own statements."""
-    with suppress(DriverError, Neo4jError):
-        if "Rayft" not in driver.get_server_info().agent:
-            return
-        with driver.session(database="system", default_access_mode=neo4j.READ_ACCESS) as session:
-            try:
-                check_server(lambda text: session.run(text).values(), address)
-            except ServerTooOld as error:
-                raise Failed(str(error)) from None
-
-
-def new_driver(address: str) -> neo4j.Driver:
-    """A driver with this command's login. It connects when it is first used."""
-    return driver_with(address, credentials())
-
-
-def driver_with(address: str, login: tuple[str, str] | None) -> neo4j.Driver:
-    """Create a driver with the timeouts that all commands use. It connects on first use."""
-    return neo4j.GraphDatabase.driver(_url(address), **_LIMITS, auth=login)
-
-
-def note_other_databases(driver: neo4j.Driver, done: str, flag: str) -> None:
-    """Warn that a command covers only the home database, and list the databases that it skips."""
-    shown = "SHOW DATABASES YIELD name, home WHERE name <> 'system' RETURN DISTINCT name, home"
+def failures() -> Iterator[None]:
+    """Raise the handle's errors as ``Failed`` or ``CommandOutcomeUnknown``."""
     try:
-        with driver.session(database="system", default_access_mode=neo4j.READ_ACCESS) as session:
-            rows = session.run(shown).values()
-    except DriverError, Neo4jError:  # another product
-        return
-    if others := sorted({name for name, is_home in rows if not is_home}):
-        text = f"note: only the home database is {done}, and not {listed(others)}: see {flag}"
-        click.echo(text, err=True)
+        yield
+    except QueryError as error:
+        if error.outcome == "unknown":
+            raise CommandOutcomeUnknown(error.message) from error
+        is_unavailable = error.code == codes.DATABASE_UNAVAILABLE
+        raise (NotNow if is_unavailable else Failed)(error.message) from error
+    except NotReachable as error:
+        raise NoAnswer(str(error)) from None
+    except (ParameterError, ServerTooOld) as error:
+        raise Failed(str(error)) from None
 
 
-def _wants_login(address: str) -> bool:
-    with driver_with(address, None) as driver:
-        try:
-            driver.verify_connectivity()
-        except AuthError:
-            return True
-        except DriverError, Neo4jError:
-            pass  # the next connection attempt reports the error
-        return False
+def _place(address: str) -> Fixed:
+    url = address if "://" in address else f"bolt://{address}"
+    return place_at(ClusterAddress.parse(url), token_of(credentials()))
 
 
-def _url(address: str) -> str:
-    return address if "://" in address else f"bolt://{address}"
+def _first_connection(address: str, *, ask_name: bool) -> BoltConnection:
+    meta = click.get_current_context().meta
+    try:
+        return BoltConnection(_place(address).known[0])
+    except ConnectionLost as error:
+        raise NoAnswer(
+            f"no answer from {address} ({error}). Give the Bolt address of a running server with "
+            "--address host:port, or --address bolt+s://host:port if it requires encryption. "
+            "Nothing was done."
+        ) from error
+    except Refused as error:
+        if not error.code.startswith("Neo.ClientError.Security."):
+            raise NoAnswer(f"{address} admits no client at present: {error}") from None
+        if meta.get(f"{__name__}.username") or not ask_name:
+            raise Failed(
+                f"{address} refused the login: {error} Use --username with --password_file or "
+                f"the variable {PASSWORD_VARIABLE}. Nothing was done."
+            ) from None
+    meta[f"{__name__}.username"] = click.prompt("User name", err=True)
+    return _first_connection(address, ask_name=False)
+
+
+def is_new(root: Path) -> bool:
+    """Whether a directory holds no database yet. Raises ``DirectoryRefused``."""
+    directory_sharing.check_readable(root)
+    return not any(root.glob("server_*"))
+
+
+def _opened(root: Path, *, writes: bool) -> Database:
+    """Share a directory. A command that only reads changes no file of one that was never shared."""
+    try:
+        if (creates := is_new(root)) and not writes:
+            raise Failed(f"{root} holds no database. Nothing was done.")
+        shared = writes or directory_sharing.was_shared(root) or directory_sharing.is_served(root)
+        db = _logged_on(connecting.open(root, shared=shared, read_only=not shared))
+    except RayftError as error:
+        raise Failed(str(ErrorText.from_error(error))) from None
+    if creates:
+        click.echo(f"note: {root} is a new database", err=True)
+    db._runner.database = None  # only a command's --database reads NEO4J_DATABASE
+    return db
+
+
+def in_background(
+    root: Path, database: str | None, *, creates: bool, writes: bool = False
+) -> Database:
+    """Share a directory through a background server, or read it if the user cannot write there.
+
+    Raises ``Failed`` if it holds no database and ``creates`` is false, or ``RayftError``.
+    """
+    if is_new(root) and not creates:
+        raise Failed(f"{root} holds no database. Nothing was done.")
+    shares = creates or writes or os.access(root, os.W_OK)
+    return _logged_on(
+        connecting.open(root, database=database, background=shares, read_only=not shares)
+    )
+
+
+def _logged_on(db: Database) -> Database:
+    """Give a directory's handle the login of ``--username``.
+
+    Whoever can open the files needs none, so a login in the environment is meant for a server.
+    """
+    source = click.get_current_context().get_parameter_source("username")
+    with ExitStack() as on_failure:
+        on_failure.enter_context(db)
+        if source is ParameterSource.COMMANDLINE and (login := credentials()):
+            cast("DirectoryPool", db._pool).log_on(login)
+        on_failure.pop_all()
+    return db
+
+
+@contextmanager
+def on_own_host(db: Database) -> Iterator[Database]:
+    """Yield a handle on the Unix socket of the gateway of ``db``, or ``db`` if this user has none.
+
+    Only that socket takes functions, whatever the login (``security/handle_access.py``).
+    """
+    ports = {endpoint.port for endpoint in db._pool.place.endpoints()}
+    for path in (one for paths in found_sockets().values() for one in paths):
+        if port_of(path) in ports:
+            with Database._made(JobPool(Fixed((Endpoint(str(path)),)))) as local:
+                if _processes(local) & _processes(db):
+                    yield local
+                    return
+    yield db
+
+
+def _processes(db: Database) -> set[tuple[str, int]]:
+    """Identify the servers that answer. A copy of a directory has the same cluster id."""
+    with suppress(NotReachable):  # the socket of a gateway that has ended
+        return {(one["cluster_id"], one["pid"]) for one in db.use(SYSTEM_DATABASE).raft_info()}
+    return set()
 
 
 def credentials() -> tuple[str, str] | None:

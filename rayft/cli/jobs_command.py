@@ -5,20 +5,13 @@ Exit status: 0 all jobs are healthy, or done; 1 a job has a problem, or not done
 """
 
 import json
-from typing import Any
 
 import click
-import neo4j
-from neo4j.exceptions import DriverError, Neo4jError
 
 from rayft.actors.database.databases.directory import SYSTEM_DATABASE
-from rayft.bolt import status as codes
 from rayft.cli.command_client import (
-    CommandOutcomeUnknown,
-    Failed,
     connected,
     directory_as_address,
-    served,
     server_option,
 )
 from rayft.cli.job_table import FORGET_HINT, job_lines
@@ -41,8 +34,9 @@ def jobs(as_json: bool, forget: str | None, address: str) -> None:
     Exit status: 0 if all jobs are healthy, 1 if one needs attention or no server answers.
     """
     writes = forget is not None and holds_database(address)  # no new directory is created
-    with connected(served(address, writes=writes)) as driver:
-        found = _run(driver, LIST_JOBS) if forget is None else _run(driver, FORGET_JOB, job=forget)
+    with connected(address, writes=writes) as db:
+        statement = LIST_JOBS if forget is None else FORGET_JOB
+        found = db.use(SYSTEM_DATABASE).query(statement, job=forget).data()
     problems = [problem for job in found for problem in job.get("problems", ())]
     if as_json:
         click.echo(json.dumps(found))
@@ -54,16 +48,3 @@ def jobs(as_json: bool, forget: str | None, address: str) -> None:
             click.echo("\n  ".join(["\nNeeds attention:", *problems]) + f"\n{FORGET_HINT}")
     if problems:
         raise click.exceptions.Exit(NOT_DONE_STATUS)
-
-
-def _run(driver: neo4j.Driver, text: str, **parameters: str) -> list[dict[str, Any]]:
-    try:
-        with driver.session(database=SYSTEM_DATABASE) as session:
-            return session.run(text, parameters).data()
-    except Neo4jError as error:
-        if error.code == codes.COMMIT_OUTCOME_UNKNOWN:
-            raise CommandOutcomeUnknown(f"{error.message}") from None
-        raise Failed(f"{error.message}") from None
-    except DriverError as error:
-        failure = CommandOutcomeUnknown if text == FORGET_JOB else Failed
-        raise failure(f"the connection was lost ({error}). Run the command again.") from None

@@ -4,21 +4,18 @@ Unlike the servers' status, this shows what a client of each server would experi
 """
 
 import time
-from collections.abc import Callable
 from statistics import median
 from typing import Any
 from uuid import uuid4
 
 import click
-import neo4j
-from neo4j.exceptions import DriverError, Neo4jError
 
 from rayft.actors.database.databases.catalog import FIRST_GROUP
 from rayft.backup.remote_directory import further_groups, system_of
-from rayft.cli.command_client import Failed, address_option, connected
+from rayft.cli.command_client import address_option, connected
 from rayft.cli.subcommand import NOT_DONE_STATUS, Subcommand
 from rayft.cli.text_table import table_lines
-from rayft.graph.errors import message_of
+from rayft.client.handle import Database
 
 ROUNDS = 5
 SECONDS_MAX = 20.0
@@ -36,19 +33,16 @@ def ping(address: str) -> None:
 
     If the cluster has several groups, the command writes and reads in each group.
     """
-    try:
-        with connected(address) as driver, driver.session() as session:
-            further = further_groups(session)
-    except (DriverError, Neo4jError) as error:
-        raise Failed(message_of(error)) from None
+    with connected(address) as db:
+        further = further_groups(db)
     failures = 0
     for group in (FIRST_GROUP, *further):
         if further:
             click.echo(f"Group {group}")
         try:
             failures += _ping_group(address, system_of(group) if further else None)
-        except (DriverError, Neo4jError) as error:
-            click.echo(message_of(error), err=True)
+        except click.ClickException as error:
+            click.echo(error.message, err=True)
             failures += 1
     if failures:
         raise click.exceptions.Exit(NOT_DONE_STATUS)
@@ -78,10 +72,9 @@ def _ping_group(address: str, database: str | None) -> int:
 def _members(address: str, database: str | None) -> list[dict[str, Any]]:
     """Return the members' rows of SHOW SERVERS, after waiting briefly for their Bolt addresses."""
     deadline = time.monotonic() + GATEWAYS_SECONDS_MAX
-    with connected(address) as driver, driver.session(database=database) as session:
+    with connected(address) as db:
         while True:
-            # The gateway waits for a leader. Retries of the driver would only repeat that wait.
-            rows = session.run("SHOW SERVERS").data()
+            rows = db.use(database).query("SHOW SERVERS").data()
             members = [row for row in rows if row["role"] not in ("removed", "waiting")]
             if all(row["bolt_address"] for row in members) or time.monotonic() > deadline:
                 return members
@@ -90,33 +83,20 @@ def _members(address: str, database: str | None) -> list[dict[str, Any]]:
 
 def _times(address: str, database: str | None) -> tuple[float, float] | str:
     """Return the median write and read latencies in milliseconds, or an error text."""
+    read = "CALL db.ping()" if database else "RETURN 1"  # a group's ``system`` runs no queries
+    # A question about an unused idempotency key causes a write to the log.
+    write = "SHOW TRANSACTION OUTCOME $id"
     try:
-        with (
-            connected(address) as driver,
-            driver.session(database=database, default_access_mode="READ") as session,
-        ):
-            return _median(lambda: _write(session)), _median(lambda: _read(session, database))
-    except Failed as error:
+        with connected(address) as db:
+            return _median(db.use(database), write), _median(db.use(database), read)
+    except click.ClickException as error:
         return error.message
-    except (DriverError, Neo4jError) as error:
-        return message_of(error)
 
 
-def _median(work: Callable[[], None]) -> float:
+def _median(db: Database, statement: str) -> float:
     times = []
     for _ in range(ROUNDS):
         begun = time.perf_counter()
-        work()
+        db.query(statement, id=f"ping-{uuid4().hex}", read=True, timeout=SECONDS_MAX).consume()
         times.append((time.perf_counter() - begun) * 1000)
     return median(times)
-
-
-def _write(session: neo4j.Session) -> None:
-    """Cause a write to the Raft log, by querying the outcome of an unused idempotency key."""
-    query = neo4j.Query("SHOW TRANSACTION OUTCOME $id", timeout=SECONDS_MAX)
-    session.run(query, id=f"ping-{uuid4().hex}").consume()
-
-
-def _read(session: neo4j.Session, database: str | None) -> None:
-    text = "CALL db.ping()" if database else "RETURN 1"  # a group's ``system`` runs no queries
-    session.run(neo4j.Query(text, timeout=SECONDS_MAX)).consume()

@@ -10,8 +10,7 @@ import click
 
 from rayft.actors.base.config import PORT_MAX, ConfigurationError, read_text
 from rayft.actors.base.errors import RayftError
-from rayft.cli.command_client import Failed
-from rayft.cli.directory_handle import is_new, open_directory
+from rayft.cli.command_client import Failed, in_background, is_new
 from rayft.cli.stop_signals import run_until_stopped
 from rayft.cli.subcommand import Subcommand
 from rayft.client.handle import Database
@@ -50,7 +49,7 @@ def serve(
     try:
         password = _password(password_file)
         creates = branch is None and database is None and is_new(root)
-        with open_directory(root, database, creates=creates) as db:
+        with in_background(root, database, creates=creates) as db:
             if creates:
                 click.echo(f"note: {root} is a new database", err=True)
             view = _view(db, branch)

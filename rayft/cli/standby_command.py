@@ -7,11 +7,9 @@ import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from functools import partial
 from typing import Final
 
 import click
-from neo4j.exceptions import DriverError, Neo4jError
 
 from rayft.actors.base.server_release import ServerTooOld
 from rayft.actors.database.databases.standby_reports import Lag
@@ -27,11 +25,12 @@ from rayft.cli.command_client import (
     check_replaced,
     cluster_option,
     connected,
-    new_driver,
+    on_own_host,
+    unconnected,
 )
 from rayft.cli.stop_signals import run_until_stopped
 from rayft.cli.subcommand import Subcommand
-from rayft.cli.trusted_connection import trusted_run
+from rayft.client.errors import NotReachable, QueryError
 from rayft.graph.errors import message_of
 
 # How often the lag is printed.
@@ -133,7 +132,7 @@ def follow(
             _keep_following(source, address, only, choice, replace, confirm or "")
     except (NotFollowing, BackupRefused) as error:
         raise Failed(f"{address} cannot follow: {error}.") from None
-    except (DriverError, Neo4jError, ServerTooOld) as error:
+    except (NotReachable, QueryError, ServerTooOld) as error:
         raise Failed(message_of(error)) from None
 
 
@@ -160,14 +159,16 @@ def _lags_at_source(address: str, taken: TakenOver, only: str) -> list[Lag] | No
     if len({(report.source, report.source_cluster_id) for report in taken.reports}) != 1:
         return None
     report = taken.reports[0]
-    driver, target = new_driver(report.source), new_driver(address)
+    source = unconnected(report.source)
+    target = unconnected(address)
     has_all = not (only or report.only)
-    trusting = partial(trusted_run, address)
 
     def ask() -> None:
-        with suppress(DriverError, Neo4jError, OSError, ValueError), driver, target:
-            if cluster_id(driver) == report.source_cluster_id:
-                found.append(compare_with_source(driver, target, taken, trusting, has_all=has_all))
+        with suppress(NotReachable, QueryError, OSError, ValueError), source, target:
+            if cluster_id(source) == report.source_cluster_id:
+                found.append(
+                    compare_with_source(source, target, taken, on_own_host, has_all=has_all)
+                )
 
     _briefly(ask)
     return found[0] if found else None
@@ -184,10 +185,8 @@ def _keep_following(
     source: str, address: str, only: str, choice: FollowChoice, replace: bool, confirmed: str
 ) -> None:
     lag = _LagPrinter()
-    with new_driver(source) as followed, new_driver(address) as target:
-        standby = StandbyCluster(
-            followed, source, target, only, choice, partial(trusted_run, address)
-        )
+    with unconnected(source) as followed, unconnected(address) as target:
+        standby = StandbyCluster(followed, source, target, only, choice, on_own_host)
 
         def follow() -> None:
             for progress in standby.run(replace=replace, report=lag.say, confirmed=confirmed):

@@ -2,8 +2,8 @@
 
 import os
 import sys
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import Any
 
 import click
@@ -51,10 +51,9 @@ class Subcommand(click.Command):
 
     def invoke(self, ctx: click.Context) -> Any:
         try:
-            with _interrupts_unmasked():
-                return super().invoke(ctx)
+            return super().invoke(ctx)
         except (click.Abort, KeyboardInterrupt) as end:
-            click.echo(self._aborted, err=True)
+            click.echo("\n".join([self._aborted, *getattr(end, "__notes__", ())]), err=True)
             return NOT_DONE_STATUS if isinstance(end, click.Abort) else INTERRUPTED_STATUS
 
     def __call__(self, arguments: Sequence[str]) -> int:
@@ -83,18 +82,6 @@ def run_command(command: click.Command, name: str, arguments: Sequence[str]) -> 
             _drop_output()
         return NOT_DONE_STATUS
     return status
-
-
-@contextmanager
-def _interrupts_unmasked() -> Iterator[None]:
-    """Re-raise a ``KeyboardInterrupt`` that an error in the driver's cleanup has masked."""
-    try:
-        yield
-    except BufferError as error:  # the interrupted read still holds a view of its buffer
-        cause: BaseException | None = error
-        while cause is not None and not isinstance(cause, KeyboardInterrupt):
-            cause = cause.__context__
-        raise cause or error from None
 
 
 def _drop_output() -> None:

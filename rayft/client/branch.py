@@ -8,7 +8,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
-from typing import Any, Literal, Self, cast
+from typing import TYPE_CHECKING, Any, Literal, Self, cast
 
 from rayft.actors.base.errors import RayftError
 from rayft.actors.database.databases.directory import SYSTEM_DATABASE
@@ -17,9 +17,11 @@ from rayft.bolt import status as codes
 from rayft.client.asynchronous import Aside
 from rayft.client.awaitable_methods import awaitable
 from rayft.client.errors import MergeConflictError, QueryError
-from rayft.client.handle_protocol import RETRY_SECONDS_MAX, Handle
 from rayft.client.handle_result import Record, Result
-from rayft.client.query_runner import retry_pauses
+from rayft.client.query_runner import RETRY_SECONDS_MAX, retry_pauses
+
+if TYPE_CHECKING:
+    from rayft.client.handle import Database
 
 # The limit on the merge conflicts that are fetched. ``MergeConflictError`` holds them in memory,
 # and two bulk loads can cause millions.
@@ -168,8 +170,8 @@ class BranchMethods:
         await self._aside.aside(lambda: self.__exit__(kind, error, trace))
 
     @property
-    def _handle(self) -> Handle:
-        return cast("Handle", self)
+    def _handle(self) -> Database:
+        return cast("Database", self)
 
     def _end_text(self) -> str:
         if self._expires_at is None:
@@ -196,7 +198,7 @@ class BranchMethods:
 
 
 def create_branch[B: "BranchMethods"](
-    handle: Handle,
+    handle: Database,
     new_branch: Callable[[str], B],
     name: str | None,
     expires_in: float | timedelta | None,
@@ -235,7 +237,9 @@ def create_branch[B: "BranchMethods"](
     return branch
 
 
-def open_branch[B: "BranchMethods"](handle: Handle, new_branch: Callable[[str], B], name: str) -> B:
+def open_branch[B: "BranchMethods"](
+    handle: Database, new_branch: Callable[[str], B], name: str
+) -> B:
     """Find a branch that exists, as ``Database.open_branch`` describes it."""
     if not isinstance(name, str):
         raise TypeError(f"{name!r} is not the name of a branch")
@@ -252,7 +256,7 @@ def open_branch[B: "BranchMethods"](handle: Handle, new_branch: Callable[[str], 
     return branch
 
 
-def _real_name(handle: Handle) -> str:
+def _real_name(handle: Database) -> str:
     """Resolve an alias or the home database now, since either may change before the merge."""
     which = "HOME DATABASE" if handle.name is None else "DATABASE $name"
     rows = handle.use(SYSTEM_DATABASE).query(f"SHOW {which} YIELD name", name=handle.name).all()

@@ -21,6 +21,7 @@ from rayft.actors.base.config import ConfigurationError
 from rayft.actors.base.errors import RayftError
 from rayft.actors.database.rpc.local_sockets import port_of
 from rayft.client.bolt_connection import (
+    GREETING_SECONDS_MAX,
     BoltConnection,
     ConnectionLost,
     Endpoint,
@@ -57,6 +58,7 @@ class ConnectionPool:
     """The connections of one handle. Threads may share it."""
 
     fails_over = True  # whether another gateway may answer while one hangs
+    connect_seconds_max = CONNECT_SECONDS_MAX
 
     def __init__(self, place: Place, first: BoltConnection | None = None) -> None:
         self.place = place
@@ -84,6 +86,12 @@ class ConnectionPool:
         """
         self.check_open()
         return self._take_idle() or self._connect(time.monotonic() + seconds)
+
+    def find_gateways(self) -> None:
+        """Fetch the routing table again, since servers come and go. Raises what ``take`` raises."""
+        connection = self.take(0.0)
+        self._met(connection)
+        self.give(connection)
 
     def _take_idle(self) -> BoltConnection | None:
         while self._idle:
@@ -161,7 +169,7 @@ class ConnectionPool:
             reasons: list[str] = []
             for endpoint in self._endpoints(reasons):
                 try:
-                    connection = BoltConnection(endpoint, CONNECT_SECONDS_MAX)
+                    connection = BoltConnection(endpoint, self.connect_seconds_max)
                 except ConnectionLost as error:
                     reasons.append(f"{endpoint}: {error}")
                 except Refused as error:
@@ -225,6 +233,23 @@ class ConnectionPool:
         # The readers come first, because they are the nearest.
         self._learnt = _gateways(table, ("READ", "WRITE", "ROUTE"), endpoint)
         self._wanted = _gateways(table, ("READ",), endpoint) if "policy" in table else ()
+
+
+class JobPool(ConnectionPool):
+    """The connections of a command that reports a lost server, and decides itself how to go on.
+
+    It tries each gateway once. It keeps no bookmark of a result, because the command may outlive
+    its cluster, and the cluster that gets the address has another log.
+    """
+
+    connect_seconds_max = GREETING_SECONDS_MAX
+
+    def __init__(self, place: Place, first: BoltConnection | None = None) -> None:
+        super().__init__(place, first)
+        self.seen = SeenStates(follows_results=False)
+
+    def _connect(self, deadline: float) -> BoltConnection:
+        return super()._connect(0.0)
 
 
 def _gateways(table: dict[str, Any], roles: Sequence[str], like: Endpoint) -> tuple[Endpoint, ...]:

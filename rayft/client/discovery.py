@@ -70,6 +70,12 @@ class Fixed:
         return self.known
 
 
+def place_at(address: ClusterAddress, token: Mapping[str, str]) -> Fixed:
+    """The place of the database that has a gateway at an address."""
+    endpoint = Endpoint(address.host, address.port, token, address.encryption)
+    return Fixed((endpoint,), address.is_routed, address.policy)
+
+
 @dataclass(frozen=True)
 class RayPlace:
     """A database on a Ray cluster. ``address`` is its head, or empty for the program's cluster."""
@@ -200,10 +206,9 @@ class _GatewaySearch:
             raise NotReachable(f"{variable or 'address'}: {error}") from None
         if variable:
             self.note(f"{variable}={address}")
-        endpoint = Endpoint(address.host, address.port, self._token, address.encryption)
-        connection = self._try(endpoint)
-        if connection is not None:
-            return Fixed((endpoint,), address.is_routed, address.policy), connection
+        place = place_at(address, self._token)
+        if connection := self._try(place.known[0]):
+            return place, connection
         if address.scheme:
             return None
         return self._first(RayPlace(str(address)), f"Ray's head at {address}")

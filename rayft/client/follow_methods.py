@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from rayft._lazy_modules import LazyModule
 from rayft.client.asynchronous import Aside
@@ -15,6 +15,7 @@ from rayft.transfer.refresh.summary import REMOVED_FRACTION_MAX
 if TYPE_CHECKING:
     from rayft.client.bulk import following
     from rayft.client.bulk.following import FollowThread
+    from rayft.client.handle import Database
     from rayft.transfer.refresh import run as refresh
 else:
     following = LazyModule("rayft.client.bulk.following")
@@ -122,7 +123,7 @@ class FollowMethods:
         guards = refresh.RefreshOptions(False, max_removed, skip_missing_nodes)
         options["mapping"] = mapping
         thread = following.start_following(
-            self._runner, source, slot, options, guards, connect_timeout
+            cast("Database", self), source, slot, options, guards, connect_timeout
         )
         return Follower._made(thread, self._aside)
 
@@ -139,7 +140,9 @@ class FollowMethods:
         The graph keeps its data. ``login`` may have ``source_username`` and ``source_password``.
         Raises ``FrameError`` if a subscriber is running, and then removes nothing.
         """
-        return following.end_following(self._runner, source, slot, {**login, "mapping": mapping})
+        return following.end_following(
+            cast("Database", self), source, slot, {**login, "mapping": mapping}
+        )
 
     def wait_for_lsn(self, lsn: str, *, slot: str = "", timeout: float = 60.0) -> int:
         """Wait until a subscriber, in any process, has applied the source's commits up to ``lsn``.
@@ -154,7 +157,7 @@ class FollowMethods:
             TimeoutError: ``timeout`` seconds have passed.
             FrameError: ``lsn`` is not a position, or ``slot`` is needed.
         """
-        return following.wait_for_lsn(self._runner, lsn, slot, timeout)
+        return following.wait_for_lsn(cast("Database", self), lsn, slot, timeout)
 
     afollow = awaitable(follow)
     aunfollow = awaitable(unfollow)

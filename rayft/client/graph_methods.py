@@ -4,20 +4,25 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, cast
 
 from rayft._lazy_modules import LazyModule
 from rayft.client.asynchronous import Aside
 from rayft.client.awaitable_methods import awaitable
 from rayft.client.handle_result import Result
+from rayft.client.program_output import ProgramOutput
 from rayft.client.query_runner import QueryOptions, QueryRunner
 from rayft.client.schema import Schema, read_schema
+from rayft.frames.frame import FrameError
 
 if TYPE_CHECKING:
     from rayft.client import scripts
-    from rayft.client.bulk import file_export
+    from rayft.client.handle import Database
+    from rayft.transfer import entities, exporting
 else:
-    file_export = LazyModule("rayft.client.bulk.file_export")
+    entities = LazyModule("rayft.transfer.entities")
+    exporting = LazyModule("rayft.transfer.exporting")
     scripts = LazyModule("rayft.client.scripts")
 
 
@@ -82,7 +87,17 @@ class GraphMethods:
             FrameError: the data cannot be written in this format.
             QueryError, NotReachable: the data could not be read.
         """
-        return file_export.export(self._runner, path, query, parameters or {}, format, raw, replace)
+        target = Path(os.path.abspath(Path(path).expanduser()))
+        options = exporting.ExportOptions(target, query, parameters or {}, format, raw, replace)
+        output = ProgramOutput({"replace": False, "format": ""}, force="replace")
+        try:
+            with output.rewording(ValueError, FileExistsError):
+                options.validate()
+                counts = exporting.export_database(cast("Database", self), options, output)
+        except entities.FileProblem as error:
+            raise FrameError(f"{str(error).rstrip('.')}. Nothing was exported.") from None
+        output.issue_warnings(stacklevel=2)
+        return counts
 
     aschema = awaitable(schema)
     arun_script = awaitable(run_script)

@@ -23,10 +23,8 @@ import operator
 import os
 import secrets
 import time
-import warnings
 import weakref
-from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import partial
 from html import escape
@@ -34,9 +32,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Concatenate, Literal, overload
 
 from rayft._lazy_modules import LazyModule
-from rayft.actors.base.bookmarks import number_of
+from rayft.actors.base.bookmarks import bookmark_of, number_of
 from rayft.actors.base.errors import RayftError
-from rayft.actors.base.server_release import check_server
 from rayft.actors.database.auth.confinement import impersonates
 from rayft.actors.database.databases.directory import SYSTEM_DATABASE, sampler_branch
 from rayft.actors.database.databases.positions import past_name
@@ -48,7 +45,6 @@ from rayft.client.awaitable_methods import awaitable
 from rayft.client.bolt_connection import Endpoint
 from rayft.client.branch import BranchMethods, create_branch, open_branch
 from rayft.client.bulk.import_summary import FileImportSummary, ImportSummary
-from rayft.client.bulk.progress import with_progress
 from rayft.client.bulk.write_summary import WriteSummary
 from rayft.client.cdc import Changes
 from rayft.client.cluster_address import unclear_replacement
@@ -58,10 +54,10 @@ from rayft.client.errors import QueryError
 from rayft.client.feedback import with_feedback
 from rayft.client.follow_methods import FollowMethods
 from rayft.client.graph_methods import GraphMethods
-from rayft.client.handle_protocol import RETRY_SECONDS_MAX
 from rayft.client.handle_result import Record, Result
 from rayft.client.metadata import checked_metadata
-from rayft.client.query_runner import QueryOptions, QueryRunner, retry_pauses
+from rayft.client.program_output import ProgramOutput
+from rayft.client.query_runner import RETRY_SECONDS_MAX, QueryOptions, QueryRunner, retry_pauses
 from rayft.client.refresh_methods import End, RefreshMethods
 from rayft.client.server_methods import ServerMethods
 from rayft.client.transaction import Transaction
@@ -73,24 +69,20 @@ if TYPE_CHECKING:
     import ray.data
 
     from rayft.actors.database.execution import user_code
-    from rayft.actors.database.storage import backup_manifest
     from rayft.actors.database.storage.backup_file import BackupHead
     from rayft.backup import files as backup_files
-    from rayft.backup import joining, remote_directory, restoring
-    from rayft.backup import saved as saved_backups
+    from rayft.backup import making, restore_source, restoring
     from rayft.client import ray_datasets
     from rayft.client.bulk import batch_writer, file_import, frame_import
 else:
     backup_files = LazyModule("rayft.backup.files")
-    backup_manifest = LazyModule("rayft.actors.database.storage.backup_manifest")
     batch_writer = LazyModule("rayft.client.bulk.batch_writer")
     file_import = LazyModule("rayft.client.bulk.file_import")
     frame_import = LazyModule("rayft.client.bulk.frame_import")
-    joining = LazyModule("rayft.backup.joining")
     ray_datasets = LazyModule("rayft.client.ray_datasets")
-    remote_directory = LazyModule("rayft.backup.remote_directory")
+    making = LazyModule("rayft.backup.making")
+    restore_source = LazyModule("rayft.backup.restore_source")
     restoring = LazyModule("rayft.backup.restoring")
-    saved_backups = LazyModule("rayft.backup.saved")
     user_code = LazyModule("rayft.actors.database.execution.user_code")
 
 __all__ = ["Branch", "Database", "Sampler", "Transaction", "checked_name"]
@@ -372,6 +364,12 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
 
     run = query  # the name in Neo4j's driver
 
+    def _stream(
+        self, text: str, values: Mapping[str, Any], *, read: bool, timeout: float | None = None
+    ) -> Result:
+        """Run a query whose rows are too large to be received before they are read."""
+        return self._runner.run(text, values, QueryOptions(read, timeout=timeout, first_rows=1))
+
     def transaction(
         self,
         *,
@@ -490,7 +488,7 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
         """
         values = {**(parameters or {}), **more}
         if not hasattr(dataset, "write_datasink"):
-            return batch_writer.write_frame(self._runner, Frame.of(dataset), statement, values)
+            return batch_writer.write_frame(self, Frame.of(dataset), statement, values)
         return ray_datasets.write_dataset(self, dataset, statement, values, concurrency)
 
     def import_nodes(
@@ -527,7 +525,7 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
             QueryError, NotReachable: a part may have been written. With ``key`` or
                 ``skip_existing``, repeating the call completes the import without duplicates.
         """
-        return frame_import.import_nodes(self._runner, frame, label, key, append, skip_existing)
+        return frame_import.import_nodes(self, frame, label, key, append, skip_existing)
 
     def import_relationships(
         self,
@@ -561,7 +559,7 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
         """
         ends = start, end
         return frame_import.import_relationships(
-            self._runner, frame, type, ends, key, missing_nodes, append, skip_existing
+            self, frame, type, ends, key, missing_nodes, append, skip_existing
         )
 
     def import_networkx(
@@ -589,9 +587,7 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
 
         Raises what ``import_nodes`` raises.
         """
-        return frame_import.import_networkx(
-            self._runner, graph, label, type, key, append, skip_existing
-        )
+        return frame_import.import_networkx(self, graph, label, type, key, append, skip_existing)
 
     def import_files(self, *paths: str | os.PathLike[str], **options: Any) -> FileImportSummary:
         """Import files and folders as ``rayft import`` does, but without asking.
@@ -608,19 +604,19 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
 
         Args:
             paths: files, folders, Delta Lake or Iceberg tables, or URLs as strings, such as
-                ``"postgresql://ada@host/shop"``, ``"s3://bucket/shop/"`` or ``"https://..."``.
+                ``"postgresql://ada@host/shop"``, ``"s3://bucket/shop/"`` or ``"neo4j://old"``.
             options: the flags of ``rayft import`` for files, as keywords with underscores, such as
-                ``delimiter=";"``, ``mapping="shop.yaml"`` or ``undo=True``. ``start`` and ``end``
-                stand for ``--from`` and ``--to``. A flag that may be repeated takes a list or a
-                dictionary, too. ``save_mapping="shop.yaml"`` only writes that file.
-                ``source_password`` is the password of a SQL database.
+                ``delimiter=";"``, ``mapping="shop.yaml"`` or ``dry_run=True``. ``start`` and
+                ``end`` stand for ``--from`` and ``--to``. A flag that may be repeated takes a list
+                or a dictionary, too. ``save_mapping="shop.yaml"`` only writes that file.
+                ``source_password`` is the password of a source database.
 
         Raises:
             FrameError: a file has a bad row, or is ambiguous. The message says what
                 was written, and which argument resolves the ambiguity.
             QueryError, NotReachable: a part may have been written.
         """
-        return file_import.import_files(self._runner, paths, options)
+        return file_import.import_files(self, paths, options)
 
     def outcome(self, transaction_id: str, *, since: int | str | None = None) -> Record:
         """Find out whether the write with this ``transaction_id`` was committed.
@@ -672,8 +668,11 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
         users: bool | None = None,
         branches: bool = True,
         functions: bool | None = None,
+        keep: int = 0,
+        forget_dropped: bool = False,
+        self_contained: bool = False,
     ) -> BackupHead:
-        """Write a backup to a file, and return a description of its contents.
+        """Make a backup as ``rayft backup`` does, and return its description.
 
         The backup holds the database that this handle names, with its branches. If it names none,
         it holds all databases, the users and the functions; a caller who may not read those must
@@ -682,26 +681,28 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
         replaced only when the new one is complete. Raises ``QueryError`` or ``BackupRefused``.
 
         Args:
-            users: whether to save users, the hashes of their passwords, roles and privileges.
-            branches: whether to save the branches of the databases.
-            functions: whether to save the functions from ``register``.
+            path: a file, a folder or a URL.
+            users, branches, functions: whether to save these. Users come with the hashes of their
+                passwords, roles and privileges.
+            keep, forget_dropped, self_contained: for a folder, as the command's flags.
         """
-        chosen = self._chosen_database()
-        wanted = backup_manifest.BackupRequest.of_choices(
-            users, branches, functions, is_whole=not chosen
+        options = making.BackupOptions(
+            self._chosen_database(),
+            users,
+            branches,
+            functions,
+            force=True,
+            self_contained=self_contained,
+            keep=keep,
+            forget_dropped=forget_dropped,
         )
-
-        @contextmanager
-        def begin(group: int, parameters: dict[str, Any]) -> Iterator[Iterator[bytes]]:
-            handle = self.use(
-                remote_directory.system_of(group) if group else chosen or SYSTEM_DATABASE
-            )
-            rows = handle.query("BACKUP DATABASE", wanted.parameters() | parameters)
-            yield (row["part"] for row in rows)
-
-        check_server(lambda text: self.use(SYSTEM_DATABASE).query(text).all())
-        with closing(joining.cluster_rows(begin)) as parts:
-            return backup_files.receive_backup(Path(path), with_progress(parts))
+        output = ProgramOutput({"keep": 0, "forget_dropped": False})
+        maker = making.BackupMaker(self.independent(), options, output)
+        with output.rewording(ValueError, backup_files.BackupRefused):
+            options.validate()
+            head = maker.once(*options.place(str(path)))
+        output.issue_warnings(stacklevel=2)
+        return head
 
     def restore(
         self,
@@ -712,8 +713,11 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
         users: bool | None = None,
         branches: bool | None = None,
         functions: bool | None = None,
+        until: datetime | int | str | None = None,
+        cluster: str = "",
+        lost_group: int = 0,
     ) -> BackupHead:
-        """Restore a backup file, and return a description of it.
+        """Restore a backup as ``rayft restore`` does, and return its description.
 
         If this handle names a database, the backup is restored into that database. Otherwise all
         databases of the backup are restored under their own names. A missing database is created,
@@ -724,13 +728,13 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
         unless one database is chosen; a caller who may not restore them must leave them out.
 
         Args:
+            path: a file, a folder or a URL.
             replace: whether a database that is not empty, or a function, may be overwritten.
             source: restore only this database of a backup that has several.
-            users: whether to restore users, roles and privileges. Existing users keep their
-                passwords.
-            branches: whether to restore the branches of the databases.
-            functions: whether to restore registered functions. They are code, which runs only where
-                ``allow_user_functions`` is set.
+            users, branches, functions: whether to restore these. Existing users keep their
+                passwords. Functions run only where ``allow_user_functions`` is set.
+            until: a moment, a bookmark or ``"latest"``, in a folder with an archived log.
+            cluster, lost_group: as the command's flags.
 
         Raises:
             BackupRefused: the file is damaged or lacks the database, or the caller may not restore
@@ -738,27 +742,28 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
             QueryError: if its ``outcome`` is "not done", nothing was changed.
             PartlyRestored: the message says which databases were restored.
         """
-
-        def run(database: str, statement: str, parameters: dict[str, Any]) -> list[Record]:
-            return self.use(database).query(statement, parameters).all()
-
+        self._runner.apart("A restore")
         target = self._chosen_database()
         if replace and (doubt := unclear_replacement(target, self._default)):
             remedy = f"Call restore on use({self.name!r}), or on use(None) for all databases"
             raise backup_files.BackupRefused(f"{doubt}. {remedy}")
-        saved = saved_backups.SavedBackup(Path(path))
-        restored = restoring.restore_backup(
-            saved,
-            run,
-            restoring.RestoreChoice(source or "", target, replace, users, branches, functions),
+        moment = "" if until is None else bookmark_of(until) if type(until) is int else str(until)
+        options = restoring.RestoreOptions(
+            source or "", target, replace, users, branches, functions, moment, cluster, lost_group
         )
-        for text in restored.warnings:
-            warnings.warn(text, stacklevel=2)
-        if restored.missing:
-            raise restoring.PartlyRestored(
-                f"All else was restored, but {'. '.join(restored.missing)}"
-            )
-        return restored.head
+        switches = dict.fromkeys(("replace", "users", "branches", "functions"), False)
+        values = dict.fromkeys(("source", "until", "cluster", "lost_group"), "")
+        output = ProgramOutput(switches | values, database="source")
+        try:
+            with output.rewording(ValueError, backup_files.BackupRefused, restoring.PartlyRestored):
+                options.validate()
+                with restore_source.chosen_state(str(path), options, output) as state:
+                    head = restore_source.restore_state(self.independent(), state, options, output)
+        except restoring.PartlyRestored:
+            output.issue_warnings(stacklevel=2)
+            raise
+        output.issue_warnings(stacklevel=2)
+        return head
 
     def register(
         self,

@@ -25,6 +25,7 @@ from rayft.bolt.framing import Deframer
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.notifications import NO_ROWS, OMITTED, ROWS, ending
 from rayft.client.bolt_connection import (
+    GREETING_SECONDS_MAX,
     BoltConnection,
     ConnectionLost,
     Endpoint,
@@ -32,7 +33,7 @@ from rayft.client.bolt_connection import (
 )
 from rayft.client.cancellation import check_not_given_up
 from rayft.client.connection_pool import ConnectionPool
-from rayft.client.discovery import Fixed, Place, refused, secret_endpoint
+from rayft.client.discovery import Fixed, Place, refused, secret_endpoint, token_of
 from rayft.client.errors import NotReachable
 from rayft.client.handle import Database
 from rayft.client.handle_result import RowStream
@@ -130,6 +131,14 @@ class DirectoryPool(ConnectionPool):
         super().__init__(place)
         self.root = root
         self._greeted: BoltConnection | None = None
+        self._login: tuple[str, str] | None = None
+
+    def log_on(self, login: tuple[str, str]) -> None:
+        """Act with a user's rights from now on. Raises ``QueryError`` if the login is wrong."""
+        self._login = login
+        while connection := self._take_idle():
+            connection.close()
+        self.give(self.take(GREETING_SECONDS_MAX))
 
     def own_server(self) -> InProcessDatabase | None:
         """The database, while it is open in this process."""
@@ -140,7 +149,7 @@ class DirectoryPool(ConnectionPool):
     ) -> tuple[list[str], RowStream] | None:
         server, connection = self.own_server(), self._greeted
         reads = None if server is None else server.direct_reads
-        if reads is None or connection is None or self.closed:
+        if reads is None or connection is None or self.closed or self._login:
             return None
         values = partial(packed, parameters, direct_reads.DIALECT)
         bookmark = self.seen.newest()
@@ -166,7 +175,9 @@ class DirectoryPool(ConnectionPool):
 
     def greet(self, seconds: float) -> BoltConnection:
         """Open a connection. Raises ``ConnectionLost`` or ``QueryError``."""
-        endpoint = _SocketPair(str(self.root), connect=self.open_socket)
+        endpoint = _SocketPair(
+            str(self.root), token=token_of(self._login), connect=self.open_socket
+        )
         try:
             connection = self.new_connection(endpoint, seconds)
         except Refused as error:

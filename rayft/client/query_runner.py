@@ -69,6 +69,7 @@ RECONNECT_SECONDS_MAX = 60.0
 # The minimum number of attempts, even after the reconnect timeout, which a long query may use up.
 LOSSES_MIN = 3
 RESEND_PAUSE_SECONDS = 0.05
+RETRY_SECONDS_MAX = 30.0  # how long a transaction is retried after retryable errors
 # The maximum length of an awaited BEGIN, COMMIT or ROLLBACK, with its comments.
 _BEGIN_CHARS_MAX = 2_000
 
@@ -97,6 +98,7 @@ class QueryOptions(NamedTuple):
     # in ``TransactionSession.snapshot``.
     snapshot: bool = False
     part: tuple[str, int, int] | None = None  # snapshot name, part number, number of parts
+    first_rows: int = FIRST_ROWS  # the rows of an autocommit query that arrive before it returns
 
     @property
     def only_reads(self) -> bool:
@@ -397,7 +399,7 @@ class QueryRunner:
             raise QueryError(error.code, error.message) from None
         rows = RowStream(connection, -1, -1, self._ended)
         try:
-            rows.keep(FIRST_ROWS)
+            rows.keep(options.first_rows)
         except Refused as error:
             raise QueryError(error.code, error.message) from None
         lock = threading.RLock()

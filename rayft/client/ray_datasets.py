@@ -19,13 +19,12 @@ import secrets
 import threading
 import weakref
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from rayft.actors.base.errors import RayftError
 from rayft.actors.database.past.authors import job_metadata
 from rayft.client.bulk.batch_writer import row_batches
 from rayft.client.bulk.write_summary import WriteSummary, WriteTally
-from rayft.client.handle_protocol import Handle
 from rayft.client.query_runner import QueryOptions, QueryRunner, TransactionSession
 from rayft.frames.extras import needed
 from rayft.frames.frame import Frame
@@ -37,6 +36,9 @@ needed("ray.data")
 from ray.data.block import BlockAccessor, BlockMetadata  # noqa: E402
 from ray.data.datasource import Datasink, Datasource, ReadTask  # noqa: E402
 from ray.data.extensions import ArrowTensorArray  # noqa: E402
+
+if TYPE_CHECKING:
+    from rayft.client.handle import Database
 
 # The interval between keep-alive queries. The servers close a transaction that is idle for a
 # minute.
@@ -118,7 +120,7 @@ class _Part:
 
     def __init__(
         self,
-        database: Handle,
+        database: Database,
         query: Query,
         plan: ReadPlanner | ReadPlan,
         place: tuple[int, int],
@@ -159,7 +161,7 @@ class QueryDatasource(Datasource):
 
     def __init__(
         self,
-        database: Handle,
+        database: Database,
         text: str,
         parameters: Mapping[str, Any],
         timeout: float | None,
@@ -205,7 +207,7 @@ class QueryDatasource(Datasource):
 
 
 def read_dataset(
-    database: Handle,
+    database: Database,
     text: str,
     parameters: Mapping[str, Any],
     blocks: int | None,
@@ -246,7 +248,7 @@ class StatementDatasink(Datasink[WriteTally]):
 
     def __init__(
         self,
-        database: Handle,
+        database: Database,
         text: str,
         parameters: Mapping[str, Any],
         columns: Collection[str] = (),
@@ -313,7 +315,7 @@ class StatementDatasink(Datasink[WriteTally]):
 
 
 def write_dataset(
-    database: Handle,
+    database: Database,
     dataset: Any,
     text: str,
     parameters: Mapping[str, Any],

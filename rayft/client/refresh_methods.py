@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Any, Literal, cast
 
 from rayft._lazy_modules import LazyModule
 from rayft.client.asynchronous import Aside
@@ -14,6 +14,7 @@ from rayft.transfer.refresh.summary import REMOVED_FRACTION_MAX, RefreshSummary
 
 if TYPE_CHECKING:
     from rayft.client.bulk import file_import, frame_import
+    from rayft.client.handle import Database
     from rayft.transfer.refresh import run as refresh
 else:
     file_import = LazyModule("rayft.client.bulk.file_import")
@@ -71,7 +72,7 @@ class RefreshMethods:
             QueryError, NotReachable: a part may have been written. Repeat the call to finish.
         """
         options = refresh.RefreshOptions(dry_run, max_removed, keep_nodes=keep_nodes)
-        return frame_import.refresh_nodes(self._runner, frame, label, key, options)
+        return frame_import.refresh_nodes(cast("Database", self), frame, label, key, options)
 
     def refresh_relationships(
         self,
@@ -96,7 +97,7 @@ class RefreshMethods:
         """
         ends, options = (start, end), refresh.RefreshOptions(dry_run, max_removed)
         return frame_import.refresh_relationships(
-            self._runner, frame, type, ends, key, missing_nodes, options
+            cast("Database", self), frame, type, ends, key, missing_nodes, options
         )
 
     def refresh_files(
@@ -118,8 +119,9 @@ class RefreshMethods:
             options: the options of ``import_files`` for parsing the files and mapping them to the
                 graph.
         """
-        guards = refresh.RefreshOptions(dry_run, max_removed, skip_missing_nodes, keep_nodes)
-        return file_import.refresh_files(self._runner, paths, options, guards)
+        options |= {"dry_run": dry_run, "max_removed": max_removed, "keep_nodes": keep_nodes}
+        options["skip_missing_nodes"] = skip_missing_nodes
+        return file_import.refresh_files(cast("Database", self), paths, options)
 
     arefresh_nodes = awaitable(refresh_nodes)
     arefresh_relationships = awaitable(refresh_relationships)

@@ -8,7 +8,8 @@ from rayft.actors.base.bookmarks import bookmark_of, index_of, place_of
 class SeenStates:
     """The newest bookmark seen in each Raft group, as an integer. Threads may share it."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, follows_results: bool = True) -> None:
+        self._follows_results = follows_results
         self._numbers: dict[int, int] = {}
         self._last_group = 0
 
@@ -23,8 +24,8 @@ class SeenStates:
         return group
 
     def add_bookmark(self, bookmark: str | None) -> int | None:
-        """Like ``add``, for a bookmark in its string form."""
-        return self.add(index_of(bookmark or "") or 0)
+        """Like ``add``, for the bookmark of a result."""
+        return self.add(index_of(bookmark or "") or 0) if self._follows_results else None
 
     def replace(self, number: int) -> None:
         """Replace all recorded bookmarks with this one."""

@@ -6,14 +6,14 @@ from typing import Any, Final
 
 import msgspec
 import numpy as np
-from neo4j.exceptions import Neo4jError
 
 from rayft.bolt.status import FORBIDDEN
+from rayft.client.errors import QueryError
 from rayft.graph.library.procedures.bulk_procedures import MERGE_ROWS
 from rayft.graph.library.procedures.key_checks import KeyCheck, KeyRule, within
 from rayft.graph.values.vector import BoolArray, IntArray
-from rayft.transfer.cluster import ImportTarget
 from rayft.transfer.entity_batches import Batch
+from rayft.transfer.import_target import ImportTarget
 
 # How often the same rows are looked up. Each further attempt needs a new write of another client.
 ATTEMPTS_MAX: Final = 50
@@ -84,7 +84,7 @@ class CheckedWrites:
             try:
                 checked = {**parameters, "check": msgspec.to_builtins(check)}
                 return self._database.run(text, checked, name)
-            except Neo4jError as error:
+            except QueryError as error:
                 if error.code != FORBIDDEN:  # a user may only be allowed ``rayft.import.create``
                     raise
         rows = self._database.run(f"CALL {procedure}($rows) YIELD first {rest}", parameters, name)

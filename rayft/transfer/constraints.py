@@ -8,14 +8,14 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 import numpy as np
-from neo4j.exceptions import Neo4jError
 
+from rayft.client.errors import QueryError
 from rayft.graph.cypher.syntax.literals import quoted_name, shown
 from rayft.graph.storage.base.keys import key_of
 from rayft.graph.storage.base.property_types import first_of_other_type
 from rayft.graph.values.vector import IntArray, Vector
-from rayft.transfer.cluster import ImportTarget, rows_if_allowed
 from rayft.transfer.entity_batches import Batch
+from rayft.transfer.import_target import ImportTarget, rows_if_allowed
 
 _CONSTRAINTS: Final = """
 SHOW CONSTRAINTS YIELD id, name, type, entityType, labelsOrTypes, properties, propertyType
@@ -116,8 +116,8 @@ def checkable_constraints(database: ImportTarget) -> list[Constraint]:
 def _may_have_triggers(database: ImportTarget) -> bool:
     try:
         phases = database.run("SHOW TRIGGERS YIELD phase", {})
-    except Neo4jError as error:
-        return (error.code or "").endswith("Forbidden")
+    except QueryError as error:
+        return error.code.endswith("Forbidden")
     return any("before" in phase.lower() for (phase,) in phases)
 
 

@@ -12,11 +12,10 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from neo4j.exceptions import Neo4jError
-
+from rayft.client.errors import QueryError
 from rayft.graph.storage.base.names import similar_names
-from rayft.transfer.cluster import ImportTarget
 from rayft.transfer.entities import FileProblem
+from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.importer import SHOWN_MAX
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.model import TableMapping
@@ -95,8 +94,8 @@ def _declared_schema(database: ImportTarget | None) -> _DeclaredSchema | None:
         return None
     try:
         ((exists, is_closed),) = database.run(_STATE, {})
-    except Neo4jError as error:
-        if not (error.code or "").startswith("Neo.ClientError."):
+    except QueryError as error:
+        if not error.code.startswith("Neo.ClientError."):
             raise
         return None  # the server is older than 0.7, or the user may not list constraints
     return _DeclaredSchema(database, is_closed) if exists else None

@@ -23,8 +23,8 @@ from itertools import chain, compress, product, repeat
 from typing import Any, Final
 
 import numpy as np
-from neo4j.exceptions import Neo4jError
 
+from rayft.client.errors import QueryError
 from rayft.frames.text_cells import TextCells
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.errors import GraphError
@@ -36,7 +36,6 @@ from rayft.graph.values.number_vectors import NumberVector, is_driver_vector
 from rayft.graph.values.temporal.values import date_time_of_instant, epoch_nanos, named_zone
 from rayft.graph.values.vector import IntArray, Kind, Vector
 from rayft.transfer.checked_writes import CreatedIds, id_ranges, key_rule
-from rayft.transfer.cluster import ImportTarget
 from rayft.transfer.driver_values import with_local_times
 from rayft.transfer.entity_batches import (
     KEY_SEPARATOR,
@@ -48,6 +47,7 @@ from rayft.transfer.entity_batches import (
     id_text,
 )
 from rayft.transfer.id_table import NOWHERE
+from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.typed_lists import list_text
 from rayft.transfer.typed_text import DEFAULT_READING, parse_scalar, type_of
 
@@ -155,7 +155,7 @@ class Existing:
         if not self._can_send_column(identity, keys):
             return None
         parameters = {"label": identity.label, "key": identity.properties[0]}
-        with suppress(Neo4jError):  # the user may not be allowed to call the procedure
+        with suppress(QueryError):  # the user may not be allowed to call the procedure
             ((ids,),) = self._database.run(_FIND, {**parameters, "values": encode_column(keys)})
             if ids is not None:
                 return np.frombuffer(ids, "<i8")
@@ -215,7 +215,7 @@ class Existing:
     def _note_new_names(self, batch: Batch) -> None:
         """Find with one query which labels or types of a batch the graph lacks."""
         # If the user may not call the procedure, each name is queried separately later.
-        with suppress(Neo4jError):
+        with suppress(QueryError):
             ((there,),) = self._database.run(_TYPES if batch.ends else _LABELS, {})
             for name in set(chain(*batch.names)).difference(there):
                 self._last_ids.setdefault(_pattern(batch, name), NOWHERE)

@@ -35,9 +35,7 @@ def form_of(target: Path) -> str | None:
     return ENDINGS.get(ending, "csv" if not ending or target.is_dir() else None)
 
 
-def _check_target(
-    target: Path, replace: bool, way_to_replace: str, force: bool, new: Path | None = None
-) -> None:
+def _check_target(target: Path, replace: bool, force: bool, new: Path | None = None) -> None:
     """Raise if an export must not be written to ``target``.
 
     Raises ``FileNotFoundError`` if the parent folder is missing. Raises ``FileExistsError`` in
@@ -56,7 +54,7 @@ def _check_target(
             "another name"
         )
     if not replace and (contents if target.is_dir() else os.path.lexists(target)):
-        raise FileExistsError(f"{target} exists already; choose another name, or {way_to_replace}")
+        raise FileExistsError(f"{target} exists already; choose another name, or add --force")
 
 
 def write_graph(
@@ -91,21 +89,19 @@ def _opened(path: Path) -> Iterator[IO[str]]:
 
 
 @contextmanager
-def replacing(
-    target: Path, replace: bool, way_to_replace: str, *, force: bool = False
-) -> Iterator[Path]:
+def replacing(target: Path, replace: bool, *, force: bool = False) -> Iterator[Path]:
     """Yield a temporary path beside the target, which replaces it on success.
 
     ``_check_target`` runs before and after the export, in case the target appears meanwhile.
     A folder that must stay, such as the top of a volume, gets the temporary path inside it.
     """
-    _check_target(target, replace, way_to_replace, force)
+    _check_target(target, replace, force)
     place = target.resolve() if target.is_dir() else target
     must_stay = place.is_dir() and (os.path.ismount(place) or has_lasting_strays(place))
     new = (place if must_stay else place.parent) / unfinished_name(place.name)
     try:
         yield new
-        _check_target(place, replace, way_to_replace, force, new)
+        _check_target(place, replace, force, new)
         if must_stay:
             _replace_contents(new, place)
         else:

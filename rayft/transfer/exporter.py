@@ -4,13 +4,13 @@ Everything is read in one read transaction, which sees a consistent snapshot. Ro
 they arrive, so memory use does not grow with the graph.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import contextmanager
-from typing import Any, Final, Protocol
+from collections.abc import Callable, Iterable, Sequence
+from typing import Any, Final
 
 import neo4j
 
 from rayft.bolt.columns import WireColumn
+from rayft.client.transaction import Transaction
 from rayft.transfer.databases.source_schema import (
     GRAPH_TYPE_STATEMENTS,
     HAS_GRAPH_TYPES,
@@ -18,8 +18,6 @@ from rayft.transfer.databases.source_schema import (
 from rayft.transfer.driver_values import with_local_times
 from rayft.transfer.entities import BlockWriter, GraphWriter
 from rayft.transfer.export_cells import entity_blocks, entity_rows
-
-FETCH_ROWS: Final = 2_000
 
 # Skip the ``:RayftImport`` nodes, in which unfinished imports record their progress.
 _NODES: Final = "MATCH (x) WHERE NOT x:RayftImport"
@@ -31,23 +29,6 @@ _PARTS: Final = {
 }
 
 
-@contextmanager
-def one_state(driver: neo4j.Driver, database: str | None) -> Iterator[neo4j.Transaction]:
-    """Open a read transaction, in which all statements see the same snapshot."""
-    options: dict[str, Any] = {"default_access_mode": neo4j.READ_ACCESS, "fetch_size": FETCH_ROWS}
-    with (
-        driver.session(database=database, **options) as session,
-        session.begin_transaction() as transaction,
-    ):
-        yield transaction
-
-
-class _ExportTransaction(Protocol):
-    """A transaction of the driver or of the handle."""
-
-    def run(self, text: str, /) -> Iterable[Any]: ...
-
-
 class ExportReader:
     """Reads the whole graph within a transaction.
 
@@ -56,7 +37,7 @@ class ExportReader:
 
     def __init__(
         self,
-        transaction: _ExportTransaction,
+        transaction: Transaction | neo4j.Transaction,
         column_batches: Callable[[Any], Iterable[Sequence[WireColumn]]] | None = None,
     ) -> None:
         self._transaction = transaction
@@ -91,8 +72,8 @@ class ExportReader:
         """
         for match, write in ((_NODES, writer.node), (_RELATIONSHIPS, writer.relationship)):
             if self._column_batches is None:
-                for row in self._transaction.run(f"{match} RETURN {_PARTS[match]}"):
-                    write(*with_local_times(row.values()))
+                for record in self._transaction.run(f"{match} RETURN {_PARTS[match]}"):
+                    write(*with_local_times(record.values()))
                     progress(1)
                 continue
             for (column,) in self._column_batches(self._transaction.run(f"{match} RETURN x")):

@@ -7,11 +7,10 @@ import never moves data from where a denial hides it to where none does.
 from collections.abc import Hashable, Sequence
 from typing import Final, NamedTuple
 
-from neo4j.exceptions import Neo4jError
-
+from rayft.client.errors import QueryError
 from rayft.graph.cypher.runtime.procedure import NOT_FOUND
 from rayft.graph.cypher.syntax.literals import quoted_name
-from rayft.transfer.cluster import ImportTarget
+from rayft.transfer.import_target import ImportTarget
 
 _PRIVILEGES: Final = "CALL rayft.import.privileges()"
 # The answers of an older server, and to a user who may not call the procedure.
@@ -104,7 +103,7 @@ class Guards:
 def read_guards(database: ImportTarget) -> Guards:
     try:
         return Guards([_Guard(*row) for row in database.run(_PRIVILEGES, {})])
-    except Neo4jError as error:
+    except QueryError as error:
         if error.code not in _UNKNOWN:
             raise
         return Guards(None)

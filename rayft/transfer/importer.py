@@ -24,9 +24,9 @@ from uuid import uuid4
 
 import numpy as np
 from msgspec import structs
-from neo4j.exceptions import Neo4jError
 
 from rayft.actors.base.thread_pool import ThreadPool
+from rayft.client.errors import QueryError
 from rayft.graph.errors import GraphError, LimitError, message_of
 from rayft.graph.library.procedures.bulk_procedures import CREATE_ROWS, MERGE_ROWS
 from rayft.graph.library.procedures.key_checks import OUTDATED
@@ -37,7 +37,6 @@ from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.values.nested.float_lists import FloatLists
 from rayft.graph.values.vector import IntArray
 from rayft.transfer.checked_writes import ATTEMPTS_MAX, CheckedWrites
-from rayft.transfer.cluster import ImportStopped, ImportTarget
 from rayft.transfer.constraints import BatchCheck
 from rayft.transfer.entities import FileProblem, Skipped
 from rayft.transfer.entity_batches import (
@@ -50,6 +49,7 @@ from rayft.transfer.entity_batches import (
 )
 from rayft.transfer.existing import SEVERAL, Existing, ExistingMatches
 from rayft.transfer.id_table import NOWHERE, IdTable
+from rayft.transfer.import_target import ImportStopped, ImportTarget
 from rayft.transfer.planned_nodes import PlannedNodes
 from rayft.transfer.repetition import Overlaps
 from rayft.transfer.tables.table import BLOCK_ROWS
@@ -325,7 +325,7 @@ class Importer:
         try:
             if self._write(key, name, work, start, stop):
                 return
-        except (Neo4jError, GraphError) as error:  # GraphError: a value cannot be encoded
+        except (QueryError, GraphError) as error:  # GraphError: a value cannot be encoded
             codes = (*OF_ROWS, *_OF_SIZE) if stop - start > BLOCK_ROWS else OF_ROWS
             if error.code == OUTDATED and attempt < ATTEMPTS_MAX:
                 self._match_again(work, start)
@@ -333,7 +333,7 @@ class Importer:
                 if attempt == 1 or stop - start == 1:
                     self._send(phase, place, work, start, stop, attempt + 1)
                     return
-            elif isinstance(error, Neo4jError) and not (error.code or "").startswith(codes):
+            elif isinstance(error, QueryError) and not error.code.startswith(codes):
                 raise
             elif stop - start == 1:
                 reason = message_of(error).partition("\n")[0]

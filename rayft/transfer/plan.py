@@ -12,14 +12,14 @@ from pathlib import Path
 from typing import Final
 
 import msgspec
-from neo4j.exceptions import Neo4jError
 
-from rayft.transfer.cluster import ImportStopped, ImportTarget, ScriptDatabase
+from rayft.client.errors import QueryError
 from rayft.transfer.declared_schema import fitted_to_graph_type
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.entity_batches import ImportInput
 from rayft.transfer.existing import has_first_nodes
 from rayft.transfer.files import Files, name_of
+from rayft.transfer.import_target import ImportStopped, ImportTarget
 from rayft.transfer.importer import Importer, ImportReport, TooManyBadRows, check
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.mapping_file import (
@@ -226,7 +226,7 @@ class ImportPlan:
 
 @contextmanager
 def carried_out(
-    cluster: ScriptDatabase,
+    cluster: ImportTarget,
     plan: ImportPlan,
     show_progress: ShowProgress,
     *,
@@ -296,7 +296,7 @@ def carried_out(
             run.forget()
 
 
-def goes_on(cluster: ScriptDatabase, names: Sequence[str]) -> bool:
+def goes_on(cluster: ImportTarget, names: Sequence[str]) -> bool:
     """Whether one of the imports ``names`` was interrupted, and so is being resumed.
 
     Raises ``FileProblem`` if an import with any other name was interrupted.
@@ -314,7 +314,7 @@ def goes_on(cluster: ScriptDatabase, names: Sequence[str]) -> bool:
 def import_rows(importer: Importer, sources: Sequence[ImportInput]) -> ImportReport:
     try:
         return importer.run(sources)
-    except Neo4jError:
+    except QueryError:
         if importer.is_empty:
             importer.forget()
         raise

@@ -8,9 +8,9 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from rayft.graph.cypher.syntax.literals import quoted_name
-from rayft.transfer.cluster import ImportTarget
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.guarded_names import Guards, Place, read_guards
+from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.options import Choice, MappingOptions, column_in
 

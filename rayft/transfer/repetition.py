@@ -15,9 +15,9 @@ import numpy as np
 
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.values.vector import BoolArray
-from rayft.transfer.cluster import ImportTarget
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.entity_batches import Batch, Matching
+from rayft.transfer.import_target import ImportTarget
 
 FLAGS: Final = ("--append", "--skip-existing", "--id")
 

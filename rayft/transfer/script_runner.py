@@ -18,17 +18,16 @@ from pathlib import Path
 from typing import Any, Final
 from uuid import uuid4
 
-from neo4j.exceptions import Neo4jError
-
 from rayft.actors.database.databases.directory import FIRST
 from rayft.actors.database.statements.classification import TransactionUse, transaction_use
+from rayft.client.errors import QueryError
 from rayft.graph.cypher.parser.parser import parse
 from rayft.graph.cypher.parser.scripts import ScriptStatement, split_script
 from rayft.graph.cypher.parser.use_clauses import without_use
 from rayft.graph.cypher.syntax.commands import Command, UseDatabase
 from rayft.graph.errors import GraphError
-from rayft.transfer.cluster import ImportStopped, ScriptDatabase
 from rayft.transfer.entities import FileProblem
+from rayft.transfer.import_target import ImportStopped, ImportTarget
 from rayft.transfer.older_scripts import modernized
 from rayft.transfer.text_files import TextFile
 from rayft.transfer.unfinished import forget
@@ -98,7 +97,7 @@ class ScriptRunner:
     """
 
     def __init__(
-        self, cluster: ScriptDatabase, path: Path, encoding: str = "", *, is_upload: bool = False
+        self, cluster: ImportTarget, path: Path, encoding: str = "", *, is_upload: bool = False
     ) -> None:
         self._cluster = cluster
         self._file = TextFile(path, encoding)
@@ -170,12 +169,9 @@ class ScriptRunner:
                 self._cluster.run_once(statement.text)
             else:
                 self._cluster.run(statement.text, {}, f"{self._token}/{self._done}")
-        except ImportStopped as error:
-            partly = "; some of its batches may be committed" * (use is TransactionUse.SEVERAL)
-            raise ImportStopped(f"{self.path}:{statement.line}: {error}{partly}") from None
-        except Neo4jError as error:
+        except QueryError as error:
             # An interrupted run may have executed the statement without recording it.
-            if not (again and use is TransactionUse.OWN and _DONE_BEFORE.search(error.code or "")):
+            if not (again and use is TransactionUse.OWN and _DONE_BEFORE.search(error.code)):
                 raise self._failure(statement, error) from None
         self._count(statement)
         self._cluster.run(_NOTE, self._note())
@@ -189,15 +185,15 @@ class ScriptRunner:
             self._count(statement)
         self._cluster.transact(name, partial(self._work, statements))
 
-    def _work(self, statements: Sequence[ScriptStatement], transaction: Any) -> None:
+    def _work(self, statements: Sequence[ScriptStatement], run: Callable[..., object]) -> None:
         for statement in statements:
             try:
-                transaction.run(statement.text).consume()
-            except Neo4jError as error:
-                if error.is_retryable():
+                run(statement.text, {})
+            except QueryError as error:
+                if error.retryable:
                     raise
                 raise self._failure(statement, error) from None
-        transaction.run(_NOTE, self._note()).consume()
+        run(_NOTE, self._note())
 
-    def _failure(self, statement: ScriptStatement, error: Neo4jError) -> ImportStopped:
+    def _failure(self, statement: ScriptStatement, error: QueryError) -> ImportStopped:
         return ImportStopped(f"{self.path}:{statement.line}: {error.message}")

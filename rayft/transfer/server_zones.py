@@ -8,8 +8,7 @@ A zone changes its offset at most once a day, so most values need no question fo
 from collections.abc import Iterator
 from typing import Any, Final
 
-from neo4j.exceptions import Neo4jError
-
+from rayft.client.errors import QueryError
 from rayft.graph.values.driver_types import DateTime
 from rayft.graph.values.temporal.from_python import as_parameter, at_offset
 from rayft.graph.values.temporal.values import (
@@ -18,7 +17,7 @@ from rayft.graph.values.temporal.values import (
     offset_seconds,
     zone_name,
 )
-from rayft.transfer.cluster import ImportTarget
+from rayft.transfer.import_target import ImportTarget
 
 _OFFSETS: Final = (
     "RETURN [second IN $seconds | datetime({epochSeconds: second, timezone: $zone}).offsetSeconds]"
@@ -72,8 +71,8 @@ class ServerZones:
             some = wanted[start : start + _ASKED_MAX]
             try:
                 ((offsets,),) = self._database.run(_OFFSETS, {"zone": name, "seconds": some})
-            except Neo4jError as error:
-                if not (error.code or "").startswith(_OF_STATEMENT):
+            except QueryError as error:
+                if not error.code.startswith(_OF_STATEMENT):
                     raise
                 offsets = [None] * len(some)
             known.update(zip(some, offsets, strict=True))

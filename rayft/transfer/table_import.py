@@ -5,15 +5,14 @@ from itertools import chain
 from typing import Final
 from uuid import uuid4
 
-from neo4j.exceptions import Neo4jError
-
+from rayft.client.errors import QueryError
 from rayft.frames.typed_cells import TypedCells
 from rayft.graph.cypher.syntax.literals import quoted_name, shown
-from rayft.transfer.cluster import ImportStopped, ImportTarget, rows_if_allowed
 from rayft.transfer.constraints import key_constraint_name, read_constraints
 from rayft.transfer.declared_schema import fitted_to_graph_type
 from rayft.transfer.entities import FileProblem, Skipped
 from rayft.transfer.entity_batches import Batch, ImportInput
+from rayft.transfer.import_target import ImportStopped, ImportTarget, rows_if_allowed
 from rayft.transfer.importer import Importer, ImportReport, check
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.model import TableMapping
@@ -200,11 +199,11 @@ def constrain_keys(database: ImportTarget, tables: Sequence[MappedTable]) -> Non
         rule = f"FOR {pattern} REQUIRE ({properties}) IS UNIQUE"
         try:
             database.run(f"CREATE CONSTRAINT {name}IF NOT EXISTS {rule}", {})
-        except Neo4jError as error:
+        except QueryError as error:
             # Two errors are tolerated. An existing index on the key finds nodes just as well, and
             # an import must not drop it. And a user who may write rows may lack the privilege to
             # change the schema.
-            if not (error.code or "").endswith(("IndexAlreadyExists", "Forbidden")):
+            if not error.code.endswith(("IndexAlreadyExists", "Forbidden")):
                 raise FileProblem(
                     f"{', '.join(key)} cannot be the key of :{label}: {error.message} Choose "
                     "another key (--id, or key= in Python). No rows were imported"

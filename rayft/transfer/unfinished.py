@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 from typing import Final
 
-from rayft.transfer.cluster import ImportTarget
+from rayft.transfer.import_target import ImportTarget
 
 _STEP: Final = 10_000  # the nodes or relationships that one statement deletes
 

@@ -15,35 +15,30 @@ import shlex
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import fields
 from pathlib import Path
 from typing import IO, Annotated, Any, Final
 
 import msgspec
-import neo4j
-from neo4j.exceptions import DriverError, Neo4jError
 
 from rayft.actors.base import limits
-from rayft.transfer.cluster import Cluster, ImportStopped, stores_nested
+from rayft.client.cluster_address import ClusterAddress
+from rayft.client.connection_pool import ConnectionPool
+from rayft.client.discovery import place_at
+from rayft.client.errors import NotReachable, QueryError
+from rayft.client.handle import Database
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.files import find_files
+from rayft.transfer.import_options import DEFAULTS, RENAMED, TABLE_OPTIONS, ImportOptions
+from rayft.transfer.import_target import ImportStopped, ImportTarget, failure_text, stores_nested
 from rayft.transfer.mapping.description import describe
 from rayft.transfer.mapping.mapped_table import MappedTable
-from rayft.transfer.mapping.options import Choice, MappingOptions
+from rayft.transfer.mapping.options import Choice
 from rayft.transfer.plan import ImportPlan, carried_out, propose_for
 from rayft.transfer.tables.part_names import is_nameless
 from rayft.transfer.worker_limits import limit_this_process
 
 _FILES_MAX: Final = 200
-_SWITCHED: Final = ("create_nodes", "ignore_extra_columns", "trim_strings")
-_SWITCHES: Final = {
-    f"--{name.replace('_', '-')}": name for name in ("append", "skip_existing", *_SWITCHED)
-}
-_FLAGS: Final = {one.name for one in fields(MappingOptions)} - {"start", "end", *_SWITCHED} | {
-    "from",
-    "to",
-    "bad_tolerance",
-}
+_OPTIONS: Final = TABLE_OPTIONS | {"append", "skip_existing", "bad_tolerance"}
 
 
 class _UploadLogin(msgspec.Struct):
@@ -77,19 +72,18 @@ def _answer(given: IO[bytes]) -> None:
         with open(file.name, "xb") as stored:
             if stored.write(given.read(file.size)) < file.size:
                 raise FileProblem(f"{file.name} was not uploaded completely. Nothing was imported")
-    options, append, skips_existing, skipped_max = _options(request.flags)
-    token = login.token
-    auth = neo4j.Auth(token["scheme"], token.get("principal"), token.get("credentials"))
-    with neo4j.GraphDatabase.driver(login.address, auth=auth, telemetry_disabled=True) as driver:
-        cluster = Cluster(driver, login.database)
+    options = _options(request.flags)
+    place = place_at(ClusterAddress.parse(login.address), login.token)
+    with Database._made(ConnectionPool(place), login.database or None) as db:
+        cluster = ImportTarget(db)
         paths = [Path(request.files[0].name if len(request.files) == 1 else ".")]
-        files = find_files(paths, [], [], options, stores_nested(cluster))
-        proposal = propose_for(files, options, cluster)
+        files = find_files(paths, [], [], options.tables, stores_nested(cluster))
+        proposal = propose_for(files, options.tables, cluster)
         if (questions := proposal.questions + proposal.doubts) and not request.run:
             first = questions[0]  # its answer may settle others
             _say(proposal={"question": first.text, "choices": list(map(_choice, first.choices))})
             return
-        plan = ImportPlan.of(files, proposal, options, append=append)
+        plan = ImportPlan.of(files, proposal, options.tables, append=options.append)
         if not request.run:
             _say(proposal=_described(plan))
             return
@@ -97,34 +91,33 @@ def _answer(given: IO[bytes]) -> None:
             cluster,
             plan,
             _progress,
-            skipped_max=skipped_max,
-            skips_existing=skips_existing,
+            skipped_max=options.bad_tolerance,
+            skips_existing=options.skip_existing,
             is_upload=True,
         ) as report:
             pass
         _say(report={"summary": report.summary(), "problems": report.problems() + cluster.warnings})
 
 
-def _options(text: str) -> tuple[MappingOptions, bool, bool, int | None]:
-    """Parse import flags into options, ``--append``, ``--skip-existing``, ``--bad-tolerance``."""
-    words = shlex.split(text)
-    rest, flags = (word for word in words if word not in _SWITCHES), []
-    for word in rest:
+def _options(text: str) -> ImportOptions:
+    """Parse the flags that the page sends. They name no file, since this is a server's host."""
+    given: dict[str, Any] = {}
+    words = iter(shlex.split(text))
+    for word in words:
         flag, has_value, value = word.partition("=")
         name = flag.removeprefix("--").replace("-", "_")
-        value = value if has_value else next(rest, "")
-        if name not in _FLAGS or not value:
+        name = RENAMED.get(name, name)
+        if name in _OPTIONS and DEFAULTS[name] is False and not has_value:
+            given[name] = True
+            continue
+        value = value if has_value else next(words, "")
+        if name not in _OPTIONS or DEFAULTS[name] is False or not value:
             raise FileProblem(f"{flag} is not an import flag for tables, or lacks its value")
-        flags.append((name, value))
-    switched: dict[str, Any] = {name: flag in words for flag, name in _SWITCHES.items()}
-    append = switched.pop("append")
-    skips_existing = switched.pop("skip_existing")
-    tolerance = dict(flags).get("bad_tolerance")
-    if tolerance and not tolerance.isdecimal():
-        raise FileProblem("--bad-tolerance takes a number of rows")
-    choice = Choice("", tuple(flag for flag in flags if flag[0] != "bad_tolerance"))
-    options = MappingOptions(**switched).answered(choice).checked()
-    return options, append, skips_existing, int(tolerance) if tolerance else None
+        if name == "bad_tolerance":
+            given[name] = int(value) if value.isdecimal() else -1
+        else:
+            given[name] = (*given.get(name, ()), value) if DEFAULTS[name] == () else value
+    return ImportOptions.of(given)
 
 
 def _choice(choice: Choice) -> dict[str, str]:
@@ -179,16 +172,16 @@ def _say(**line: Any) -> None:
 
 def _main() -> None:
     limit_this_process()
-    logging.getLogger("neo4j").addHandler(logging.NullHandler())
+    logging.getLogger("rayft.notifications").addHandler(logging.NullHandler())
     try:
         _answer(sys.stdin.buffer)
     except MemoryError:
         _say(error="These files need too much memory here. Import them with: rayft import")
     except msgspec.MsgspecError as error:
         _say(error=f"This is not a valid upload of 1 to {_FILES_MAX} files: {error}")
-    except Neo4jError as error:
-        _say(error=error.message)
-    except (FileProblem, ImportStopped, DriverError, OSError, ValueError) as error:
+    except (NotReachable, QueryError) as error:
+        _say(error=failure_text(error))
+    except (FileProblem, ImportStopped, OSError, ValueError) as error:
         _say(error=str(error))
     sys.stdin.buffer.read()  # exiting with unread input would reset the connection
 

@@ -79,8 +79,8 @@ FEATURES = (
         (FIRST_QUERY, 1_050, FEATURES),
         ("import rayft; rayft.connect", 200, ENGINE + FEATURES),
         ("import rayft.client.shared", 220, ENGINE + FEATURES),
-        ("import rayft.cli.shell.command", 100, ENGINE),
-        ("import rayft.cli.administration_commands", 100, ENGINE),
+        ("import rayft.cli.shell.command", 225, ENGINE),
+        ("import rayft.cli.administration_commands", 235, ENGINE),
     ],
     ids=["first query", "connect", "guest", "shell", "status"],
 )

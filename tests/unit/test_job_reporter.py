@@ -4,11 +4,12 @@ import json
 import threading
 
 import pytest
-from neo4j.exceptions import ServiceUnavailable
 
 from rayft import job_reporter
 from rayft.actors.database.jobs.reports import JobKind, JobReport, JobState
+from rayft.client.errors import NotReachable
 from rayft.job_reporter import JobReporter
+from tests.support.fake_handles import answering
 
 
 @pytest.mark.parametrize(
@@ -25,12 +26,12 @@ def test_the_last_report(monkeypatch, end, failures, attempts):
         sent.append(json.loads(parameters["report"]))
         has_begun.set()
         if next(fails, 0):
-            raise ServiceUnavailable("no answer")
+            raise NotReachable("no answer")
 
     def describe():
         return JobReport(JobKind.BACKUP, "sftp://ada:secret@vault", JobState(state[-1]))
 
-    with JobReporter(run, describe, pytest.fail):
+    with JobReporter(answering(run), describe, pytest.fail):
         has_begun.wait()
         state.append(end)
     assert [report["state"] for report in sent] == ["running"] + [end] * attempts

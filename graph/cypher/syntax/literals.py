@@ -66,12 +66,11 @@ class _Notation:
             return f"[{', '.join(map(self.text, self.taken(value)))}]"
         if isinstance(value, dict):
             return self._map(value)
-        if isinstance(value, (Node, driver.Node)):
-            labels = value.labels if isinstance(value, Node) else sorted(value.labels)
-            return f"({self._entity(labels, value)})"
-        if isinstance(value, (Relationship, driver.Relationship)):
+        if isinstance(value, Node):
+            return f"({self._entity(value.labels, value)})"
+        if isinstance(value, Relationship):
             return f"[{self._entity((value.type,), value)}]"
-        if isinstance(value, (Path, driver.Path)):
+        if isinstance(value, Path):
             steps = zip(value.relationships, value.nodes[1:], strict=True)
             return self.text(value.nodes[0]) + "".join(starmap(self._step, self.taken(steps)))
         return self._map(value) if isinstance(value, Mapping) else self.scalar(value)
@@ -85,7 +84,7 @@ class _Notation:
         return f"{text} {self._map(entity)}".lstrip() if entity.keys() else text
 
     def _step(self, step: Any, node: Any) -> str:
-        is_forward = step.end == node.id if type(step) is Relationship else step.end_node == node
+        is_forward = step.end == node.id
         return ("-{}->{}" if is_forward else "<-{}-{}").format(self.text(step), self.text(node))
 
 

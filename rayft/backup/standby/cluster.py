@@ -23,16 +23,12 @@ from collections.abc import Callable, Iterator
 from contextlib import nullcontext, suppress
 from datetime import UTC, datetime
 from functools import partial
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
-import neo4j
 from msgspec import UnsetType, structs
-from neo4j.exceptions import DriverError, Neo4jError
 
-from rayft.actors.base.server_release import check_server
 from rayft.actors.database.databases.directory import (
     DEFAULT_DATABASE,
-    SYSTEM_DATABASE,
     DatabaseDirectory,
     DatabaseRecord,
 )
@@ -44,9 +40,12 @@ from rayft.actors.database.databases.standby_reports import (
 )
 from rayft.actors.database.jobs.reports import REPORT_SECONDS
 from rayft.backup.files import BackupRefused
+from rayft.backup.functions import Trusting
 from rayft.backup.remote_directory import (
     SET_FALLBACK,
     alias_statement,
+    check_server,
+    in_system,
     listed,
     read_directory,
     setting_statements,
@@ -59,7 +58,6 @@ from rayft.backup.standby.database import (
     cluster_id,
     is_transient,
     persistently,
-    run_statement,
 )
 from rayft.backup.standby.denials import Denials
 from rayft.backup.standby.source import check_source, exchange_reports, take_overs_of
@@ -67,11 +65,14 @@ from rayft.backup.standby.users_and_functions import (
     EVERYTHING,
     FollowChoice,
     StandbyParts,
-    Trusting,
     copied_names,
 )
 from rayft.bolt import status as codes
+from rayft.client.errors import NotReachable, QueryError
 from rayft.graph.errors import ErrorText
+
+if TYPE_CHECKING:
+    from rayft.client.handle import Database
 
 # The pause after a pass over the databases in which none was lagging.
 POLL_SECONDS: Final = 0.25
@@ -89,8 +90,8 @@ class StandbyCluster:
     """Keeps the databases of one cluster up to date with those of another.
 
     Args:
-        source: a driver for the source cluster, at ``address``.
-        target: a driver for the standby cluster.
+        source: a handle to the source cluster, at ``address``.
+        target: a handle to the standby cluster.
         only: the one database to follow; empty for all.
         choice: the parts that are left out.
         trusting: gives the connection over which the standby takes functions.
@@ -98,9 +99,9 @@ class StandbyCluster:
 
     def __init__(
         self,
-        source: neo4j.Driver,
+        source: Database,
         address: str,
-        target: neo4j.Driver,
+        target: Database,
         only: str = "",
         choice: FollowChoice = EVERYTHING,
         trusting: Trusting = nullcontext,
@@ -145,12 +146,12 @@ class StandbyCluster:
         """Replicate forever, and yield the total lag after each pass over the databases.
 
         ``confirmed`` is the code from ``--confirm``, which overrides a refusal by ``check_source``.
-        Raises ``NotFollowing``, ``ServerTooOld``, or a ``Neo4jError`` that is not transient.
+        Raises ``NotFollowing``, ``ServerTooOld``, or a ``QueryError`` that is not transient.
         """
         self._report, self._replace, self._confirmed = report, replace, confirmed
         try:
             yield from persistently(self._rounds, self._wait)
-        except (NotFollowing, Neo4jError) as error:
+        except (NotFollowing, QueryError) as error:
             self.note_trouble(ErrorText.from_error(error).reason)
             raise
 
@@ -169,7 +170,7 @@ class StandbyCluster:
             self._publish(structs.replace(last, trouble=trouble, is_stopped=is_stopped))
 
     def _publish(self, report: StandbyReport) -> None:
-        with suppress(DriverError, Neo4jError):  # if this fails, the standby sees a stale report
+        with suppress(NotReachable, QueryError):  # if this fails, the standby sees a stale report
             exchange_reports(self._target, report)
             self._last, self._report_due = report, time.monotonic() + REPORT_SECONDS
 
@@ -239,13 +240,13 @@ class StandbyCluster:
             return None
         try:
             progress = self._step(record)
-        except (NotFollowing, Neo4jError, BackupRefused) as error:
+        except (NotFollowing, QueryError, BackupRefused) as error:
             text = ErrorText.from_error(error).reason
             self._lags[name] = Lag(name, reason=text[:REASON_CHARS_MAX])
             if self._is_changed(record):
                 self._directory_due = 0.0
                 return StandbyProgress(1, 0.0, 0)
-            passes = isinstance(error, Neo4jError) and is_transient(error)
+            passes = isinstance(error, QueryError) and is_transient(error)
             is_main = bool(self._only) or name == DEFAULT_DATABASE
             if is_main and (passes or not self._standby(name).followed()):
                 raise
@@ -266,7 +267,7 @@ class StandbyCluster:
 
     def _is_changed(self, record: DatabaseRecord) -> bool:
         """Whether the source has dropped, replaced or stopped a database since it was listed."""
-        now = read_directory(partial(run_statement, self._source)).named(record.name)
+        now = read_directory(self._source).named(record.name)
         is_other = cluster_id(self._source) != self._cluster
         return is_other or now is None or (now.uuid, now.online) != (record.uuid, record.online)
 
@@ -326,11 +327,11 @@ class StandbyCluster:
     def _read_directory(self) -> set[str]:
         """Follow the source's list of databases, and return those that have their copies."""
         if not self._cluster:
-            for driver, name in ((self._source, self._address), (self._target, "The standby")):
-                check_server(partial(run_statement, driver, SYSTEM_DATABASE, values={}), name)
+            for db, name in ((self._source, self._address), (self._target, "The standby")):
+                check_server(db, name)
         cluster = cluster_id(self._source)
-        theirs = read_directory(partial(run_statement, self._source))
-        ours = read_directory(partial(run_statement, self._target))
+        theirs = read_directory(self._source)
+        ours = read_directory(self._target)
         if cluster != cluster_id(self._source):
             raise NotFollowing(f"the servers at {self._address} belong to different clusters")
         records = self._chosen(theirs, is_first=not self._cluster)
@@ -443,8 +444,8 @@ class StandbyCluster:
         SHOW DATABASES is no proof, because a server answers it even without a leader.
         """
         try:
-            ((found,),) = run_statement(self._source, name, "CALL db.info() YIELD name", {})
-        except Neo4jError as error:
+            ((found,),) = self._source.use(name).query("CALL db.info() YIELD name")
+        except QueryError as error:
             if error.code != codes.DATABASE_NOT_FOUND:
                 raise
             return cluster_id(self._source) == self._cluster
@@ -475,16 +476,14 @@ class StandbyCluster:
                 self._command(alias_statement(ours, alias), alias=alias, name=record.name)
 
     def _command(self, statement: str, **parameters: Any) -> None:
-        run_statement(self._target, SYSTEM_DATABASE, statement, parameters)
+        in_system(self._target, statement, **parameters)
 
 
-def _without_leader(
-    driver: neo4j.Driver, directory: DatabaseDirectory, side: str
-) -> dict[str, str]:
+def _without_leader(db: Database, directory: DatabaseDirectory, side: str) -> dict[str, str]:
     """Map each database whose group has no leader to a message. The first group is not checked."""
     if not (further := [record for record in directory if record.group]):
         return {}
-    rows = run_statement(driver, SYSTEM_DATABASE, "SHOW DATABASES", {})
+    rows = in_system(db, "SHOW DATABASES")
     away = {row["name"] for row in rows} - {row["name"] for row in rows if row["writer"]}
     waiting = (record for record in further if record.name in away)
     return {one.name: f"group {one.group} of the {side} has no leader" for one in waiting}

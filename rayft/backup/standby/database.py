@@ -23,34 +23,33 @@ import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
-import neo4j
-from neo4j.exceptions import DriverError, Neo4jError
-
-from rayft.actors.database.databases.directory import DEFAULT_DATABASE, SYSTEM_DATABASE
+from rayft.actors.database.databases.directory import DEFAULT_DATABASE
 from rayft.actors.database.databases.standby_reports import Lag
 from rayft.actors.database.storage.backup_file import MAGIC, BackupHead, read_backup_head
 from rayft.actors.database.storage.backup_manifest import BackupRequest
 from rayft.actors.database.storage.snapshot_file import FileReader, read_parts
 from rayft.backup.access import SavedAccess
 from rayft.backup.files import damage_refused, receive_backup, temporary_file
+from rayft.backup.remote_directory import in_system
 from rayft.backup.saved import SavedBackup
 from rayft.backup.upload import Uploader
 from rayft.bolt import status as codes
 from rayft.bolt.limits import AUTHENTICATED
+from rayft.client.errors import NotReachable, QueryError
 from rayft.graph.errors import message_of
 from rayft.graph.library.procedures.cdc_procedures import DISABLED, INVALID
+
+if TYPE_CHECKING:
+    from rayft.client.handle import Database
+    from rayft.client.handle_result import Result
 
 # The size limits of one batch of transactions. A message to a server has at most 16 MiB.
 BATCH_BYTES: Final = 4 * 2**20
 BATCH_RECORDS: Final = 4_000
 RECORD_BYTES_MAX: Final = AUTHENTICATED.message_bytes_max - 65_536
 RETRY_SECONDS: Final = 1.0
-# The rows that the driver asks for at a time. Each request costs a round trip to the source, and
-# rows beyond a batch are read in vain. So for transactions, the number follows their size.
-FETCH_ROWS: Final = 100
-FETCH_RECORDS_MAX: Final = 1_000
 # The timeout for a follower's answer. The gateway of a frozen server keeps the connection alive for
 # minutes.
 FOLLOWER_SECONDS_MAX: Final = 10.0
@@ -58,11 +57,8 @@ FOLLOWER_SECONDS_MAX: Final = 10.0
 # dead follower could cost a timeout.
 LEADER_ONLY_SECONDS: Final = 30.0
 
+_RECORDS: Final = "CALL rayft.changes.records($since) YIELD record RETURN record LIMIT $most"
 _STATUS: Final = "CALL rayft.changes.status() YIELD mode, newest, following"
-
-# A function that reads from the source. It takes a session, and a statement timeout in seconds or
-# None for the server's default.
-type Read[T] = Callable[[neo4j.Session, float | None], T]
 
 
 class NotFollowing(Exception):
@@ -89,22 +85,22 @@ class Standby:
     """Replicates one database from a source cluster to the same name in a standby cluster.
 
     Args:
-        source: a driver for the source cluster, at ``address``.
-        target: a driver for the standby cluster.
+        source: a handle to the source cluster, at ``address``.
+        target: a handle to the standby cluster.
     """
 
     def __init__(
         self,
-        source: neo4j.Driver,
+        source: Database,
         address: str,
-        target: neo4j.Driver,
+        target: Database,
         database: str = DEFAULT_DATABASE,
     ) -> None:
         self._database = database
         self._idle_at = ""  # the source's newest change when the standby was last up to date
-        self._source = source
+        self._source = source.use(database)
         self._address = address
-        self._target = target
+        self._target = target.use(database)
         self.applied = 0
         self._claimed = False  # whether this object has stopped the target's writes
         self._caught_up_at = time.monotonic()
@@ -112,7 +108,6 @@ class Standby:
         # that transaction, it counts as up to date as of that time.
         self._goal = 0, self._caught_up_at
         self._leader_only_until = 0.0
-        self._fetch_rows = FETCH_ROWS
         # A batch is admitted or refused as a whole. So its limit is halved when the standby has no
         # room for it in memory, and doubled when one is applied.
         self._batch_records = BATCH_RECORDS
@@ -122,7 +117,7 @@ class Standby:
     def claim(self, *, replace: bool) -> bool:
         """Block client writes on the standby, and return whether the database needs a ``copy``.
 
-        It may be called again after an error. Raises ``NotFollowing``, and what the driver raises.
+        It may be called again after an error. Raises ``NotFollowing``, and the handle's errors.
         """
         following = self.followed()
         if self._claimed and not following:  # the standby's clients may have written since
@@ -131,7 +126,7 @@ class Standby:
             )
         if not following or (replace and following != self._address):
             values = {"source": self._address, "replace": replace}
-            self._run(self._target, "CALL rayft.follow.begin($source, $replace)", values)
+            self._target.query("CALL rayft.follow.begin($source, $replace)", values)
         self._claimed = True
         return replace or not following
 
@@ -143,29 +138,31 @@ class Standby:
         The source must have the id ``source_id``. ``with_users`` says that its users are followed.
         """
         self._check_source(source_id)
-        if not is_stopped and self._row(self._source, _STATUS)[0] == "OFF":
+        if not is_stopped and self._source.query(_STATUS).single()[0] == "OFF":
             capture = "ALTER DATABASE $name SET OPTION txLogEnrichment 'DIFF'"
-            self._run(self._source, capture, {"name": self._database})
+            self._source.query(capture, {"name": self._database})
             report(f"{self._address} captures changes from now on")
-        self._idle_at, self._goal, self._fetch_rows = "", (0, time.monotonic()), FETCH_ROWS
+        self._idle_at = ""
+        self._goal = 0, time.monotonic()
         with temporary_file() as file:
 
-            def back_up(session: neo4j.Session, timeout: float | None) -> BackupHead:
+            def back_up(at_follower: bool) -> BackupHead:
                 # The backup must come from a server on which change capture is already on.
                 # ``_current`` raises an error on any other server.
                 if not is_stopped:
-                    _current(session, timeout)
-                rows = session.run("BACKUP DATABASE", BackupRequest().parameters())
+                    self._current(at_follower)
+                rows = self._source._stream(
+                    "BACKUP DATABASE", BackupRequest().parameters(), read=at_follower
+                )
                 return receive_backup(file, (row["part"] for row in rows))
 
-            at_leader = partial(self._read_in_mode, neo4j.WRITE_ACCESS)
-            head = (at_leader if is_stopped else self._read_source)(back_up)
+            head = back_up(False) if is_stopped else self._read_source(back_up)
             self._check_source(source_id)
-            saved, run = SavedBackup(file), partial(run_statement, self._target)
-            access = SavedAccess(saved.contents, run, with_users=with_users)
+            saved = SavedBackup(file)
+            access = SavedAccess(saved.contents, self._target, with_users=with_users)
             for record, (_, graph) in zip(saved.contents.directory, saved.graphs(), strict=True):
                 access.restore_denials(record, self._database)
-                Uploader(replace=True, follows=True).send(graph, partial(run, self._database))
+                Uploader(replace=True, follows=True).send(graph, self._target)
         for warning in access.warnings:
             report(warning)
         report(f"copied {head.nodes:,} nodes and {head.relationships:,} relationships")
@@ -176,7 +173,7 @@ class Standby:
 
     def is_copy(self) -> bool:
         """Whether the database follows another one, and has a whole copy of it."""
-        mode, _, following = self._row(self._target, _STATUS)
+        mode, _, following = self._target.query(_STATUS).single()
         return bool(following) and mode != "OFF"
 
     def is_continued(self, position: str = "") -> bool:
@@ -184,8 +181,8 @@ class Standby:
         query = "CALL rayft.changes.records($since) YIELD id RETURN id LIMIT 1"
         values = {"since": position or self.position()}
         try:
-            self._run(self._source, query, values)
-        except Neo4jError as error:
+            self._source.query(query, values)
+        except QueryError as error:
             if error.code not in (INVALID, DISABLED, codes.DATABASE_NOT_FOUND):
                 raise
             return False
@@ -193,18 +190,18 @@ class Standby:
 
     def newest(self) -> int:
         """The number of the standby's newest transaction."""
-        return int(self._row(self._target, _STATUS)[1])
+        return int(self._target.query(_STATUS).single()[1])
 
     def followed(self) -> str:
         """The address of the cluster that the database follows; empty if it follows none."""
-        return str(self._row(self._target, _STATUS)[2] or "")
+        return str(self._target.query(_STATUS).single()[2] or "")
 
     def take_over(self) -> str:
         """Stop following the source so that clients can write, and return the source's address."""
         following = self.followed()
         if not following:
             raise NotFollowing("the database is not a standby: it does not follow another database")
-        self._run(self._target, "CALL rayft.follow.end()")
+        self._target.query("CALL rayft.follow.end()")
         return following
 
     # ----------------------------------------------------------------- following
@@ -214,22 +211,20 @@ class Standby:
 
         Raises ``CopyOutdated``, and the errors of either side. Then it can be called again.
         """
-        if self._idle_at and self._read_changes(_current) == self._idle_at:
+        if self._idle_at and self._read_changes(self._current) == self._idle_at:
             self._caught_up_at = time.monotonic()
             self._goal = 0, self._caught_up_at
             return StandbyProgress(0, 0.0, self.applied)
         try:
             since = self.position()
-        except Neo4jError as error:
+        except QueryError as error:
             if error.code != DISABLED:
                 raise
             raise CopyOutdated(
                 "the standby has no recorded position in the source's change log"
             ) from None
-        records = self._read_changes(partial(_records, since=since, most=self._batch_records))
+        records = self._read_changes(partial(self._records, since))
         if records:
-            fitting = BATCH_BYTES * len(records) // sum(map(len, records))
-            self._fetch_rows = min(fitting + 1, FETCH_RECORDS_MAX)
             self._apply(since, records)
         self._idle_at = "" if records else since
         return self._progress()
@@ -245,22 +240,19 @@ class Standby:
             )
         return StandbyProgress(0, 0.0, self.applied)
 
-    def _digest(self, driver: neo4j.Driver) -> str:
-        with (
-            driver.session(database=self._database, fetch_size=1) as session,
-            damage_refused("the server's answer"),
-        ):
-            first = next(iter(session.run("BACKUP DATABASE", known=b"")))["part"]
+    def _digest(self, db: Database) -> str:
+        with damage_refused("the server's answer"):
+            first = next(iter(db._stream("BACKUP DATABASE", {"known": b""}, read=False)))["part"]
             return read_backup_head(FileReader(*read_parts([first]), MAGIC)).digest
 
     def position(self) -> str:
         """The identifier of the standby's newest change."""
-        return str(self._row(self._target, "CALL db.cdc.current()")[0])
+        return str(self._target.query("CALL db.cdc.current()").single()[0])
 
-    def _read_changes[T](self, read: Read[T]) -> T:
+    def _read_changes[T](self, read: Callable[[bool], T]) -> T:
         try:
             return self._read_source(read)
-        except Neo4jError as error:
+        except QueryError as error:
             if error.code not in (INVALID, DISABLED):
                 raise
             raise CopyOutdated(
@@ -271,8 +263,8 @@ class Standby:
     def _apply(self, since: str, records: list[bytes]) -> None:
         try:
             values = {"from": since, "records": records}
-            self._run(self._target, "CALL rayft.follow.apply($from, $records)", values)
-        except Neo4jError as error:
+            self._target.query("CALL rayft.follow.apply($from, $records)", values)
+        except QueryError as error:
             if error.code == codes.MEMORY_POOL_OUT_OF_MEMORY:
                 self._batch_records = max(len(records) // 2, 1)
             # An earlier call, whose answer was lost, may have committed after ``since`` was read.
@@ -285,7 +277,9 @@ class Standby:
             self._batch_records = min(2 * self._batch_records, BATCH_RECORDS)
 
     def _progress(self) -> StandbyProgress:
-        newest = self._read_source(_newest)
+        newest = self._read_source(
+            lambda at_follower: self._ask(_STATUS, at_follower).single()["newest"]
+        )
         own, now = self.newest(), time.monotonic()
         behind = max(0, newest - own)
         # Under steady writes the standby is always a little behind, so the lag in seconds is
@@ -294,79 +288,46 @@ class Standby:
             self._caught_up_at, self._goal = self._goal[1] if behind else now, (newest, now)
         return StandbyProgress(behind, now - self._caught_up_at, self.applied)
 
-    def _read_source[T](self, read: Read[T]) -> T:
-        """Read from one of the source's followers, or from its leader if that fails."""
+    def _read_source[T](self, read: Callable[[bool], T]) -> T:
+        """Read from the source's followers, for which ``read`` gets True, or else its leader."""
         if time.monotonic() >= self._leader_only_until:
             try:
-                return self._read_in_mode(neo4j.READ_ACCESS, read)
-            except DriverError, Neo4jError:
+                return read(True)
+            except NotReachable, QueryError:
                 self._leader_only_until = time.monotonic() + LEADER_ONLY_SECONDS
         try:
-            return self._read_in_mode(neo4j.WRITE_ACCESS, read)
-        except DriverError, Neo4jError:
+            return read(False)
+        except NotReachable, QueryError:
             self._leader_only_until = 0.0
             raise
 
-    def _read_in_mode[T](self, mode: str, read: Read[T]) -> T:
-        with self._source.session(
-            database=self._database, default_access_mode=mode, fetch_size=self._fetch_rows
-        ) as session:
-            return read(session, FOLLOWER_SECONDS_MAX if mode == neo4j.READ_ACCESS else None)
+    def _ask(self, query: str, at_follower: bool, **values: Any) -> Result:
+        timeout = FOLLOWER_SECONDS_MAX if at_follower else None
+        return self._source._stream(query, values, read=at_follower, timeout=timeout)
 
-    def _row(self, driver: neo4j.Driver, query: str) -> list[Any]:
-        """Run a query on the leader, and return its only row."""
-        with driver.session(database=self._database) as session:
-            return session.run(query).single(strict=True).values()
+    def _current(self, at_follower: bool) -> str:
+        """The identifier of the source's newest change."""
+        return str(self._ask("CALL db.cdc.current()", at_follower).single()[0])
 
-    def _run(self, driver: neo4j.Driver, query: str, values: dict[str, Any] | None = None) -> None:
-        """Run a statement in autocommit mode, and discard its result."""
-        with driver.session(database=self._database) as session:
-            session.run(query, values or {}).consume()
-
-
-def _current(session: neo4j.Session, timeout: float | None) -> str:
-    """The identifier of the newest change."""
-    query = neo4j.Query("CALL db.cdc.current()", timeout=timeout)
-    return str(session.run(query).single(strict=True)[0])
-
-
-def _newest(session: neo4j.Session, timeout: float | None) -> int:
-    """The number of the newest transaction."""
-    return int(session.run(neo4j.Query(_STATUS, timeout=timeout)).single(strict=True)["newest"])
+    def _records(self, since: str, at_follower: bool) -> list[bytes]:
+        """One batch of the source's transactions after the identifier ``since``."""
+        found: list[bytes] = []
+        size = 0
+        for (record,) in self._ask(_RECORDS, at_follower, since=since, most=self._batch_records):
+            size += len(record)
+            if len(record) > RECORD_BYTES_MAX:
+                raise CopyOutdated(
+                    f"a transaction of {len(record) >> 20} MiB is too large to be sent"
+                )
+            if found and size > BATCH_BYTES:
+                break
+            found.append(record)
+        return found
 
 
-def _records(session: neo4j.Session, timeout: float | None, since: str, most: int) -> list[bytes]:
-    """One batch of at most ``most`` transactions after the identifier ``since``."""
-    found: list[bytes] = []
-    size = 0
-    query = neo4j.Query("CALL rayft.changes.records($since)", timeout=timeout)
-    for row in session.run(query, since=since):
-        size += len(row["record"])
-        if len(row["record"]) > RECORD_BYTES_MAX:
-            raise CopyOutdated(
-                f"a transaction of {len(row['record']) >> 20} MiB is too large to be sent"
-            )
-        if found and size > BATCH_BYTES:
-            break
-        found.append(row["record"])
-        if len(found) >= most:
-            break
-    return found
-
-
-def run_statement(
-    driver: neo4j.Driver, database: str, query: str, values: dict[str, Any]
-) -> list[Any]:
-    """Run a statement in autocommit mode, and return its records."""
-    with driver.session(database=database) as session:
-        return list(session.run(query, values))
-
-
-def cluster_id(driver: neo4j.Driver) -> str:
+def cluster_id(db: Database) -> str:
     """The id of a cluster. Another cluster with a copy of the same graphs has a different id."""
-    with driver.session(database=SYSTEM_DATABASE) as session:
-        values = {"after": -1, "archived": 0, "archived_ms": 0}
-        return str(session.run("BACKUP LOG", values).single(strict=True)["cluster"])
+    return str(in_system(db, "BACKUP LOG", after=-1, archived=0, archived_ms=0)[0]["cluster"])
 
 
 def persistently[T](work: Callable[[], Iterator[T]], report: Callable[[str], None]) -> Iterator[T]:
@@ -380,7 +341,7 @@ def persistently[T](work: Callable[[], Iterator[T]], report: Callable[[str], Non
             for result in work():
                 last_failure = ""
                 yield result
-        except (DriverError, Neo4jError) as error:
+        except (NotReachable, QueryError) as error:
             if not is_transient(error):
                 raise
             failure = message_of(error).partition("\n")[0]
@@ -390,10 +351,10 @@ def persistently[T](work: Callable[[], Iterator[T]], report: Callable[[str], Non
             time.sleep(RETRY_SECONDS)
 
 
-def is_transient(error: DriverError | Neo4jError) -> bool:
+def is_transient(error: NotReachable | QueryError) -> bool:
     """Whether a retry may succeed. Every step is safe to repeat, even if it was applied."""
-    if isinstance(error, DriverError) or error.is_retryable():
+    if isinstance(error, NotReachable) or error.retryable:
         return True
-    code = error.code or ""
+    code = error.code
     ended_early = code.startswith(("Neo.ClientError.Transaction.", "Neo.TransientError."))
     return ended_early or code.startswith("Neo.DatabaseError.")

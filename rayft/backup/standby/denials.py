@@ -5,34 +5,32 @@ they could read data there that is hidden at the source. Denials are added as in
 (``auth/restored_access.py``), which is idempotent, and are never removed.
 """
 
-from collections.abc import Callable, Collection
-from functools import partial
-from typing import Any, Final
+from collections.abc import Collection
+from typing import TYPE_CHECKING, Final
 
-import neo4j
 from msgspec import json, structs
-from neo4j.exceptions import Neo4jError
 
 from rayft.actors.database.auth.restored_access import AccessRequest
 from rayft.actors.database.auth.saved_access import decode_access, denials_on, encode_access
 from rayft.actors.database.databases.directory import SYSTEM_DATABASE
 from rayft.actors.database.databases.standby_reports import REASON_CHARS_MAX, Lag
-from rayft.backup.remote_directory import listed
-from rayft.backup.standby.database import run_statement
+from rayft.backup.remote_directory import in_system, listed
+from rayft.client.errors import QueryError
+
+if TYPE_CHECKING:
+    from rayft.client.handle import Database
 
 # The batch size for sending denials. The standby's writes wait while its leader handles a batch.
 _DATABASES_PER_REQUEST: Final = 100
 _DENIALS: Final = "RESTORE DATABASE DENIALS"
 
-type _Run = Callable[[str, dict[str, Any]], list[Any]]
-
 
 class Denials:
     """Copies DENY privileges from a source cluster to its standby."""
 
-    def __init__(self, source: neo4j.Driver, target: neo4j.Driver) -> None:
-        self._there = partial(run_statement, source, SYSTEM_DATABASE)
-        self._here = partial(run_statement, target, SYSTEM_DATABASE)
+    def __init__(self, source: Database, target: Database) -> None:
+        self._source = source
+        self._target = target
         # The state of both clusters when denials were last sent. Each request is audited, so
         # nothing is sent again until this state changes.
         self._sent_for: object = None
@@ -40,11 +38,11 @@ class Denials:
     def carry(self, names: Collection[str]) -> Lag | None:
         """Add the denials on these databases to the standby, and return what is still missing.
 
-        Raises ``DriverError`` if a cluster is unreachable.
+        Raises ``NotReachable`` if a cluster is unreachable.
         """
         try:
             remedies = self._carry(names)
-        except Neo4jError as error:
+        except QueryError as error:
             return _lag(f"denials cannot be carried over: {error.message}")
         if not remedies:
             return None
@@ -52,30 +50,30 @@ class Denials:
 
     def _carry(self, names: Collection[str]) -> list[str]:
         """Send the denials. Returns the CREATE ROLE and GRANT ROLE statements still needed."""
-        request = json.decode(self._there(_DENIALS, {})[0][0], type=AccessRequest)
+        request = json.decode(in_system(self._source, _DENIALS)[0][0], type=AccessRequest)
         pairs = tuple(pair for pair in request.databases if pair[1] in names)
         if not pairs:
             return []
-        denials, ours = decode_access(request.saved), _roles_by_user(self._here)
-        present = {name for (name,) in self._here("SHOW ROLES YIELD role", {})}
-        state = request.saved, pairs, self._here(_DENIALS, {}), present, ours
+        denials, ours = decode_access(request.saved), _roles_by_user(self._target)
+        present = {name for (name,) in in_system(self._target, "SHOW ROLES YIELD role")}
+        state = request.saved, pairs, in_system(self._target, _DENIALS), present, ours
         unsent = () if state == self._sent_for else pairs
         for start in range(0, len(unsent), _DATABASES_PER_REQUEST):
             some = unsent[start : start + _DATABASES_PER_REQUEST]
             saved = encode_access(denials_on(denials, [record for record, _ in some]))
             part = structs.replace(request, saved=saved, databases=some)
-            self._here("RESTORE DATABASE ACCESS", {"access": json.encode(part)})
+            in_system(self._target, "RESTORE DATABASE ACCESS", access=json.encode(part))
         self._sent_for = state
         roles = set(denials_on(denials, [record for record, _ in pairs]).roles)
         remedies = [f"CREATE ROLE {name}" for name in sorted(roles - present)]
-        for user, held in _roles_by_user(self._there).items():
+        for user, held in _roles_by_user(self._source).items():
             lacking = (held & roles) - ours.get(user, held)
             remedies += [f"GRANT ROLE {name} TO {user}" for name in sorted(lacking)]
         return remedies
 
 
-def _roles_by_user(run: _Run) -> dict[str, set[str]]:
-    return {user: set(roles) for user, roles in run("SHOW USERS YIELD user, roles", {})}
+def _roles_by_user(db: Database) -> dict[str, set[str]]:
+    return {user: set(roles) for user, roles in in_system(db, "SHOW USERS YIELD user, roles")}
 
 
 def _lag(reason: str) -> Lag:

@@ -7,55 +7,57 @@ that lacks the standby's data; or the standby has taken over, and has been writt
 """
 
 import hashlib
-from functools import partial
+from typing import TYPE_CHECKING
 
-import neo4j
 from msgspec import UNSET, UnsetType, json
-from neo4j.exceptions import Forbidden
 
-from rayft.actors.database.databases.directory import SYSTEM_DATABASE
 from rayft.actors.database.databases.standby_reports import Reports, StandbyReport
-from rayft.backup.remote_directory import listed, read_directory
+from rayft.backup.remote_directory import in_system, listed, read_directory
 from rayft.backup.standby.database import (
     NotFollowing,
     Standby,
     cluster_id,
-    run_statement,
 )
+from rayft.bolt import status as codes
+from rayft.client.errors import QueryError
+
+if TYPE_CHECKING:
+    from rayft.client.handle import Database
 
 # A report lists at most this many take-overs of its source. The others need a confirmation.
 TAKE_OVERS_MAX = 500
 
 
-def exchange_reports(driver: neo4j.Driver, new: StandbyReport | None = None) -> Reports:
+def exchange_reports(db: Database, new: StandbyReport | None = None) -> Reports:
     """Store the standby report ``new`` in a cluster, or without ``new`` return its reports."""
-    values = {"report": new and json.encode(new)}
-    ((found,),) = run_statement(driver, SYSTEM_DATABASE, "RESTORE DATABASE STATUS", values)
+    ((found,),) = in_system(db, "RESTORE DATABASE STATUS", report=new and json.encode(new))
     return {} if new else json.decode(found, type=dict[str, StandbyReport])
 
 
-def take_overs_of(source: neo4j.Driver) -> tuple[int, ...] | UnsetType:
+def take_overs_of(source: Database) -> tuple[int, ...] | UnsetType:
     """The times of the take-overs that a cluster has recorded. They serve as ids.
 
     They are unknown to a user who may copy the source, but not restore it.
     """
     try:
         reports = exchange_reports(source).values()
-    except Forbidden:
+    except QueryError as error:
+        if error.code != codes.FORBIDDEN:
+            raise
         return UNSET
     return tuple(one.time_ms for one in reports if one.taken_over_at is not None)[:TAKE_OVERS_MAX]
 
 
-def standbys_of(source: neo4j.Driver, target: neo4j.Driver, only: str) -> dict[str, Standby]:
+def standbys_of(source: Database, target: Database, only: str) -> dict[str, Standby]:
     """A ``Standby`` for each online database of the target, or just for the one named ``only``."""
-    ours = read_directory(partial(run_statement, target))
+    ours = read_directory(target)
     names = (one.name for one in ours if one.online and (not only or only.lower() in one.names))
     return {name: Standby(source, "", target, name) for name in names}
 
 
 def check_source(
-    source: neo4j.Driver,
-    target: neo4j.Driver,
+    source: Database,
+    target: Database,
     wanted: StandbyReport,
     last: StandbyReport | None,
     confirmed: str,
@@ -86,7 +88,7 @@ def check_source(
 
 
 def _danger_after_take_over(
-    source: neo4j.Driver, target: neo4j.Driver, last: StandbyReport, is_known: bool
+    source: Database, target: Database, last: StandbyReport, is_known: bool
 ) -> str:
     own_id = cluster_id(target)
     for theirs in exchange_reports(source).values():
@@ -109,7 +111,7 @@ def _is_later(theirs: StandbyReport, ours: StandbyReport) -> bool:
 
 
 def _danger_of_stranger(
-    source: neo4j.Driver, target: neo4j.Driver, wanted: StandbyReport, *, is_recorded: bool
+    source: Database, target: Database, wanted: StandbyReport, *, is_recorded: bool
 ) -> str:
     copies = {
         n: one for n, one in standbys_of(source, target, wanted.only).items() if one.is_copy()

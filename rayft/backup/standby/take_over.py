@@ -8,25 +8,27 @@ is compared afterwards with the change log positions that the standby had reache
 import time
 from contextlib import suppress
 from dataclasses import dataclass
-from functools import partial
+from typing import TYPE_CHECKING
 
-import neo4j
 from msgspec import structs
-from neo4j.exceptions import Neo4jError
 
 from rayft.actors.database.databases.standby_reports import Lag, StandbyReport
 from rayft.actors.database.jobs.implied import standby_job
 from rayft.actors.database.jobs.verdict import judge
+from rayft.backup.functions import Trusting
 from rayft.backup.remote_directory import read_directory
-from rayft.backup.standby.database import NotFollowing, Standby, run_statement
+from rayft.backup.standby.database import NotFollowing, Standby
 from rayft.backup.standby.denials import Denials
 from rayft.backup.standby.source import exchange_reports, standbys_of
 from rayft.backup.standby.users_and_functions import (
     FollowChoice,
     StandbyParts,
-    Trusting,
     copied_names,
 )
+from rayft.client.errors import QueryError
+
+if TYPE_CHECKING:
+    from rayft.client.handle import Database
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,7 +64,7 @@ class TakenOver:
         return found
 
 
-def take_over(target: neo4j.Driver, only: str = "") -> TakenOver:
+def take_over(target: Database, only: str = "") -> TakenOver:
     """Promote all standby databases, or ``only`` one. Raises ``NotFollowing`` if none follows."""
     standbys = standbys_of(target, target, only)
     only = next(iter(standbys), only) if only else ""
@@ -79,7 +81,7 @@ def take_over(target: neo4j.Driver, only: str = "") -> TakenOver:
     for report in taken.reports:
         scope = only or report.only
         position = numbers.get(scope, 0) if scope else sum(numbers.values())
-        with suppress(Neo4jError):  # the take-over has succeeded anyway; a later run records it
+        with suppress(QueryError):  # the take-over has succeeded anyway; a later run records it
             exchange_reports(target, structs.replace(report, only=scope, taken_over_at=position))
     if not taken.sources:
         raise NotFollowing("it does not follow another database")
@@ -87,8 +89,8 @@ def take_over(target: neo4j.Driver, only: str = "") -> TakenOver:
 
 
 def compare_with_source(
-    source: neo4j.Driver,
-    target: neo4j.Driver,
+    source: Database,
+    target: Database,
     taken: TakenOver,
     trusting: Trusting,
     *,
@@ -103,7 +105,7 @@ def compare_with_source(
     choice = choice if has_all else choice.for_one_database()
     take_over_ms = exchange_reports(target).get("", last).time_ms
     parts = StandbyParts(source, target, choice, last, trusting, take_over_ms=take_over_ms)
-    theirs, ours = (read_directory(partial(run_statement, one)) for one in (source, target))
+    theirs, ours = (read_directory(one) for one in (source, target))
     copies = copied_names(theirs, ours)
     lags = parts.carry(taken.sources, copies)
     if not parts.are_users_current and (lag := Denials(source, target).carry(taken.positions)):

@@ -9,14 +9,12 @@ text names that choice.
 """
 
 from collections.abc import Callable, Collection, Iterator
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import nullcontext
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Final
+from typing import TYPE_CHECKING, Final
 
-import neo4j
 from msgspec import json, structs
-from neo4j.exceptions import Neo4jError
 
 from rayft.actors.base.errors import RayftError
 from rayft.actors.database.auth.restored_access import AccessRequest
@@ -27,15 +25,16 @@ from rayft.actors.database.databases.standby_reports import REASON_CHARS_MAX, La
 from rayft.actors.database.statements.restore_statements import FollowedState
 from rayft.actors.database.storage.backup_manifest import BackupRequest
 from rayft.backup.access import send_access
-from rayft.backup.functions import SavedFunctions
-from rayft.backup.remote_directory import Run, listed
-from rayft.backup.standby.database import NotFollowing, is_transient, run_statement
+from rayft.backup.functions import SavedFunctions, Trusting
+from rayft.backup.remote_directory import in_system, listed
+from rayft.backup.standby.database import NotFollowing, is_transient
+from rayft.client.errors import NotReachable, QueryError
 from rayft.graph.errors import ErrorText
 
-_STATE: Final = "RESTORE DATABASE DENIALS"
+if TYPE_CHECKING:
+    from rayft.client.handle import Database
 
-# Takes a ``Run`` for the standby, and gives one over which that cluster accepts functions.
-type Trusting = Callable[[Run], AbstractContextManager[Run]]
+_STATE: Final = "RESTORE DATABASE DENIALS"
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,7 +68,7 @@ def copied_names(theirs: DatabaseDirectory, ours: DatabaseDirectory) -> set[str]
 class StandbyParts:
     """Copies users and functions from a source cluster to its standby, and looks for branches.
 
-    The methods raise ``DriverError`` if a cluster is unreachable.
+    The methods raise ``NotReachable`` if a cluster is unreachable.
 
     Args:
         last: the standby's last report, if it is about this source.
@@ -79,8 +78,8 @@ class StandbyParts:
 
     def __init__(
         self,
-        source: neo4j.Driver,
-        target: neo4j.Driver,
+        source: Database,
+        target: Database,
         choice: FollowChoice,
         last: StandbyReport | None,
         trusting: Trusting = nullcontext,
@@ -88,9 +87,8 @@ class StandbyParts:
         replace: bool = False,
         take_over_ms: int = 0,
     ) -> None:
-        self._there = partial(run_statement, source, SYSTEM_DATABASE)
-        self._here = partial(run_statement, target, SYSTEM_DATABASE)
-        self._run = partial(run_statement, target)
+        self._source = source
+        self._target = target
         self._trusting = trusting
         self._choice = choice
         # Whether the standby's users have been the source's, so that none of them is its own.
@@ -131,15 +129,17 @@ class StandbyParts:
         for part in (one for one in steps if one not in self._choice.left_out):
             try:
                 reason = steps[part]()
-            except (Neo4jError, RayftError) as error:
-                if is_dry_run and isinstance(error, Neo4jError) and is_transient(error):
+            except NotReachable:
+                raise
+            except RayftError as error:
+                if is_dry_run and isinstance(error, QueryError) and is_transient(error):
                     raise
                 reason = ErrorText.from_error(error).reason
             if reason:
                 yield f"the {part} are not followed (--no_{part} goes without them): {reason}"
 
     def _find_branches(self, names: Collection[str]) -> str:
-        rows = self._there("SHOW BRANCHES", {})
+        rows = in_system(self._source, "SHOW BRANCHES")
         found = [row["name"] for row in rows if row["parent"] in names]
         return f"a standby cannot have any, and the source has {listed(found)}" if found else ""
 
@@ -147,8 +147,8 @@ class StandbyParts:
 
     def _carry_users(self, copies: Collection[str], is_dry_run: bool) -> str:
         wanted = BackupRequest(users=True)
-        theirs = _state(self._there, wanted)
-        ours = _state(self._here, wanted)
+        theirs = _state(self._source, wanted)
+        ours = _state(self._target, wanted)
         request = AccessRequest(
             theirs.cluster_id,
             theirs.saved,
@@ -166,44 +166,44 @@ class StandbyParts:
         return self._sent[1]
 
     def _mirror(self, request: AccessRequest) -> str:
-        report = send_access(self._run, request)
+        report = send_access(self._target, request)
         if report.losing and not request.replaces:
             return (
                 "--users would replace the standby's own users and roles, which changes or drops "
                 f"{listed(report.losing)}"
             )
         for _ in range(0 if request.is_dry_run else report.passwords_due):
-            report = send_access(self._run, request)
+            report = send_access(self._target, request)
         saved = decode_access(request.saved)
         for user in () if request.is_dry_run else filter(None, map(saved.named, report.waiting)):
             numbers = {one.database for one in user.privileges}
             pairs = tuple(pair for pair in request.databases if pair[0].number in numbers)
             alone = encode_access(Users([user]))
             creation = structs.replace(request, saved=alone, databases=pairs, mirrors=False)
-            send_access(self._run, creation)
+            send_access(self._target, creation)
         return ""
 
     # ----------------------------------------------------------------- functions
 
     def _carry_functions(self, is_dry_run: bool) -> str:
         wanted = BackupRequest(functions=True)
-        theirs = _state(self._there, wanted)
+        theirs = _state(self._source, wanted)
         self._functions.update(theirs.functions)
-        ours = _state(self._here, wanted).functions if self._functions else {}
+        ours = _state(self._target, wanted).functions if self._functions else {}
         # An empty registration drops a function.
         due = dict.fromkeys(self._functions & ours.keys(), b"") | theirs.functions
         if due := {name: code for name, code in due.items() if code != ours.get(name)}:
-            with self._trusting(self._run) as run:
-                functions = SavedFunctions(due, run, replace=self._replaces_functions)
-                functions.restore(dry_run=is_dry_run)
+            functions = SavedFunctions(
+                due, self._target, self._trusting, replace=self._replaces_functions
+            )
+            functions.restore(dry_run=is_dry_run)
         if not is_dry_run:
             self._functions = set(theirs.functions)
             self._replaces_functions = True
         return ""
 
 
-type _Ask = Callable[[str, dict[str, Any]], list[Any]]
-
-
-def _state(ask: _Ask, wanted: BackupRequest) -> FollowedState:
-    return json.decode(ask(_STATE, {"contents": json.encode(wanted)})[0][0], type=FollowedState)
+def _state(db: Database, wanted: BackupRequest) -> FollowedState:
+    return json.decode(
+        in_system(db, _STATE, contents=json.encode(wanted))[0][0], type=FollowedState
+    )

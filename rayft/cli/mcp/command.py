@@ -6,8 +6,14 @@ import click
 
 from rayft.actors.base.errors import RayftError
 from rayft.actors.database.databases.directory import FIRST
-from rayft.cli.command_client import Failed, ServerAddress, credentials, database_option
-from rayft.cli.directory_handle import is_new, open_directory
+from rayft.cli.command_client import (
+    Failed,
+    ServerAddress,
+    credentials,
+    database_option,
+    in_background,
+    is_new,
+)
 from rayft.cli.mcp.answers import BYTES_MIN, AnswerLimits
 from rayft.cli.mcp.rights import Grants
 from rayft.cli.mcp.tools import AgentTools
@@ -115,7 +121,7 @@ def _handle(address: str, database: str | None, *, writes: bool) -> Database:
     if not address.startswith("/"):
         return connecting.connect(address, auth=credentials(), database=database)
     creates = writes and database in (None, *FIRST.names)  # a new directory has no other database
-    return open_directory(Path(address), database, creates=creates, writes=writes)
+    return in_background(Path(address), database, creates=creates, writes=writes)
 
 
 def _warning_if_empty(tools: AgentTools, directory: str, *, is_created: bool) -> str:

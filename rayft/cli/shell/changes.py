@@ -10,10 +10,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-import neo4j
-
+from rayft.client.handle import Database
+from rayft.client.handle_result import Record
 from rayft.graph.cypher.syntax.literals import cypher_name, shown
-from rayft.graph.values.number_vectors import is_driver_vector
+from rayft.graph.values.number_vectors import NumberVector
 
 COLUMNS: Final = ("change", "kind", "which", "values")
 # The limit applies to each kind of change, so that a few deletions show beside a million new nodes.
@@ -50,7 +50,7 @@ class BranchChanges:
     state: str = "unchanged"
     counts: Counter[tuple[str, str]] = field(default_factory=Counter)  # by change and entity
     keys: Counter[str] = field(default_factory=Counter)  # how many entities each has changed in
-    listed: list[neo4j.Record] = field(default_factory=list)
+    listed: list[Record] = field(default_factory=list)
     captions: dict[int, str] = field(default_factory=dict)  # by the id of the node
     behind: int = 0
     warnings: list[str] = field(default_factory=list)
@@ -100,11 +100,11 @@ class BranchChanges:
         return f"{item['type']} {entity}", item["name"]
 
 
-def read_changes(session: neo4j.Session, parent: str, name: str) -> BranchChanges:
-    """Read the changes in a session on the branch. Raises the driver's errors."""
+def read_changes(branch: Database, parent: str, name: str) -> BranchChanges:
+    """Read the changes through a handle to the branch. Raises ``QueryError``."""
     changes = BranchChanges(parent, name)
     chars: Counter[tuple[str, str]] = Counter()
-    for row in session.run(_DIFF):
+    for row in branch.query(_DIFF, read=True):
         changes.state = row["state"]
         changes.counts[kind := (row["change"], row["entity"])] += 1
         if row["entity"] == "node":
@@ -119,11 +119,10 @@ def read_changes(session: neo4j.Session, parent: str, name: str) -> BranchChange
         row["after"] or row["before"] for row in changes.listed if row["entity"] == "relationship"
     ]
     unchanged = {link[end] for link in links for end in ("start", "end")} - changes.captions.keys()
-    for number, labels, properties in session.run(_NODES, ids=sorted(unchanged)):
+    for number, labels, properties in branch.query(_NODES, read=True, ids=sorted(unchanged)):
         changes.captions[number] = _caption(number, labels, properties)
-    status = session.run("SHOW BRANCH STATUS $name FROM $parent", name=name, parent=parent).single(
-        strict=True
-    )
+    names = {"name": name, "parent": parent}
+    status = branch.query("SHOW BRANCH STATUS $name FROM $parent", names, read=True).single()
     changes.behind = status["behind"]
     changes.warnings = status["warnings"]
     return changes
@@ -202,7 +201,7 @@ def _shortened(*values: Any) -> list[str]:
 
 def _many_numbers(value: Any) -> list[float]:
     """The items of a long vector or list of numbers; empty for any other value."""
-    items = value.to_native() if is_driver_vector(value) else value
+    items = value.to_native() if isinstance(value, NumberVector) else value
     is_long = isinstance(items, list) and len(items) > _NUMBERS_MAX
     return items if is_long and all(type(item) in (int, float) for item in items) else []
 

@@ -19,7 +19,6 @@ from rayft.cli.command_client import (
     ServerAddress,
     connected,
     database_option,
-    served,
 )
 from rayft.cli.shell.output import FORMATS
 from rayft.cli.shell.session import EndOfShell, ShellSession, script_pieces
@@ -101,15 +100,14 @@ def shell(uri: str | None, address: str, **options: Any) -> None:
     if form == "auto":
         form = "table" if sys.stdout.isatty() else "plain"
     form = _ALIASES.get(form, form)
-    address = served(uri or address, writes=options["access_mode"] == "write")
-    with connected(address, ask_name=asks) as driver:
+    writes = options["access_mode"] == "write"
+    with connected(uri or address, writes=writes, waits=True, ask_name=asks) as db:
         session = ShellSession(
-            driver,
+            db.use(options["database"] or None),
             click.echo,
             form,
             chatty=form == "table",
-            database=options["database"],
-            access_mode=options["access_mode"].upper(),
+            only_reads=not writes,
             width=_terminal_width,
         )
         for parameter in options["parameters"]:

@@ -7,12 +7,12 @@ branches after ``BRANCH``.
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 
-import neo4j
-from neo4j.exceptions import DriverError, Neo4jError
-
+from rayft.actors.base.errors import RayftError
+from rayft.client.handle import Database
 from rayft.graph.cypher.syntax.literals import cypher_name
 
 _KEYWORDS: Final = """
@@ -62,16 +62,13 @@ _SYSTEM_QUERIES: Final[Mapping[str, str]] = {
 }
 
 
-def read_schema(driver: neo4j.Driver, database: str | None) -> SchemaNames:
+def read_schema(db: Database) -> SchemaNames:
     """Read the names for completion from the database. Those that fail stay empty."""
     found: dict[str, Sequence[str]] = {}
-    for where, queries in ((database, _QUERIES), ("system", _SYSTEM_QUERIES)):
-        try:
-            with driver.session(database=where, default_access_mode=neo4j.READ_ACCESS) as session:
-                for name, query in queries.items():
-                    found[name] = [row[0] for row in session.run(query)]
-        except DriverError, Neo4jError:
-            pass
+    for where, queries in ((db, _QUERIES), (db.use("system"), _SYSTEM_QUERIES)):
+        with suppress(RayftError):
+            for name, query in queries.items():
+                found[name] = [row[0] for row in where.query(query, read=True)]
     return SchemaNames(**found)
 
 

@@ -46,7 +46,7 @@ def converse(session: ShellSession) -> None:
         mark = "#" if session.in_transaction else ">"
         try:
             with patch_stdout():
-                text = prompt.prompt(f"{session.database or home}{mark} ")
+                text = prompt.prompt(f"{session.db.name or home}{mark} ")
         except KeyboardInterrupt:
             continue  # the typed input is discarded
         except EOFError:
@@ -55,7 +55,7 @@ def converse(session: ShellSession) -> None:
             _run(session, text)
         except EndOfShell:
             break
-        if session.schema_changed:
+        if session.schema_changed and not session.in_transaction:
             session.schema_changed = False
             names.refresh()
     if session.close():
@@ -71,9 +71,9 @@ def _run(session: ShellSession, text: str) -> None:
         except (Failed, CommandOutcomeUnknown) as error:
             click.secho(error.message, fg="red", err=True)
             return
-        except KeyboardInterrupt:
-            click.echo("No longer waiting for the query. It may still run.", err=True)
-            session.close()
+        except KeyboardInterrupt as interrupt:
+            outcome = getattr(interrupt, "__notes__", ())
+            click.echo("\n".join(["The query was ended by Ctrl-C.", *outcome]), err=True)
             return
 
 
@@ -141,7 +141,7 @@ class _NameCompleter(Completer):
         threading.Thread(target=self._read, daemon=True).start()
 
     def _read(self) -> None:
-        self._schema = read_schema(self._session.driver, self._session.database)
+        self._schema = read_schema(self._session.db)
 
     def get_completions(self, document: Document, event: CompleteEvent) -> Iterable[Completion]:
         known: Any = self._session.parameters

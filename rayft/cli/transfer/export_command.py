@@ -3,37 +3,32 @@
 Exit status: 0 done; 1 not done; 2 called wrongly. A file or folder that is not complete is removed.
 """
 
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
 import click
-import neo4j
-from neo4j.exceptions import DriverError, Neo4jError
 
+from rayft.actors.base.errors import RayftError
 from rayft.cli.command_client import (
     Failed,
+    NoAnswer,
+    OtherProduct,
     connected,
     credentials,
     database_option,
     directory_as_address,
-    note_other_databases,
-    served,
 )
 from rayft.cli.subcommand import Subcommand
-from rayft.cli.transfer.rows_bar import rows_bar
-from rayft.client.public_names import RayftError, Result, connect
-from rayft.client.transaction import Transaction
-from rayft.transfer.databases.automation import omission_notes
+from rayft.cli.terminal import Terminal
+from rayft.client.bolt_connection import NotBolt
+from rayft.client.cluster_address import ClusterAddress
+from rayft.transfer.databases.automation import other_databases
+from rayft.transfer.databases.bolt_source import one_state, other_product, reading
+from rayft.transfer.databases.source_schema import Query
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.export_files import (
     ENDINGS,
-    form_of,
-    replacing,
-    write_graph,
 )
-from rayft.transfer.exporter import ExportReader, one_state
-from rayft.transfer.row_files import write_batches
+from rayft.transfer.exporting import ExportOptions, export_database, export_graph
 
 
 @click.command(cls=Subcommand, rewrite=directory_as_address)
@@ -76,99 +71,48 @@ def export(
     rayft export graph.cypher            a script for any database with Cypher
     rayft export people.csv --query 'MATCH (p:Person) RETURN p.name, p.born'
     """
-    form = form or form_of(target)
-    if not form:
-        known = " ".join(ENDINGS)
-        raise click.UsageError(
-            f"{target.suffix.lower()} is not a known file extension; use {known}, or --format"
-        )
-    if str(target) == "-" and not query and form in ("csv", "parquet"):
-        raise click.UsageError(
-            f"a graph exported as {form} needs a folder; to write to standard output (-), use "
-            "--format jsonl"
-        )
-    address = served(address, writes=False)
-    with connected(address) as driver:
-        if not database and not query:
-            note_other_databases(driver, "exported", "--database")
-        try:
-            with _new(target, force) as new:
-                if query:
-                    said = f"{_write_result(address, database, query, form, new, raw):,} rows"
-                else:
-                    _note_omissions(driver, database)
-                    with _graph_reader(driver, address, database) as reader:
-                        said = _write_graph(reader, form, new, raw)
-        except (FileProblem, RayftError) as error:
-            raise Failed(f"{str(error).rstrip('.')}. Nothing was exported.") from None
-        except Neo4jError as error:
-            raise Failed(f"{str(error.message).rstrip('.')}. Nothing was exported.") from None
-        except DriverError as error:
-            raise Failed(f"the connection was lost ({error}). Nothing was exported.") from None
-    if str(target) != "-":
-        click.echo(f"{target}: {said}")
-
-
-@contextmanager
-def _reading(address: str, database: str | None) -> Iterator[Transaction]:
-    with (
-        connect(address, auth=credentials(), database=database) as db,
-        db.transaction(read=True) as transaction,
-    ):
-        yield transaction
-
-
-@contextmanager
-def _graph_reader(
-    driver: neo4j.Driver, address: str, database: str | None
-) -> Iterator[ExportReader]:
-    """Yield a reader of the graph at one moment.
-
-    A Rayft server is read through our Python handle, as in ``Database.export``. Other servers are
-    read through the driver.
-    """
-    if "Rayft" in driver.get_server_info().agent:
-        with _reading(address, database) as own:
-            yield ExportReader(own, Result._column_batches)
-    else:
-        with one_state(driver, database) as foreign:
-            yield ExportReader(foreign)
-
-
-def _note_omissions(driver: neo4j.Driver, database: str | None) -> None:
-    if "Rayft" in driver.get_server_info().agent:
-        with driver.session(database=database, default_access_mode=neo4j.READ_ACCESS) as session:
-            for note in omission_notes(lambda text: session.run(text).data()):
-                click.echo(f"note: {note}", err=True)
-
-
-def _write_result(
-    address: str, database: str | None, query: str, form: str, path: Path, raw: bool
-) -> int:
-    """Write a query's rows. Uses our Python handle, since Neo4j's driver cannot fetch columns."""
-    with _reading(address, database) as transaction:
-        result = transaction.query(query)
-        return write_batches(path, form, result.keys(), result._column_batches(), raw=raw)
-
-
-def _write_graph(reader: ExportReader, form: str, path: Path, raw: bool) -> str:
-    with rows_bar(reader.nodes + reader.relationships) as progress:
-        notes = write_graph(reader, form, path, raw, progress)
-    for note in notes:
-        click.echo(f"note: {note}", err=True)
-    return f"{reader.nodes:,} nodes and {reader.relationships:,} relationships"
-
-
-@contextmanager
-def _new(target: Path, force: bool) -> Iterator[Path]:
-    """Yield the path to write to, which is a temporary one unless it is standard output."""
-    if str(target) == "-":
-        yield target
-        return
+    options = ExportOptions(target, query or None, {}, form, raw, replace=force, force=force)
     try:
-        with replacing(target, force, "add --force", force=force) as new:
-            yield new
+        options.validate()
+    except ValueError as error:
+        raise click.UsageError(str(error)) from None
+    try:
+        counts = _export(address, database or None, options, Terminal())
+    except FileProblem as error:
+        raise Failed(f"{str(error).rstrip('.')}. Nothing was exported.") from None
     except OSError as error:
+        if str(target) == "-":
+            raise
         raise Failed(
             f"{target} cannot be written: {error}" if error.errno else str(error)
         ) from None
+    if str(target) != "-":
+        click.echo(f"{target}: {' and '.join(f'{n:,} {what}' for what, n in counts.items())}")
+
+
+def _export(
+    address: str, database: str | None, options: ExportOptions, output: Terminal
+) -> dict[str, int]:
+    def note_others(query: Query) -> None:
+        for note in () if database else other_databases(query, "exported", "--database"):
+            output.note(f"note: {note}")
+
+    try:
+        with connected(address, waits=True, any_product=bool(options.query)) as db:
+            try:
+                if not options.query:
+                    note_others(reading(db, "system"))
+                return export_database(db.use(database), options, output)
+            except RayftError as error:
+                raise FileProblem(str(error)) from None
+    except (NoAnswer, OtherProduct) as error:
+        # Neo4j 4 speaks none of the handle's versions of Bolt.
+        if options.query or not (
+            isinstance(error, OtherProduct) or isinstance(error.__cause__, NotBolt)
+        ):
+            raise
+    remedy = "Use --username with --password_file"
+    with other_product(ClusterAddress.parse(address), credentials(), remedy) as driver:
+        note_others(reading(driver, "system"))
+        with one_state(driver, database) as transaction:
+            return export_graph(transaction, options, output, [])

@@ -4,69 +4,37 @@ Exit status: 0 everything was imported, or all but what ``--bad-tolerance`` allo
 refused, stopped early, or is incomplete; 2 called wrongly.
 """
 
-import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
-from dataclasses import fields
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any
-from uuid import uuid4
 
 import click
-from neo4j.exceptions import DriverError, Neo4jError
 
 from rayft.cli.command_client import (
     Failed,
     connected,
     database_option,
     directory_as_address,
-    served,
 )
 from rayft.cli.subcommand import NOT_DONE_STATUS, Subcommand
-from rayft.cli.transfer.import_plan import (
-    confirm,
-    has_terminal,
-    make_plan,
-    open_files,
-    save_graph_type,
-)
-from rayft.cli.transfer.import_source import (
-    FileOrAddress,
-    read_source,
-    source_login,
-    source_options,
-)
+from rayft.cli.terminal import Terminal
+from rayft.cli.transfer.import_source import FileOrAddress, source_options, source_password
 from rayft.cli.transfer.neo4j_admin import translated
-from rayft.cli.transfer.rows_bar import rows_bar
-from rayft.cli.transfer.subscriber_command import check_follow_flags, follow, follow_options
+from rayft.cli.transfer.subscriber_command import follow, follow_options
 from rayft.client.cluster_address import ClusterAddress
-from rayft.graph.errors import message_of
-from rayft.graph.library.procedures.bulk_procedures import CREATE_ROWS
-from rayft.transfer.cluster import Cluster, ImportStopped, stores_nested
-from rayft.transfer.constraints import read_constraints
-from rayft.transfer.databases.source_graph import SourceGraph, count_graph
-from rayft.transfer.databases.source_schema import (
-    SourceSchema,
-    missing_schema,
-    read_schema,
-)
+from rayft.client.errors import NotReachable, QueryError
+from rayft.transfer.databases.copying import copy_database, source_among
 from rayft.transfer.entities import FileProblem
-from rayft.transfer.importer import SHOWN_MAX, Importer, ImportReport, check
-from rayft.transfer.mapping.options import ID_TYPES, MappingOptions
-from rayft.transfer.plan import (
-    ImportPlan,
-    carried_out,
-    goes_on,
-    import_rows,
-)
-from rayft.transfer.refresh.run import RefreshOptions, refresh_plan
+from rayft.transfer.file_import import FileImport
+from rayft.transfer.import_options import DEFAULTS, ImportOptions, WrongOptions
+from rayft.transfer.import_target import ImportStopped, ImportTarget, failure_text
+from rayft.transfer.importer import ImportReport
+from rayft.transfer.mapping.options import ID_TYPES
 from rayft.transfer.refresh.summary import REMOVED_FRACTION_MAX
-from rayft.transfer.script_runner import check_script
-from rayft.transfer.sources.address import SourceAddress, SourceLogin
-from rayft.transfer.sources.external import ExternalSources
 from rayft.transfer.tables.csv_dialects import DIALECTS
-from rayft.transfer.unfinished import forget_all, id_at_start, undo_all, unfinished
 
 
 def _text_option(flag: str, default: str, metavar: str, text: str) -> Callable[[Any], Any]:
@@ -253,7 +221,10 @@ def _repeated_option(flag: str, metavar: str, text: str, *name: str) -> Callable
     "from it instead of deleting it.",
 )
 @click.option(
-    "--check-only", is_flag=True, help="Read all files, and import nothing. Also --dry-run."
+    "--check-only",
+    "dry_run",
+    is_flag=True,
+    help="Read all files, and import nothing. Also --dry-run.",
 )
 @click.option("--undo", is_flag=True, help="Delete what interrupted imports have created.")
 @click.option(
@@ -292,327 +263,94 @@ def import_files(files: tuple[Any, ...], address: str, database: str | None, **f
     rayft import postgresql://ada@db.example.com/shop --follow
     rayft import neo4j://old-host --source-username neo4j
     """
-    options = _options(flags)
-    cleans, only_reads = (
-        flags["undo"] or flags["forget"],
-        flags["check_only"] or flags["save_mapping"] or flags["save_graph_type"],
-    )
-    if not (files or flags["nodes"] or flags["relationships"] or flags["mapping"] or cleans):
-        raise click.UsageError("Name files to import.")
-    source = _source_address(files, flags, options)
-    check_follow_flags(flags, copies=bool(source))
-    if flags["follow"] or flags["unfollow"]:
-        _follow(files, address, database, flags, options)
-        return
-    _check_refresh(flags, copies=bool(source))
     with _failures(), ExitStack() as stack:
-        optional = bool(only_reads) and not flags["refresh"]
-        operation = "refresh" if flags["refresh"] else "import"
-        cluster = _cluster(
-            stack, address, database, operation, writes=not only_reads, optional=optional
-        )
-        if cluster:
-            stack.callback(_print_warnings, cluster)
-        nested = stores_nested(cluster)
-        login = SourceLogin() if source else source_login(flags)
-        external = stack.enter_context(
-            ExternalSources(login, cluster, shows_values=sys.stderr.isatty())
-        )
-        found, saved = open_files(() if source else files, flags, options, nested, external)
-        if cluster and cleans and not only_reads:
-            _clean(cluster, flags["undo"])
+        options, source = _options(files, flags)
+        connect = partial(_target, stack, address, database)
+        if flags["follow"] or flags["unfollow"]:
+            follow(connect, files, options, flags["slot"], ends=flags["unfollow"])
+            return
+        operation = "refresh" if options.refresh else "import"
+        is_optional = options.only_reads and not options.refresh
+        target = connect(operation, writes=not options.only_reads, is_optional=is_optional)
+        output = Terminal()
+        job = stack.enter_context(FileImport(target, options, output))
+        plan = job.plan(() if source else files)
+        report = ImportReport()
+        is_complete = True
         if source:
-            _copy(stack, cluster, source, flags, nested)
-        if found.is_empty:
-            return
-        plan = make_plan(
-            found,
-            saved,
-            options,
-            cluster,
-            append=flags["append"],
-            refreshes=flags["refresh"],
-            save_to=flags["save_mapping"],
-            asks_doubts=not flags["yes"],
-        )
-        stack.callback(_print_late_notes, plan)
-        if flags["save_graph_type"]:
-            save_graph_type(plan, cluster, flags["save_graph_type"])
-        if cluster and flags["refresh"]:
-            _refresh(cluster, plan, flags)
-            return
-        if flags["check_only"]:
-            for path in found.scripts:
-                check_script(path, flags["encoding"])
-            report = check(plan.fitted_to(cluster).sources, cluster)
-            _finish(report, flags["bad_tolerance"])
-            if cluster and not flags["skip_existing"]:
-                report.overlaps.refuse_partial(cluster)
-        if cluster and not only_reads:
-            _run(cluster, plan, flags)
-
-
-def _follow(
-    files: tuple[Any, ...],
-    address: str,
-    database: str | None,
-    flags: dict[str, Any],
-    options: MappingOptions,
-) -> None:
-    with _failures(), ExitStack() as stack:
-        # A slot must be removable when its graph is gone.
-        optional = flags["unfollow"] and bool(flags["slot"])
-        connect = partial(
-            _cluster, stack, address, database, "follow", writes=True, optional=optional
-        )
-        follow(connect, files, flags, options)
+            report, is_complete = copy_database(target, source, options, output)
+        elif plan and options.refresh:
+            summary = job.refresh(plan)
+            output.say(str(summary))
+            is_complete = not summary.problems
+        elif plan:
+            report = job.run(plan)
+    if not is_complete or report.exceeds(options.bad_tolerance or 0):
+        raise click.exceptions.Exit(NOT_DONE_STATUS)
 
 
 @contextmanager
 def _failures() -> Iterator[None]:
     try:
         yield
+    except WrongOptions as error:
+        raise click.UsageError(str(error)) from None
     except (FileProblem, ImportStopped, OSError) as error:
         raise Failed(str(error)) from None
-    except (Neo4jError, DriverError) as error:
-        raise Failed(message_of(error)) from None
 
 
-def _options(flags: dict[str, Any]) -> MappingOptions:
-    given = {field.name: flags[field.name] for field in fields(MappingOptions)}
-    try:
-        return MappingOptions(**{name: value for name, value in given.items() if value}).checked()
-    except ValueError as error:
-        raise click.UsageError(str(error)) from None
-
-
-def _source_address(
-    files: tuple[Any, ...], flags: dict[str, Any], options: MappingOptions
-) -> ClusterAddress | None:
-    """Return the database to copy, if the arguments name one."""
-    addresses = [given for given in files if isinstance(given, ClusterAddress)]
-    of_files = ("nodes", "relationships", "mapping", "save_mapping", "save_graph_type")
-    if addresses and (
-        len(files) > 1 or options != MappingOptions() or any(map(flags.get, of_files))
+def _options(
+    files: tuple[Any, ...], flags: dict[str, Any]
+) -> tuple[ImportOptions, ClusterAddress | None]:
+    """Check the flags, and return the options, and the graph database to copy."""
+    options = ImportOptions.of({name: flags.get(name) for name in DEFAULTS})
+    if not (files or options.names_files or options.undo or options.forget):
+        raise WrongOptions("Name files to import.")
+    source = source_among(files, options)
+    if flags["follow"] and flags["unfollow"]:
+        raise WrongOptions("--follow cannot be combined with --unfollow.")
+    if flags["follow"] or flags["unfollow"]:
+        if source:
+            raise WrongOptions("Only PostgreSQL can be followed, not a graph database.")
+    elif flags["slot"]:
+        raise WrongOptions("--slot needs --follow or --unfollow.")
+    elif not options.refresh and (
+        options.skip_missing_nodes
+        or options.keep_nodes
+        or options.max_removed != REMOVED_FRACTION_MAX
     ):
-        raise click.UsageError(
-            "Copying a database cannot be combined with files, or with flags for files."
-        )
-    may_log_in = any(isinstance(given, SourceAddress) for given in files) or any(
-        map(flags.get, of_files)
-    )
-    has_unused_password = flags["source_password_file"] and not may_log_in
-    if not addresses and (flags["source_database"] or has_unused_password):
-        raise click.UsageError("Name the database to copy, such as neo4j://old-host.")
-    return addresses[0] if addresses else None
+        raise WrongOptions("--keep-nodes, --max-removed and --skip-missing-nodes need --refresh.")
+    password = source_password(files, options, flags["source_password_file"])
+    return replace(options, source_password=password), source
 
 
-def _cluster(
+def _target(
     stack: ExitStack,
     address: str,
     database: str | None,
     operation: str,
     *,
-    writes: bool,
-    optional: bool,
-) -> Cluster | None:
+    writes: bool = True,
+    is_optional: bool = False,
+) -> ImportTarget | None:
     try:
-        driver = stack.enter_context(connected(served(address, writes=writes)))
-        return Cluster(driver, database, operation)
+        db = stack.enter_context(connected(address, writes=writes, waits=True))
     except Failed:
-        if not optional:
+        if not is_optional:
             raise
-    click.echo(f"note: {address} cannot be reached, so the graph is assumed to be empty", err=True)
-    return None
-
-
-def _print_late_notes(plan: ImportPlan) -> None:
-    for note in plan.late_notes():
-        click.echo(f"note: {note}", err=True)
-
-
-def _print_warnings(cluster: Cluster) -> None:
-    for line in cluster.warnings:
-        click.echo(line, err=True)
-
-
-def _run(cluster: Cluster, plan: ImportPlan, flags: dict[str, Any]) -> None:
-    ask = (lambda plan: None) if flags["yes"] else confirm
-    tolerance = flags["bad_tolerance"]
-    with carried_out(
-        cluster,
-        plan,
-        rows_bar,
-        skipped_max=tolerance,
-        skips_existing=flags["skip_existing"],
-        confirm=ask,
-    ) as report:
-        _finish(report, tolerance)
-
-
-def _check_refresh(flags: dict[str, Any], *, copies: bool) -> None:
-    if not flags["refresh"]:
-        has_switch = flags["skip_missing_nodes"] or flags["keep_nodes"]
-        if has_switch or flags["max_removed"] != REMOVED_FRACTION_MAX:
-            raise click.UsageError(
-                "--keep-nodes, --max-removed and --skip-missing-nodes need --refresh."
-            )
-    elif copies:
-        raise click.UsageError(
-            "--refresh works only with tables, not with a running graph database as the source."
+        click.echo(
+            f"note: {address} cannot be reached, so the graph is assumed to be empty", err=True
         )
-    elif flags["save_graph_type"]:
-        raise click.UsageError("--refresh cannot be combined with --save-graph-type.")
-    elif any(flags[name] for name in ("append", "skip_existing", "save_mapping", "bad_tolerance")):
-        raise click.UsageError(
-            "--refresh cannot be combined with --append, --skip-existing, --save-mapping or "
-            "--bad-tolerance."
-        )
+        return None
+    return stack.enter_context(_reported(ImportTarget(db.use(database or None), operation)))
 
 
-def _refresh(cluster: Cluster, plan: ImportPlan, flags: dict[str, Any]) -> None:
-    options = RefreshOptions(
-        flags["check_only"],
-        flags["max_removed"],
-        flags["skip_missing_nodes"],
-        flags["keep_nodes"],
-        has_flags=True,
-    )
-    if not (flags["yes"] or options.dry_run):
-        confirm(plan)
-    with rows_bar(plan.row_count) as progress:
-        summary = refresh_plan(cluster, plan, options, progress)
-    click.echo(str(summary))
-    if summary.problems:
-        raise click.exceptions.Exit(NOT_DONE_STATUS)
-
-
-def _copy(
-    stack: ExitStack,
-    cluster: Cluster | None,
-    source: ClusterAddress,
-    flags: dict[str, Any],
-    nested: bool,
-) -> None:
-    """Copy a running database into ``cluster``. In a dry run, ``cluster`` may be None."""
-    existing = _check_target(cluster, source, flags) if cluster else SourceSchema()
-    graph, wanted = read_source(stack, source, flags, nested)
-    schema = missing_schema(wanted, existing, nested)
-    if schema.problems:
-        click.echo("\n  ".join(["This cannot be copied:", *schema.problems]), err=True)
-    if flags["check_only"] or cluster is None:
-        _finish(check([graph], None), flags["bad_tolerance"])
-    elif not schema.problems or flags["yes"] or _copies_rest():
-        _write_copy(cluster, graph, schema, str(source), flags["bad_tolerance"])
-    else:
-        raise Failed(
-            "nothing was imported, because parts of the source's schema are not supported. --yes "
-            "copies everything that is supported"
-        )
-    if schema.problems:
-        raise click.exceptions.Exit(NOT_DONE_STATUS)
-
-
-def _copies_rest() -> bool:
-    return has_terminal() and click.confirm("Copy all the rest?", err=True)
-
-
-def _check_target(cluster: Cluster, source: ClusterAddress, flags: dict[str, Any]) -> SourceSchema:
-    """Return the cluster's schema. Raises ``Failed`` if the copy should not go there."""
+@contextmanager
+def _reported(target: ImportTarget) -> Iterator[ImportTarget]:
     try:
-        cluster.run(f"EXPLAIN CALL {CREATE_ROWS}(null) YIELD first RETURN first", {})
-    except Neo4jError as error:
-        if ".Security." in (error.code or ""):
-            raise
-        raise Failed(
-            "nothing was imported: --address must name the Rayft server that receives the copy"
-        ) from None
-    cut_off = unfinished(cluster)
-    goes_on(cluster, [name for name, files in cut_off.items() if files == str(source)])
-    if not (cut_off or flags["append"]) and cluster.run("MATCH (n) RETURN 1 LIMIT 1", {}):
-        raise Failed(
-            "nothing was imported: the graph is not empty, and a copy does not merge with "
-            "existing nodes. --append adds the copy anyway"
-        )
-    return read_schema(cluster.records)
-
-
-def _write_copy(
-    cluster: Cluster, graph: SourceGraph, schema: SourceSchema, source: str, skipped_max: int | None
-) -> None:
-    name = graph.digest.hexdigest()[:24]
-    if unfinished(cluster).keys() - {name}:
-        raise Failed(
-            f"{source} has changed since its copy was interrupted, so the copy cannot resume. Add "
-            "--undo to delete what was imported and begin again"
-        )
-    # The rows obey the source's constraints, so only those of the target can refuse one.
-    if not unfinished(cluster) and read_constraints(cluster):
-        check([graph], cluster).refuse_bad_rows(skipped_max)
-    # Create constraints first, so that they check the imported rows. Create indexes last, because
-    # building one from all rows is faster.
-    refused = _create_all(cluster, schema.constraints)
-    with rows_bar(graph.counts.total) as progress:
-        importer = Importer(cluster, name, source, skipped_max=skipped_max, progress=progress)
-        report = import_rows(importer, [graph])
-    copied = count_graph(lambda query: cluster.run(query, {}), id_at_start(cluster, name))
-    refused += _create_all(cluster, schema.indexes)
-    differences = graph.counts.differences(copied)
-    for what, there, here in differences[:SHOWN_MAX]:
-        click.echo(f"The counts differ: {there:,} {what} in the source, {here:,} here", err=True)
-    if not differences:
-        click.echo("The counts of all labels and types equal those of the source")
-    created = len(schema.constraints) + len(schema.indexes) - refused
-    click.echo(f"{created:,} indexes and constraints")
-    try:
-        _finish(report, skipped_max)
+        yield target
+    except (NotReachable, QueryError) as error:
+        raise Failed(failure_text(error)) from None
     finally:
-        importer.forget()
-    if differences or refused:
-        raise click.exceptions.Exit(NOT_DONE_STATUS)
-
-
-def _create_all(cluster: Cluster, statements: Sequence[str]) -> int:
-    """Run schema statements, and return how many failed, such as on data that violates them."""
-    refused = 0
-    for statement in statements:
-        try:
-            cluster.run(statement, {}, uuid4().hex)
-        except Neo4jError as error:
-            if ".Security." in (error.code or ""):
-                raise
-            click.echo(f"{statement} has failed: {error.message}", err=True)
-            refused += 1
-    return refused
-
-
-def _finish(report: ImportReport, tolerance: int | None) -> None:
-    """Print the import's report. Raises ``Exit`` for problems that ``tolerance`` does not cover."""
-    for line in report.summary():
-        click.echo(line)
-    if problems := report.problems():
-        click.echo("\n".join(problems), err=True)
-    if report.exceeds(tolerance or 0):
-        raise click.exceptions.Exit(NOT_DONE_STATUS)
-
-
-def _clean(cluster: Cluster, undo: bool) -> None:
-    """Undo or forget the imports that were interrupted."""
-    names = "; ".join(unfinished(cluster).values()) or "no import was interrupted"
-    if not undo:
-        forget_all(cluster)
-        click.echo(f"{names}: forgotten")
-        return
-    undone = undo_all(cluster)
-    if undone.nodes or not undone.scripts:
-        click.echo(f"{names}: deleted {undone.nodes:,} nodes, and the imported relationships")
-    if undone.updated:
-        click.echo(f"{undone.updated:,} rows had updated existing data; those changes stay")
-    if undone.scripts:
-        done = "; ".join(
-            f"{count:,} statements of {name}" for name, count in undone.scripts.items()
-        )
-        raise Failed(
-            f"a script cannot be undone: {done} are committed, and stay. Run its command again to "
-            "continue, or rayft import --forget to abandon it"
-        )
+        for line in target.warnings:
+            click.echo(line, err=True)

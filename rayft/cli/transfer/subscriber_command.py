@@ -9,21 +9,18 @@ from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future, wait
 from contextlib import contextmanager, suppress
 from functools import partial
-from typing import Any, Final
+from typing import Final
 
 import click
 
 from rayft.actors.launch.flags import flags as with_options
 from rayft.cli.command_client import NoAnswer
-from rayft.cli.transfer.import_plan import check_mapping_flags
-from rayft.cli.transfer.import_source import source_login
-from rayft.transfer.cluster import Cluster
 from rayft.transfer.files import Location
 from rayft.transfer.follow.job import FollowJob
 from rayft.transfer.follow.planning import FollowRequest
 from rayft.transfer.follow.slots import unfollow
-from rayft.transfer.mapping.options import MappingOptions
-from rayft.transfer.refresh.run import RefreshOptions
+from rayft.transfer.import_options import ImportOptions
+from rayft.transfer.import_target import ImportTarget
 
 _STATUS_SECONDS: Final = 10.0
 _RETRY_SECONDS: Final = 1.0
@@ -31,12 +28,14 @@ _RETRY_SECONDS: Final = 1.0
 _STOP_SECONDS_MAX: Final = 8.0
 _OTHER_JOBS: Final = (
     "append",
-    "check_only",
+    "bad_tolerance",
+    "dry_run",
     "forget",
     "keep_nodes",
     "refresh",
     "save_graph_type",
     "save_mapping",
+    "skip_existing",
     "undo",
 )
 
@@ -64,44 +63,30 @@ follow_options = with_options(
 )
 
 
-def check_follow_flags(flags: dict[str, Any], *, copies: bool) -> None:
-    """Raise ``UsageError`` for flags that do not go with ``--follow`` or ``--unfollow``."""
-    if not (flags["follow"] or flags["unfollow"]):
-        if flags["slot"]:
-            raise click.UsageError("--slot needs --follow or --unfollow.")
-        return
-    if copies:
-        raise click.UsageError("Only PostgreSQL can be followed, not a graph database.")
-    others = [name for name in _OTHER_JOBS if flags[name]]
-    others += [name for name in ("bad_tolerance", "skip_existing") if flags[name]]
-    others += ["unfollow"] * (flags["follow"] and flags["unfollow"])
-    if others:
-        own = "--follow" if flags["follow"] else "--unfollow"
-        raise click.UsageError(f"{own} cannot be combined with --{others[0].replace('_', '-')}.")
-
-
 def follow(
-    connect: Callable[[], Cluster | None],
+    connect: Callable[..., ImportTarget | None],
     paths: Sequence[Location],
-    flags: dict[str, Any],
-    options: MappingOptions,
+    options: ImportOptions,
+    slot: str,
+    *,
+    ends: bool,
 ) -> None:
-    """Follow until a signal arrives, or unfollow, for which ``connect`` may return None."""
-    check_mapping_flags(flags, options)
-    named = flags["nodes"], flags["relationships"]
-    request = FollowRequest(paths, *named, options, flags["mapping"], source_login(flags))
+    """Follow until a signal arrives, or with ``ends`` remove the slot."""
+    options.refuse(_OTHER_JOBS, "--unfollow" if ends else "--follow")
+    request = FollowRequest(paths, options)
     address = request.address()
-    if flags["unfollow"]:
-        click.echo(unfollow(address, flags["slot"], connect()))
+    if ends:
+        # A slot must be removable when its graph is gone.
+        click.echo(unfollow(address, slot, connect("follow", is_optional=bool(slot))))
         return
-    guards = RefreshOptions(False, flags["max_removed"], has_flags=True)
+    guards = options.guards(has_flags=True)
     report = partial(click.echo, err=True)
     with _terminated_as_interrupted():
-        if cluster := _when_up(connect):
+        if cluster := _when_up(partial(connect, "follow")):
             job = FollowJob(
                 cluster,
                 request,
-                flags["slot"],
+                slot,
                 guards,
                 report,
                 shows_values=sys.stderr.isatty(),
@@ -111,7 +96,7 @@ def follow(
     report("Stopped. Run the same command to continue.")
 
 
-def _when_up(connect: Callable[[], Cluster | None]) -> Cluster | None:
+def _when_up(connect: Callable[[], ImportTarget | None]) -> ImportTarget | None:
     """Wait for the graph's servers. Returns None if a signal ends that."""
     reported = ""
     with suppress(KeyboardInterrupt):
@@ -131,8 +116,7 @@ def _when_up(connect: Callable[[], Cluster | None]) -> Cluster | None:
 def _run_until_interrupted(job: FollowJob) -> None:
     """Run the job in a thread, which no signal interrupts. Raises what the job raises.
 
-    A ``KeyboardInterrupt`` within the graph's driver breaks its connection. The driver's rollback
-    then raises a connection error in its place, after which the job would reconnect.
+    So the job ends between two of its transactions, and warns of its slot.
     """
     outcome: Future[None] = Future()
 

@@ -9,7 +9,6 @@ from rayft._lazy_modules import LazyModule
 from rayft.client.arrays.selection import Names, Selection
 from rayft.client.asynchronous import Aside
 from rayft.client.awaitable_methods import awaitable
-from rayft.client.handle_protocol import Handle
 from rayft.client.query_runner import QueryRunner
 from rayft.frames.subgraphs import Features, Subgraph
 
@@ -17,6 +16,7 @@ if TYPE_CHECKING:
     import ray.data
 
     from rayft.client import ray_datasets
+    from rayft.client.handle import Database
 else:
     ray_datasets = LazyModule("rayft.client.ray_datasets")
 
@@ -75,7 +75,7 @@ class ArrayMethods:
         A column that ``Result.to_numpy`` would return as a matrix becomes a tensor column, with the
         same dtype in all blocks.
         """
-        database, values = cast("Handle", self), {**(parameters or {}), **more}
+        database, values = cast("Database", self), {**(parameters or {}), **more}
         dataset: ray.data.Dataset = ray_datasets.read_dataset(
             database, text, values, override_num_blocks, timeout, tensors=True
         )

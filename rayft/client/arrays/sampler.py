@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
-from typing import Any, Literal, Self
+from typing import TYPE_CHECKING, Any, Literal, Self
 
 import numpy as np
 
@@ -21,9 +21,11 @@ from rayft.client.arrays.selection import Pages, Selection, joined_ids
 from rayft.client.awaitable_methods import awaitable
 from rayft.client.branch import BranchMethods
 from rayft.client.errors import QueryError
-from rayft.client.handle_protocol import Handle
 from rayft.frames.subgraphs import RowNumbering, Subgraph, id_array
 from rayft.graph.values.feature_arrays import Array
+
+if TYPE_CHECKING:
+    from rayft.client.handle import Database
 
 Direction = Literal["in", "out", "both"]
 
@@ -31,14 +33,14 @@ Direction = Literal["in", "out", "both"]
 class SamplerMethods:
     """The base class that implements the methods of ``Sampler``."""
 
-    database: Handle
+    database: Database
     _selection: Selection
     # Set only in the original sampler, so that no copy drops the branch.
     _branch: BranchMethods | None
     _is_frozen: bool
 
     @classmethod
-    def _made(cls, database: Handle, selection: Selection, branch: BranchMethods | None) -> Self:
+    def _made(cls, database: Database, selection: Selection, branch: BranchMethods | None) -> Self:
         self = cls()
         self.database, self._selection, self._branch = database, selection, branch
         self._is_frozen = branch is not None

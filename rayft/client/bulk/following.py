@@ -5,21 +5,13 @@ from __future__ import annotations
 import logging
 import threading
 import warnings
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
-from dataclasses import dataclass
-from typing import Any, Final
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any, Final
 
-from rayft.client.bulk.batch_writer import BatchWriter, Refusal
 from rayft.client.bulk.file_import import follow_request, public_errors
 from rayft.client.cancellation import check_not_given_up
-from rayft.client.errors import NotReachable, QueryError
-from rayft.client.query_runner import QueryOptions, QueryRunner
-from rayft.client.transaction import Transaction
 from rayft.frames.frame import FrameError
-from rayft.transfer.cluster import ImportTarget
 from rayft.transfer.entities import FileProblem
-from rayft.transfer.follow.errors import Interrupted
 from rayft.transfer.follow.job import FollowJob
 from rayft.transfer.follow.pgoutput import lsn_number
 from rayft.transfer.follow.position import StoredPosition
@@ -28,7 +20,11 @@ from rayft.transfer.follow.slots import (
     unfollow,
     wait_for_position,
 )
+from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.refresh.run import RefreshOptions
+
+if TYPE_CHECKING:
+    from rayft.client.handle import Database
 
 _POLL_SECONDS: Final = 0.1
 # A statement that waits for a lost cluster ends later. The thread then writes nothing more.
@@ -37,43 +33,13 @@ _STOP_SECONDS_MAX: Final = 30.0
 _log = logging.getLogger("rayft.follow")
 
 
-class _FollowedHandle(BatchWriter):
-    """The ``FollowTarget`` on a handle."""
-
-    def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
-        with _pipeline_errors():
-            return super().run(text, parameters, name)
-
-    @contextmanager
-    def transaction(self) -> Iterator[ImportTarget]:
-        with _pipeline_errors(), Transaction._made(self._runner, QueryOptions()) as transaction:
-            yield _OpenTransaction(transaction)
-
-
-@dataclass(frozen=True, slots=True)
-class _OpenTransaction:
-    transaction: Transaction
-
-    def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
-        with _pipeline_errors():
-            return [row.values() for row in self.transaction.query(text, parameters)]
-
-
-@contextmanager
-def _pipeline_errors() -> Iterator[None]:
-    try:
-        yield
-    except (NotReachable, QueryError) as error:
-        if isinstance(error, QueryError) and error.outcome != "unknown":
-            raise Refusal(error) from None
-        raise Interrupted(f"the graph: {error}") from None
-
-
 class FollowThread:
     """A ``FollowJob`` in a thread, which keeps the error that ends the job."""
 
-    def __init__(self, runner: QueryRunner, job: FollowJob, *, warns: bool) -> None:
-        self._runner, self.job, self._warns = runner, job, warns
+    def __init__(self, db: Database, job: FollowJob, *, warns: bool) -> None:
+        self._db = db
+        self.job = job
+        self._warns = warns
         self._error: Exception | None = None
         self._thread = threading.Thread(target=self._run, name="rayft-follow", daemon=True)
 
@@ -110,7 +76,7 @@ class FollowThread:
                 self.stop()
                 raise FrameError("the subscriber has stopped. Call follow again to continue")
 
-        slot, graph = self.job.progress.status().slot, _Poller(self._runner)
+        slot = self.job.progress.status().slot
         with public_errors():
             marker = LogMarker(self.job.address, slot)
 
@@ -118,7 +84,9 @@ class FollowThread:
             return marker.is_confirmed() and self.job.progress.status().state != "refreshing"
 
         with marker:
-            stored = wait_for_position(graph, marker.position, slot, timeout, check, is_confirmed)
+            stored = wait_for_position(
+                self._db, marker.position, slot, timeout, check, is_confirmed
+            )
         return _set_aside(stored) if self._warns else stored.set_aside
 
 
@@ -132,33 +100,13 @@ def _set_aside(stored: StoredPosition) -> int:
     return stored.set_aside
 
 
-@dataclass(frozen=True, slots=True)
-class _Reader:
-    runner: QueryRunner
-
-    def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
-        return [row.values() for row in self.runner.run(text, parameters, QueryOptions())]
-
-
-class _Poller(_Reader):
-    """Raises ``Interrupted`` for a failure that a later attempt may not have."""
-
-    def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
-        try:
-            return super().run(text, parameters)
-        except (NotReachable, QueryError) as error:
-            if isinstance(error, QueryError) and not error.retryable:
-                raise
-            raise Interrupted(str(error)) from None
-
-
 def _report(line: str) -> None:
     is_warning = line.startswith(("warning: ", "reconnecting: ", "waiting: "))
     _log.log(logging.WARNING if is_warning else logging.INFO, "%s", line)
 
 
 def start_following(
-    runner: QueryRunner,
+    db: Database,
     source: str,
     slot: str,
     given: Mapping[str, Any],
@@ -168,26 +116,28 @@ def start_following(
     """Start a subscriber, for ``Database.follow``."""
     with public_errors():
         request = follow_request("follow", source, given)
-        target = _FollowedHandle(runner, "follow")
+        target = ImportTarget(db, "follow")
         job = FollowJob(target, request, slot, guards, _report, connect_timeout=connect_timeout)
-    thread = FollowThread(runner, job, warns=not guards.skip_missing_nodes)
+    thread = FollowThread(db, job, warns=not guards.skip_missing_nodes)
     thread.start()
     return thread
 
 
-def end_following(runner: QueryRunner, source: str, slot: str, given: Mapping[str, Any]) -> str:
+def end_following(db: Database, source: str, slot: str, given: Mapping[str, Any]) -> str:
     """Remove a slot, for ``Database.unfollow``."""
     with public_errors():
-        return unfollow(follow_request("unfollow", source, given).address(), slot, _Reader(runner))
+        return unfollow(
+            follow_request("unfollow", source, given).address(), slot, ImportTarget(db, "follow")
+        )
 
 
-def wait_for_lsn(runner: QueryRunner, lsn: str, slot: str, timeout: float) -> int:
+def wait_for_lsn(db: Database, lsn: str, slot: str, timeout: float) -> int:
     try:
         position = lsn_number(str(lsn))
     except ValueError:
         raise FrameError(f"lsn must be a position such as '0/16B3748', not {lsn!r}") from None
     try:
-        stored = wait_for_position(_Poller(runner), position, slot, timeout, check_not_given_up)
+        stored = wait_for_position(db, position, slot, timeout, check_not_given_up)
     except FileProblem as problem:
         raise FrameError(str(problem)) from None
     return _set_aside(stored)

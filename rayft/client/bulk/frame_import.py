@@ -12,14 +12,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from contextvars import copy_context
 from dataclasses import replace
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import numpy as np
 
-from rayft.client.bulk.batch_writer import BatchWriter, Refusal
 from rayft.client.bulk.import_summary import ImportSummary
 from rayft.client.bulk.progress import notebook_progress
-from rayft.client.query_runner import QueryRunner
 from rayft.frames.frame import Frame, FrameError
 from rayft.frames.networkx_tables import Elements, edge_tables, node_tables
 from rayft.frames.python_values import plain
@@ -28,7 +26,6 @@ from rayft.frames.typed_cells import TypedCells
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
-from rayft.transfer.cluster import ImportStopped, ImportTarget, stores_nested
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.entity_batches import (
     GRAPH_IDS,
@@ -40,6 +37,7 @@ from rayft.transfer.entity_batches import (
 )
 from rayft.transfer.existing import SEVERAL, Existing
 from rayft.transfer.id_table import NOWHERE
+from rayft.transfer.import_target import ImportStopped, ImportTarget, stores_nested
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.model import Reference, TableMapping
 from rayft.transfer.refresh.run import RefreshOptions, check_ends, refresh_tables
@@ -50,6 +48,9 @@ from rayft.transfer.tables.csv_columns import NATIVE, ImportColumn
 from rayft.transfer.tables.frame_tables import Adjust, FrameTable, plain_cells
 from rayft.transfer.tables.native_values import PLAIN_TYPES, native_value
 from rayft.transfer.tables.table import Table
+
+if TYPE_CHECKING:
+    from rayft.client.handle import Database
 
 _EXACT_FLOAT_MAX: Final = 2**53
 _EXAMPLES_MAX: Final = 3
@@ -64,7 +65,7 @@ Mapped = list[tuple[Table, TableMapping]]
 
 
 def import_nodes(
-    runner: QueryRunner,
+    db: Database,
     source: Any,
     label: str | Sequence[str],
     key: Any,
@@ -72,25 +73,25 @@ def import_nodes(
     skip_existing: bool,
 ) -> ImportSummary:
     """Import the rows of a frame as nodes, for ``Database.import_nodes``."""
-    frame = _KeyedFrame(source, _zones(runner))
+    frame = _KeyedFrame(source, _zones(db))
     labels = _labels(label)
     if frame.is_blank:
         return ImportSummary()
     mapping = _node_mapping(frame, labels, key)
-    with _database(runner) as database:
+    with _database(db) as database:
         table = frame.table(stores_nested(database))
         return _import(database, [(table, mapping)], append, skip_existing, tracks_ids=False)
 
 
 def refresh_nodes(
-    runner: QueryRunner, source: Any, label: str | Sequence[str], key: Any, options: RefreshOptions
+    db: Database, source: Any, label: str | Sequence[str], key: Any, options: RefreshOptions
 ) -> RefreshSummary:
     """Synchronize a label's nodes with the rows of a frame, for ``Database.refresh_nodes``."""
-    frame = _KeyedFrame(source, _zones(runner))
+    frame = _KeyedFrame(source, _zones(db))
     mapping = _node_mapping(frame, _labels(label), key)
     if not mapping.key:
         raise _refused("key must name the column or columns that identify a node")
-    with _database(runner, "refresh") as database, notebook_progress(frame.row_count) as progress:
+    with _database(db, "refresh") as database, notebook_progress(frame.row_count) as progress:
         table = MappedTable(frame.table(stores_nested(database)), mapping)
         return refresh_tables(database, [table], options, progress, tracks_ids=False)
 
@@ -109,7 +110,7 @@ def _node_mapping(frame: _KeyedFrame, labels: tuple[str, ...], key: Any) -> Tabl
 
 
 def import_relationships(
-    runner: QueryRunner,
+    db: Database,
     source: Any,
     kind: str,
     ends: tuple[Any, Any],
@@ -120,10 +121,10 @@ def import_relationships(
 ) -> ImportSummary:
     """Import the rows of a frame as relationships, for ``Database.import_relationships``."""
     _check_relationships(kind, missing_nodes)
-    frame = _KeyedFrame(source, _zones(runner))
+    frame = _KeyedFrame(source, _zones(db))
     if frame.is_blank:
         return ImportSummary()
-    with _database(runner) as database:
+    with _database(db) as database:
         table, mapping, count = _relationship_table(database, frame, kind, ends, key, missing_nodes)
         report = _import(database, [(table, mapping)], append, skip_existing)
     # ``report.matched`` is not used, because it also counts the end nodes that were found.
@@ -132,7 +133,7 @@ def import_relationships(
 
 
 def refresh_relationships(
-    runner: QueryRunner,
+    db: Database,
     source: Any,
     kind: str,
     ends: tuple[Any, Any],
@@ -142,8 +143,8 @@ def refresh_relationships(
 ) -> RefreshSummary:
     """Synchronize a relationship type with a frame, for ``Database.refresh_relationships``."""
     _check_relationships(kind, missing_nodes)
-    frame = _KeyedFrame(source, _zones(runner))
-    with _database(runner, "refresh") as database, notebook_progress(frame.row_count) as progress:
+    frame = _KeyedFrame(source, _zones(db))
+    with _database(db, "refresh") as database, notebook_progress(frame.row_count) as progress:
         check_ends(database, [_reference(database, frame, one, create=False) for one in ends])
         table, mapping, count = _relationship_table(database, frame, kind, ends, key, missing_nodes)
         summary = refresh_tables(database, [MappedTable(table, mapping)], options, progress)
@@ -190,7 +191,7 @@ def _relationship_table(
 
 
 def import_networkx(
-    runner: QueryRunner,
+    db: Database,
     graph: Any,
     label: str | None,
     kind: str | None,
@@ -204,7 +205,7 @@ def import_networkx(
     for what, name in (("label", label), ("type", kind), ("key", key)):
         if name is not None:
             _check_names(what, [name])
-    with _database(runner) as database:
+    with _database(db) as database:
         tables = _networkx_tables(
             graph, label, kind, key, stores_nested(database), ServerZones(database).adjusted
         )
@@ -444,27 +445,17 @@ def _frame_of(
     return Frame({}, len(elements.names)).with_columns({**columns, **more})
 
 
-def _zones(runner: QueryRunner) -> Adjust:
+def _zones(db: Database) -> Adjust:
     """Return a function that gives the date-times among some cells the server's offsets."""
     # A writer takes over the calling coroutine's work, which is for the one that writes the rows.
-    zones = ServerZones(copy_context().run(BatchWriter, runner))
-
-    def adjusted(cells: list[Any]) -> list[Any]:
-        try:
-            return zones.adjusted(cells)
-        except Refusal as refusal:
-            raise refusal.error from None
-
-    return adjusted
+    return ServerZones(copy_context().run(ImportTarget, db)).adjusted
 
 
 @contextmanager
-def _database(runner: QueryRunner, operation: str = "import") -> Iterator[ImportTarget]:
+def _database(db: Database, operation: str = "import") -> Iterator[ImportTarget]:
     """Yield an ``ImportTarget`` for the handle, and convert import errors to public ones."""
     try:
-        yield BatchWriter(runner, operation)
-    except Refusal as refusal:
-        raise refusal.error from None
+        yield ImportTarget(db, operation)
     except (FileProblem, ImportStopped) as error:
         raise FrameError(str(error)) from None
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from rayft.client.display.notebook import CellOutput, notebook_cell
@@ -39,11 +39,3 @@ def notebook_progress(total: int, unit: str = "rows") -> Iterator[Callable[..., 
         yield advance
     finally:
         output.clear()
-
-
-def with_progress(parts: Iterable[bytes]) -> Iterator[bytes]:
-    """Yield the parts of a file unchanged, and show a running count of their bytes."""
-    with notebook_progress(0, "bytes") as advance:
-        for part in parts:
-            advance(len(part))
-            yield part

@@ -5,9 +5,10 @@ Both would change the data in the target by themselves, so the user must set the
 
 from collections.abc import Sequence
 
-from neo4j.exceptions import ClientError
+from neo4j.exceptions import Neo4jError
 
 from rayft.actors.base.errors import RayftError
+from rayft.backup.remote_directory import listed
 from rayft.graph.cypher.syntax.literals import literal
 from rayft.transfer.databases.source_schema import Query, Row
 
@@ -31,6 +32,13 @@ def omitted_automation(query: Query) -> list[str]:
     return found
 
 
+def other_databases(query: Query, done: str, flag: str) -> list[str]:
+    """The note that only the home database is ``done``. ``query`` runs in ``system``."""
+    shown = "SHOW DATABASES YIELD name, home WHERE name <> 'system' RETURN DISTINCT name, home"
+    others = listed(sorted({row["name"] for row in _rows(query, shown) if not row["home"]}))
+    return [f"only the home database is {done}, and not {others}: see {flag}"] if others else []
+
+
 def omission_notes(query: Query) -> list[str]:
     """The notes for an export."""
     return [f"the export does not include {text}" for text in omitted_automation(query)]
@@ -39,5 +47,5 @@ def omission_notes(query: Query) -> list[str]:
 def _rows(query: Query, statement: str) -> Sequence[Row]:
     try:
         return query(statement)
-    except ClientError, RayftError:
+    except Neo4jError, RayftError:
         return ()

@@ -17,7 +17,6 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import IO, Any, Final
 
-import neo4j
 import zstandard
 from msgspec import msgpack
 from neo4j.exceptions import BrokenRecordError
@@ -26,10 +25,10 @@ from rayft.graph.cypher.syntax.literals import CONTROLS, cypher_name
 from rayft.graph.errors import GraphError, NestedValueError
 from rayft.graph.storage.base.keys import NESTED_REMEDY, property_value
 from rayft.graph.storage.base.value_codec import decode_value, encode_value
+from rayft.transfer.databases.bolt_source import BoltSource, one_state, read_alone
 from rayft.transfer.driver_values import own_value, with_local_times
 from rayft.transfer.entities import NodeRow, Origin, RelationshipRow
 from rayft.transfer.entity_batches import Batch, batches_of
-from rayft.transfer.exporter import one_state
 
 _BLOCK_BYTES: Final = 2 * 2**20
 _SIZE: Final = struct.Struct("<Q")
@@ -100,17 +99,16 @@ class SourceGraph:
         digest: a hash of all rows in their order.
     """
 
-    def __init__(self, driver: neo4j.Driver, database: str | None, nested: bool) -> None:
+    def __init__(self, source: BoltSource, database: str | None, nested: bool) -> None:
         self._nested = nested  # whether the target stores maps and nested lists
-        self._driver = driver
+        self._source = source
         self._database = database
         self._files = {entity: _temporary_file() for entity in _PATTERNS}
         self._read = EntityCounts()
         # Maps a description of each omitted property to (occurrences, id of the first entity).
         self._left_out: dict[str, tuple[int, int]] = {}
         self.digest = hashlib.sha256()
-        with driver.session(database=database, default_access_mode=neo4j.READ_ACCESS) as session:
-            self.counts = count_graph(session.run)
+        self.counts = count_graph(lambda text: read_alone(source, database, text))
 
     def __enter__(self) -> SourceGraph:
         return self
@@ -122,9 +120,9 @@ class SourceGraph:
     def read(self, progress: Callable[[int], None]) -> list[str]:
         """Read the whole graph in one transaction, and return the problems found.
 
-        Raises what the driver raises, and ``OSError`` if the temporary directory is full.
+        Raises what the source raises, and ``OSError`` if the temporary directory is full.
         """
-        with one_state(self._driver, self._database) as transaction:
+        with one_state(self._source, self._database) as transaction:
             for entity, query in (("node", _NODES), ("relationship", _RELATIONSHIPS)):
                 self._write(entity, self._rows(entity, transaction.run(query)), progress)
             self.counts = count_graph(transaction.run)
@@ -153,7 +151,7 @@ class SourceGraph:
                 for key, (kind,), properties, start, end in rows
             )
 
-    def _rows(self, entity: str, records: Iterable[neo4j.Record]) -> Iterator[bytes]:
+    def _rows(self, entity: str, records: Iterable[Any]) -> Iterator[bytes]:
         for record in records:
             try:
                 key, names, properties, *ends = record
@@ -168,14 +166,13 @@ class SourceGraph:
     def _readable_properties(self, entity: str, key: int, names: list[str]) -> dict[str, Any]:
         """Fetch the properties one by one, because the driver cannot decode one of them."""
         properties = {}
-        options: dict[str, Any] = {"default_access_mode": neo4j.READ_ACCESS}
-        with self._driver.session(database=self._database, **options) as session:
-            for record in session.run(_PROPERTIES.format(_PATTERNS[entity]), id=key):
-                try:
-                    properties[record[0]] = record[1]
-                except BrokenRecordError:
-                    reason = "a year outside 1 to 9999, or an unknown time zone"
-                    self._leave_out(entity, key, names, record[0], reason)
+        query = _PROPERTIES.format(_PATTERNS[entity])
+        for record in read_alone(self._source, self._database, query, id=key):
+            try:
+                properties[record[0]] = record[1]
+            except BrokenRecordError:
+                reason = "a year outside 1 to 9999, or an unknown time zone"
+                self._leave_out(entity, key, names, record[0], reason)
         return properties
 
     def _storable(

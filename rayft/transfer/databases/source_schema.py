@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from neo4j.exceptions import ClientError, Neo4jError
 
+from rayft.client.errors import QueryError
 from rayft.graph.cypher.syntax.literals import CONTROLS, literal, quoted_name
 from rayft.graph.errors import GraphError
 
@@ -59,10 +60,10 @@ def read_schema(query: Query, nested: bool = False) -> SourceSchema:
     """
     try:
         return _neo4j_schema(query)
-    except Neo4jError as first:
+    except (Neo4jError, QueryError) as first:
         try:
             return _memgraph_schema(query, nested)
-        except Neo4jError as second:
+        except (Neo4jError, QueryError) as second:
             error = second if "Memgraph" in (second.code or "") else first
             reason = _first_line(str(error.message))
             return SourceSchema(
@@ -141,7 +142,7 @@ def _graph_type(query: Query) -> list[str]:
     """Return the statements that recreate a Rayft source's graph type; empty for other servers."""
     try:
         return [text for row in query(GRAPH_TYPE_STATEMENTS) for text in row["createStatements"]]
-    except ClientError:
+    except ClientError, QueryError:
         return []
 
 

@@ -10,7 +10,6 @@ import numpy as np
 
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.values.vector import IntArray
-from rayft.transfer.cluster import ImportTarget
 from rayft.transfer.follow.errors import RefreshNeeded
 from rayft.transfer.follow.followed_table import (
     ChangedRows,
@@ -25,6 +24,7 @@ from rayft.transfer.follow.relinking import Relinking
 from rayft.transfer.follow.screening import RowScreen, refusal_for
 from rayft.transfer.follow.set_aside import Refusal, SetAside
 from rayft.transfer.follow.source_tables import Member, SourceColumn
+from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.refresh.constraint_check import check_constraints
 from rayft.transfer.refresh.difference import (

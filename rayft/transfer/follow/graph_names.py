@@ -4,8 +4,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Final
 
-from rayft.transfer.cluster import ImportTarget, rows_if_allowed
 from rayft.transfer.guarded_names import Place
+from rayft.transfer.import_target import ImportTarget, rows_if_allowed
 
 _CONSTRAINTS: Final = """
 SHOW CONSTRAINTS YIELD type, labelsOrTypes, properties, enforcedLabel, propertyType

@@ -15,7 +15,7 @@ from typing import Final
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.follow.errors import CopyAbandoned, Interrupted, RefreshNeeded
 from rayft.transfer.follow.planning import FollowRequest
-from rayft.transfer.follow.position import FencedGraph, FollowTarget, stored_positions
+from rayft.transfer.follow.position import FencedGraph, stored_positions
 from rayft.transfer.follow.progress import FollowProgress
 from rayft.transfer.follow.publication import drop_publication, withdraw_unsafe
 from rayft.transfer.follow.replication import Replication, is_up, source_errors
@@ -23,6 +23,7 @@ from rayft.transfer.follow.reporting import reported
 from rayft.transfer.follow.server_settings import server_problems, server_warnings
 from rayft.transfer.follow.session import JobMemory, Session
 from rayft.transfer.follow.slots import check_slot_name, second_slot_name, slot_name
+from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.refresh.run import RefreshOptions
 
 _RETRY_SECONDS: Final = 0.5
@@ -50,7 +51,7 @@ class FollowJob:
 
     def __init__(
         self,
-        target: FollowTarget,
+        target: ImportTarget,
         request: FollowRequest,
         slot: str,
         options: RefreshOptions,

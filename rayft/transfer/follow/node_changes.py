@@ -14,12 +14,12 @@ import numpy as np
 
 from rayft.graph.storage.base.distinct import common, distinct
 from rayft.graph.values.vector import IntArray
-from rayft.transfer.cluster import ImportTarget
 from rayft.transfer.entity_batches import KEY_SEPARATOR, Batch, Keys, id_text
 from rayft.transfer.existing import SEVERAL, Existing
 from rayft.transfer.follow.errors import RefreshNeeded
 from rayft.transfer.follow.followed_table import ChangedRows
 from rayft.transfer.id_table import NOWHERE
+from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.refresh.difference import NEW, RefreshChanges, RefreshRows
 from rayft.transfer.refresh.hashes import cell_hashes
 from rayft.transfer.refresh.matching import as_stored

@@ -8,11 +8,9 @@ question gets its most cautious answer, and a table that cannot be followed is s
 import hashlib
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from pathlib import Path
 
 from msgspec.structs import replace as replace_fields
 
-from rayft.transfer.cluster import ImportTarget, stores_nested
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.files import Files, Location, find_files
 from rayft.transfer.follow import precedents
@@ -35,6 +33,8 @@ from rayft.transfer.follow.source_tables import Member
 from rayft.transfer.follow.table_copies import replaced_tables
 from rayft.transfer.follow.taken_names import TakenNames
 from rayft.transfer.guarded_names import read_guards
+from rayft.transfer.import_options import ImportOptions
+from rayft.transfer.import_target import ImportTarget, stores_nested
 from rayft.transfer.mapping.earlier_imports import usual_subjects
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.mapping_file import MappingFile
@@ -45,7 +45,7 @@ from rayft.transfer.mapping.proposal import Proposal
 from rayft.transfer.mapping.rounding import exact_columns
 from rayft.transfer.plan import ImportPlan, propose_for, saved_proposal
 from rayft.transfer.refresh.run import tables_to_refresh
-from rayft.transfer.sources.address import SourceAddress, SourceLogin
+from rayft.transfer.sources.address import SourceAddress
 from rayft.transfer.sources.catalog import Relation
 from rayft.transfer.sources.external import ExternalSources
 from rayft.transfer.sources.sql_tables import SqlTable, TableRequest
@@ -68,15 +68,11 @@ class FollowRequest:
     """What the user wants to follow, in the terms of ``find_files`` or of a mapping file."""
 
     locations: Sequence[Location]
-    nodes: Sequence[str]
-    relationships: Sequence[str]
-    options: MappingOptions
-    mapping: Path | None
-    login: SourceLogin
+    given: ImportOptions
     spelling: Callable[[Choice], str] = str  # how messages name the answer to a question
 
     def read_mapping(self) -> MappingFile | None:
-        return MappingFile(self.mapping) if self.mapping else None
+        return MappingFile(self.given.mapping) if self.given.mapping else None
 
     def open(
         self,
@@ -87,17 +83,18 @@ class FollowRequest:
     ) -> Files:
         if saved:
             return saved.open_files(self.locations, options, nested, external)
-        return find_files(self.locations, self.nodes, self.relationships, options, nested, external)
+        named = self.given.nodes, self.given.relationships
+        return find_files(self.locations, *named, options, nested, external)
 
     def address(self) -> SourceAddress:
         """Find the database, without reading it. Raises ``FileProblem``."""
         try:
-            with _AddressFinder(self.login) as finder:
-                self.open(self.read_mapping(), self.options, False, finder)
+            with _AddressFinder(self.given.login) as finder:
+                self.open(self.read_mapping(), self.given.tables, False, finder)
         except _AddressFound as found:
             address: SourceAddress = found.args[0]
             if address.scheme == "postgresql":
-                return address.with_login(self.login)
+                return address.with_login(self.given.login)
         raise FileProblem(ONLY_POSTGRESQL)
 
 
@@ -140,7 +137,7 @@ class Planner:
         self._names = read_graph_names(graph)
         self._guards = read_guards(graph)
         self._names.hold(guarded_places(earlier.tables, self._guards))
-        self._options = self._outdated.options(request.options)
+        self._options = self._outdated.options(request.given.tables)
         self._saved = request.read_mapping()
         self._shapes: dict[Relation, str] = {}  # of the chosen tables
         self._notes: list[str] = []
@@ -185,7 +182,7 @@ class Planner:
         if saved:
             saved.replace_entries(self._outdated.entries(saved.document.tables))
             has_tables = bool(saved.document.tables)
-        elif request.options.table:
+        elif request.given.tables.table:
             has_tables = bool(self._options.table)
         else:
             has_tables = not all(one.why_left_out for one in self._lineage.catalog)

@@ -6,19 +6,22 @@ changes. A subscriber that another one has replaced, or whose graph was restored
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
-from typing import Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final
 from uuid import uuid4
 
-from neo4j.exceptions import DriverError, Neo4jError
-
 from rayft.bolt import status as codes
+from rayft.client.errors import NotReachable, QueryError
 from rayft.graph.cypher.syntax.literals import shown
-from rayft.graph.errors import message_of
-from rayft.transfer.cluster import ImportStopped, ImportTarget, ScriptDatabase
+from rayft.graph.errors import code_of
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.follow.errors import Interrupted
+from rayft.transfer.import_target import ImportTarget, may_pass
+
+if TYPE_CHECKING:
+    from rayft.client.handle import Database
+    from rayft.client.transaction import Transaction
 
 _NODE: Final = "(p:RayftImport {import: $slot, phase: 4})"
 # Triggers skip the node only if it has the keys that ``graph/library/triggers/events.py`` lists,
@@ -48,18 +51,10 @@ _ALL: Final = """
 MATCH (p:RayftImport {phase: 4})
 RETURN p.import, p {.position, .files, .owns, .count, .reason}
 """
-_PASSING: Final = (codes.COMMIT_OUTCOME_UNKNOWN, codes.TRANSACTION_TIMED_OUT)
 _REPLACED: Final = "the graph was restored, or another subscriber has taken over"
 # A refresh is one transaction up to this size. An id in a list counts with ``_ID_BYTES``.
 _REFRESH_BYTES_MAX: Final = 8 * 2**20
 _ID_BYTES: Final = 80
-
-
-class FollowTarget(ScriptDatabase, Protocol):
-    """A database that a subscriber can write to."""
-
-    def transaction(self) -> AbstractContextManager[ImportTarget]:
-        """Begin a transaction, which commits at the end of its block, and is not retried."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,7 +76,7 @@ def _stored(properties: Mapping[str, Any]) -> StoredPosition:
     return StoredPosition(**{name: value for name, value in values.items() if value is not None})
 
 
-def stored_positions(graph: ImportTarget) -> dict[str, StoredPosition]:
+def stored_positions(graph: ImportTarget | Database) -> dict[str, StoredPosition]:
     """The position of each slot that a graph follows, with its address, patterns and counts."""
     return {slot: _stored(properties) for slot, properties in graph.run(_ALL, {})}
 
@@ -90,21 +85,21 @@ def forget_position(graph: ImportTarget, slot: str) -> None:
     graph.run(_FORGET, {"slot": slot})
 
 
-class FencedGraph:
+class FencedGraph(ImportTarget):
     """The graph, for a subscriber. A failure that may pass is raised as ``Interrupted``.
 
     ``run`` takes a statement with an idempotency key for a write, which needs a ``writing`` block.
     Other statements do not see that block's uncommitted writes.
     """
 
-    def __init__(self, target: FollowTarget, slot: str, check_stop: Callable[[], None]) -> None:
+    def __init__(self, target: ImportTarget, slot: str, check_stop: Callable[[], None]) -> None:
         self._target = target
-        self._reader: ImportTarget = target
+        self._reader: Transaction | None = None
         self._slot = slot
         self.check_stop = check_stop
         self._token = self._committed_token = ""
         self._stack = ExitStack()
-        self._transaction: ImportTarget | None = None
+        self._transaction: Transaction | None = None
         self._bytes = 0
         self._is_atomic = True
 
@@ -124,7 +119,8 @@ class FencedGraph:
         return self.run(_HOLDS, {"slot": self._slot, "token": self._committed_token}) == [[True]]
 
     def forget(self) -> None:
-        forget_position(self._target, self._slot)
+        with passing_failures():
+            forget_position(self._target, self._slot)
 
     def check_claim(self) -> None:
         """Raise ``Interrupted`` if the next write would be shut out."""
@@ -143,15 +139,18 @@ class FencedGraph:
 
     def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
         self.check_stop()
-        with _passing_failures():
+        with passing_failures():
             if not name:
-                return self._reader.run(text, parameters)
+                if self._reader is None:
+                    return self._target.run(text, parameters)
+                return [row.values() for row in self._reader.query(text, parameters)]
             if self._bytes > _REFRESH_BYTES_MAX and not self._is_atomic:
                 self._transaction, self._bytes = None, 0
                 self._stack.close()
                 self._committed_token = self._token
             self._bytes += sum(map(_size, parameters.values()))
-            return (self._transaction or self._fence({})).run(text, parameters)
+            transaction = self._transaction or self._fence({})
+            return [row.values() for row in transaction.query(text, parameters)]
 
     def count_written(self, entities: int) -> None:
         """Add the entities that a statement has changed to the size of its transaction."""
@@ -170,31 +169,33 @@ class FencedGraph:
         That is not the transaction of the writes, where they could conflict with other writers.
         """
         try:
-            with _passing_failures(), self._target.transaction() as self._reader:
+            with passing_failures(), self._target.db.independent().transaction() as self._reader:
                 yield
         finally:
-            self._reader = self._target
+            self._reader = None
 
     @contextmanager
     def writing(self, *, is_atomic: bool = True) -> Iterator[None]:
         """Put the writes of a block into one transaction, or into several if they are large."""
         self._transaction, self._bytes, self._is_atomic = None, 0, is_atomic
         self._token = self._committed_token
-        with _passing_failures((DriverError, Neo4jError)), self._stack:
+        with passing_failures(), self._stack:
             yield
         self._committed_token = self._token
 
     def store(self, **values: Any) -> None:
         """Set fields of the ``StoredPosition``, within a ``writing`` block."""
-        with _passing_failures():
+        with passing_failures():
             self._fence({_KEYS[name]: value for name, value in values.items()})
 
-    def _fence(self, values: dict[str, Any]) -> ImportTarget:
+    def _fence(self, values: dict[str, Any]) -> Transaction:
         if self._transaction is None:
-            self._transaction = self._stack.enter_context(self._target.transaction())
+            self._transaction = self._stack.enter_context(
+                self._target.db.independent().transaction()
+            )
         values = {**values, "token": uuid4().hex}
         parameters = {"slot": self._slot, "token": self._token, "values": values}
-        if self._transaction.run(_FENCE, parameters) != [[True]]:
+        if not self._transaction.query(_FENCE, parameters).single()[0]:
             raise Interrupted(_REPLACED)
         self._token = values["token"]
         return self._transaction
@@ -205,12 +206,11 @@ def _size(parameter: Any) -> int:
 
 
 @contextmanager
-def _passing_failures(
-    kinds: tuple[type[Exception], ...] = (DriverError, Neo4jError, ImportStopped),
-) -> Iterator[None]:
+def passing_failures() -> Iterator[None]:
+    """Raise a failure of the graph that a later attempt may not have as ``Interrupted``."""
     try:
         yield
-    except kinds as error:
-        if isinstance(error, Neo4jError) and not (error.is_retryable() or error.code in _PASSING):
+    except (NotReachable, QueryError) as error:
+        if not (may_pass(error) or code_of(error) == codes.TRANSACTION_TIMED_OUT):
             raise
-        raise Interrupted(f"the graph: {message_of(error)}") from None
+        raise Interrupted(f"the graph: {error}") from None

@@ -10,12 +10,11 @@ from dataclasses import replace
 from typing import Any, Final
 
 import numpy as np
-from neo4j.exceptions import Neo4jError
 
+from rayft.client.errors import QueryError
 from rayft.graph.errors import ErrorText, GraphError
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.vector import IntArray
-from rayft.transfer.cluster import ImportStopped
 from rayft.transfer.entities import FileProblem, Origin
 from rayft.transfer.existing import Existing
 from rayft.transfer.follow.applier import Applier
@@ -25,6 +24,7 @@ from rayft.transfer.follow.position import FencedGraph
 from rayft.transfer.follow.relationship_changes import RelationshipChanges
 from rayft.transfer.follow.screening import refusal_for
 from rayft.transfer.follow.set_aside import Refusal, row_place
+from rayft.transfer.import_target import ImportStopped
 from rayft.transfer.importer import OF_ROWS
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.refresh.comparison import TableComparison
@@ -50,7 +50,7 @@ _REFUSED_ROWS_MAX: Final = 1_000  # beyond this, the servers refuse more than si
 
 
 def _is_of_rows(error: Exception) -> bool:
-    return not isinstance(error, Neo4jError) or (error.code or "").startswith(_OF_ROWS)
+    return not isinstance(error, QueryError) or error.code.startswith(_OF_ROWS)
 
 
 def _reason(error: Exception) -> str:
@@ -108,7 +108,7 @@ class TableRefresh:
             try:
                 self._write(difference, stored)
                 return difference.summary()
-            except (GraphError, Neo4jError) as error:
+            except (GraphError, QueryError) as error:
                 attempts += 1
                 goes_on = _is_of_rows(error) and attempts < _ATTEMPTS_MAX
                 if not (goes_on and self._write_in_parts(self.compare(options))):
@@ -250,7 +250,7 @@ class TableRefresh:
                 writer = DifferenceWriter(self._graph, part)
                 writer.write_nodes()
                 writer.write_relationships()
-        except (GraphError, Neo4jError) as error:
+        except (GraphError, QueryError) as error:
             if not _is_of_rows(error):
                 raise
             if len(rows.ids) == 1:

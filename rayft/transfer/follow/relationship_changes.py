@@ -13,7 +13,6 @@ import numpy as np
 
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.values.vector import BoolArray, IntArray
-from rayft.transfer.cluster import ImportTarget
 from rayft.transfer.entity_batches import Batch, Keys, Matching
 from rayft.transfer.follow.errors import RefreshNeeded
 from rayft.transfer.follow.followed_table import ChangedRows, Link, links_of
@@ -25,6 +24,7 @@ from rayft.transfer.follow.node_changes import (
     node_key,
 )
 from rayft.transfer.id_table import NOWHERE
+from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.refresh.comparison import stored_foreign_keys
 from rayft.transfer.refresh.difference import NEW, RefreshChanges, RefreshRows

@@ -13,7 +13,6 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from rayft.graph.values.vector import IntArray, Vector
-from rayft.transfer.cluster import ImportTarget
 from rayft.transfer.entity_batches import KEY_SEPARATOR, Keys, NodeIdentity, id_text
 from rayft.transfer.follow.errors import RefreshNeeded
 from rayft.transfer.follow.followed_table import ChangedRows, Link
@@ -27,6 +26,7 @@ from rayft.transfer.follow.set_aside import (
     reference_place,
     row_place,
 )
+from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.mapping.model import Reference
 from rayft.transfer.refresh.difference import NEW, RefreshRows
 from rayft.transfer.refresh.stored import read_pages

@@ -7,15 +7,13 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import Final
 
-from neo4j.exceptions import Neo4jError
-
 from rayft.actors.base.errors import RayftError
 from rayft.actors.database.databases.directory import SEPARATOR
 from rayft.actors.database.jobs.reports import SECONDS_MAX, JobKind, JobReport, JobState
 from rayft.job_reporter import FORGET_JOB, LIST_JOBS, JobReporter
-from rayft.transfer.cluster import ImportTarget
 from rayft.transfer.follow.session import JobMemory
 from rayft.transfer.follow.status import FollowStatus
+from rayft.transfer.import_target import ImportTarget
 
 # A subscriber that has reconnected for this long is failing. A first import becomes a job after
 # this time, so that one that is refused at once leaves nothing to forget.
@@ -70,7 +68,7 @@ def _is_unusual(status: FollowStatus) -> bool:
 def reported(graph: ImportTarget, memory: JobMemory) -> Iterator[None]:
     """Report the subscriber that runs within the ``with`` block, and how it ends."""
     reports = _Reports(memory)
-    with JobReporter(graph.run, reports.describe, memory.progress.report):
+    with JobReporter(graph.db, reports.describe, memory.progress.report):
         try:
             yield
         except Exception:
@@ -80,7 +78,7 @@ def reported(graph: ImportTarget, memory: JobMemory) -> Iterator[None]:
 
 def forget_job(graph: ImportTarget, slot: str) -> None:
     """Forget a slot's jobs, as far as the servers' release and the user's rights allow."""
-    with suppress(Neo4jError, RayftError):
+    with suppress(RayftError):
         ((name,),) = graph.run("CALL db.info() YIELD name", {})
         found = graph.run(f"{LIST_JOBS} YIELD id, kind, name, database", {})
         for id, kind, job, database in found:

@@ -18,13 +18,13 @@ import numpy as np
 
 from rayft.graph.cypher.syntax.literals import CONTROLS
 from rayft.graph.values.vector import IntArray
-from rayft.transfer.cluster import ImportTarget
 from rayft.transfer.constraints import Constraint
 from rayft.transfer.entity_batches import Batch
 from rayft.transfer.existing import SEVERAL
 from rayft.transfer.follow.followed_table import Link, links_of
 from rayft.transfer.follow.node_changes import NodeKey
 from rayft.transfer.follow.row_names import RowName, RowNames, shown_key
+from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.refresh.constraint_check import changed_in
 from rayft.transfer.refresh.difference import NEW, Difference, Violation
 

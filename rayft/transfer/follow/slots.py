@@ -5,15 +5,15 @@ import re
 import time
 from collections.abc import Callable
 from contextlib import ExitStack, closing
-from typing import Any, Final, Self
+from typing import TYPE_CHECKING, Any, Final, Self
 
-from rayft.transfer.cluster import ImportTarget
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.follow.errors import Interrupted
 from rayft.transfer.follow.pgoutput import lsn_number, lsn_text
 from rayft.transfer.follow.position import (
     StoredPosition,
     forget_position,
+    passing_failures,
     stored_positions,
 )
 from rayft.transfer.follow.publication import drop_publication
@@ -24,7 +24,11 @@ from rayft.transfer.follow.replication import (
     source_errors,
 )
 from rayft.transfer.follow.reporting import forget_job
+from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.sources.address import SourceAddress
+
+if TYPE_CHECKING:
+    from rayft.client.handle import Database
 
 _SLOT: Final = re.compile(r"[a-z0-9_]{1,63}")  # PostgreSQL's rule
 _POLL_SECONDS: Final = 0.02
@@ -145,7 +149,7 @@ class LogMarker:
 
 
 def wait_for_position(
-    graph: ImportTarget,
+    graph: Database,
     position: int,
     slot: str,
     timeout: float,
@@ -178,7 +182,8 @@ def wait_for_position(
         time.sleep(_POLL_SECONDS)
 
 
-def _position_of(graph: ImportTarget, slot: str) -> StoredPosition | None:
+@passing_failures()
+def _position_of(graph: Database, slot: str) -> StoredPosition | None:
     found = stored_positions(graph)
     if not slot and len(found) > 1:
         raise FileProblem(f"the graph follows {', '.join(sorted(found))}: name one with slot=")

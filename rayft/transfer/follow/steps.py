@@ -9,8 +9,8 @@ from contextlib import suppress
 from typing import Final
 
 from msgspec.structs import replace
-from neo4j.exceptions import Neo4jError
 
+from rayft.client.errors import QueryError
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.transfer.follow.applied import AppliedMapping, Scope, Step
 from rayft.transfer.follow.position import FencedGraph
@@ -35,7 +35,7 @@ def run_steps(graph: FencedGraph, applied: AppliedMapping) -> AppliedMapping:
 def drop_constraints(graph: FencedGraph, names: Sequence[str]) -> None:
     for name in names:
         # The user may lack the privilege, or a closed schema may need the constraint.
-        with suppress(Neo4jError):
+        with suppress(QueryError):
             graph.run(f"DROP CONSTRAINT {quoted_name(name)} IF EXISTS", {})
 
 

@@ -6,10 +6,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Final
 
-from neo4j.exceptions import Neo4jError
-
+from rayft.client.errors import QueryError
 from rayft.graph.errors import ErrorText, GraphError
-from rayft.transfer.cluster import ImportStopped
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.follow.applier import Applier
 from rayft.transfer.follow.errors import RefreshNeeded
@@ -27,6 +25,7 @@ from rayft.transfer.follow.publication import withdraw_unsafe
 from rayft.transfer.follow.replication import Replication, source_errors
 from rayft.transfer.follow.snapshot import CatalogWatch
 from rayft.transfer.follow.transactions import TransactionBatch, TransactionGatherer
+from rayft.transfer.import_target import ImportStopped
 from rayft.transfer.importer import OF_ROWS
 from rayft.transfer.refresh.difference import Difference
 from rayft.transfer.refresh.writer import DifferenceWriter
@@ -183,11 +182,11 @@ class ChangeStream:
         try:
             try:
                 difference = self._commit(batch)
-            except Neo4jError as error:
-                if not (error.code or "").startswith(OF_ROWS):
+            except QueryError as error:
+                if not error.code.startswith(OF_ROWS):
                     raise
                 difference = self._commit(batch, is_checked=True)
-        except (FileProblem, GraphError, ImportStopped, Neo4jError) as error:
+        except (FileProblem, GraphError, ImportStopped, QueryError) as error:
             reason = ErrorText.from_error(error).reason.partition("\n")[0].rstrip(".")
             # The reason may quote a value.
             reason = f": {reason}" if self._progress.shows_values else ""

@@ -10,11 +10,11 @@ from functools import cached_property
 from typing import Final
 
 from rayft.graph.cypher.syntax.literals import quoted_name
-from rayft.transfer.cluster import ImportTarget, rows_if_allowed
 from rayft.transfer.follow.applied import AppliedTable, Scope
 from rayft.transfer.follow.lineage import Lineage
 from rayft.transfer.follow.precedents import with_renamed_keys
 from rayft.transfer.follow.steps import pattern_of
+from rayft.transfer.import_target import ImportTarget, rows_if_allowed
 from rayft.transfer.mapping.model import Reference, TableMapping
 from rayft.transfer.sources.sql_tables import SqlTable
 

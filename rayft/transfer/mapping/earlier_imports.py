@@ -13,8 +13,8 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
-from rayft.transfer.cluster import ImportTarget
 from rayft.transfer.constraints import key_constraint_name
+from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.mapping import names
 from rayft.transfer.mapping.graph_types import GraphTypes
 from rayft.transfer.sources.catalog import Relation

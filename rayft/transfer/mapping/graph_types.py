@@ -12,9 +12,9 @@ from functools import cached_property
 from typing import Final
 
 from rayft.graph.cypher.syntax.literals import quoted_name
-from rayft.transfer.cluster import ImportTarget, rows_if_allowed
 from rayft.transfer.constraints import Constraint, read_constraints
 from rayft.transfer.declared_schema import COLUMN_TYPES
+from rayft.transfer.import_target import ImportTarget, rows_if_allowed
 from rayft.transfer.table_import import has_range_index
 from rayft.transfer.tables.cell_forms import types_of_text
 from rayft.transfer.typed_text import DEFAULT_READING

@@ -17,8 +17,8 @@ from typing import Final
 import numpy as np
 
 from rayft.graph.storage.base.distinct import distinct
-from rayft.transfer.cluster import ImportTarget
 from rayft.transfer.entities import FileProblem
+from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.mapping import names
 from rayft.transfer.mapping.declarations import Declarations
 from rayft.transfer.mapping.documents import Documents, type_column

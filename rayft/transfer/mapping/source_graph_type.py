@@ -9,8 +9,7 @@ from collections.abc import Iterator, Sequence
 from types import NoneType
 from typing import Final, NamedTuple
 
-from neo4j.exceptions import Neo4jError
-
+from rayft.client.errors import QueryError
 from rayft.graph.library.graph_types.commands import dependent_constraint
 from rayft.graph.library.graph_types.specification import specification
 from rayft.graph.storage.schema import (
@@ -26,9 +25,9 @@ from rayft.graph.storage.schema import (
     UNIQUE,
     ConstraintInfo,
 )
-from rayft.transfer.cluster import ImportTarget
 from rayft.transfer.constraints import key_constraint_name
 from rayft.transfer.declared_schema import COLUMN_TYPES
+from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.model import Reference
 from rayft.transfer.sources import cells
@@ -189,8 +188,8 @@ def _present_constraints(database: ImportTarget | None) -> list[ConstraintInfo]:
     found = []
     try:
         rows = database.run(_CONSTRAINTS, {}) if database else []
-    except Neo4jError as error:
-        if not (error.code or "").startswith("Neo.ClientError."):
+    except QueryError as error:
+        if not error.code.startswith("Neo.ClientError."):
             raise
         rows = []  # the server is older than 0.7, or the user may not list constraints
     for name, shown, entity, (owner,), keys, types, label, classification in rows:

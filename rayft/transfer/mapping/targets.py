@@ -10,10 +10,10 @@ import numpy as np
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.storage.base.distinct import among
 from rayft.graph.values.vector import BoolArray, IntArray
-from rayft.transfer.cluster import ImportTarget
 from rayft.transfer.entity_batches import Keys, NodeIdentity
 from rayft.transfer.existing import Existing
 from rayft.transfer.id_table import NOWHERE
+from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.mapping import names
 from rayft.transfer.mapping.model import Reference
 from rayft.transfer.mapping.profiles import TableProfile

@@ -17,7 +17,6 @@ import numpy as np
 from rayft.graph.storage.base.distinct import among, common, distinct, without
 from rayft.graph.values.vector import IntArray
 from rayft.transfer.checked_writes import key_rule
-from rayft.transfer.cluster import ImportTarget
 from rayft.transfer.entities import Origin, Skipped
 from rayft.transfer.entity_batches import (
     KEY_SEPARATOR,
@@ -29,6 +28,7 @@ from rayft.transfer.entity_batches import (
 )
 from rayft.transfer.existing import SEVERAL, Existing
 from rayft.transfer.id_table import NOWHERE, IdTable
+from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.importer import distinct_nodes, not_found, with_ends
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.refresh.constraint_check import check_constraints

@@ -11,8 +11,8 @@ import numpy as np
 
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.vector import IntArray
-from rayft.transfer.cluster import ImportTarget
 from rayft.transfer.constraints import Constraint, checkable_constraints, unique_key
+from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.mapping.model import TableMapping
 from rayft.transfer.refresh.difference import NEW, Difference, RefreshRows, Violation
 from rayft.transfer.refresh.stored import StoredEntities, joined_ids, read_pages

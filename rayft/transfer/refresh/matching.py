@@ -16,9 +16,9 @@ from rayft.graph.storage.confirmations import Confirmation, bounds_of
 from rayft.graph.storage.write_set import CreateNodes, WriteSet
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 from rayft.transfer.checked_writes import id_ranges
-from rayft.transfer.cluster import ImportTarget
 from rayft.transfer.entities import FileProblem, Origin
 from rayft.transfer.entity_batches import Batch
+from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.refresh.difference import (
     NEW,
     FormerKey,

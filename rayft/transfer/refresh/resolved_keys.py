@@ -16,8 +16,8 @@ import numpy as np
 
 from rayft.graph.storage.base.distinct import among, distinct, without
 from rayft.graph.values.vector import IntArray, Vector
-from rayft.transfer.cluster import ImportTarget
 from rayft.transfer.entity_batches import Batch, Matching
+from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.refresh.difference import NEW, RefreshRows
 from rayft.transfer.refresh.stored import joined_ids, read_pages
 

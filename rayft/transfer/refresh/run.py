@@ -8,14 +8,13 @@ from dataclasses import dataclass, replace
 from itertools import islice
 from typing import Final
 
-from neo4j.exceptions import Neo4jError
-
+from rayft.client.errors import QueryError
 from rayft.graph.errors import ErrorText, GraphError
 from rayft.graph.library.procedures.key_checks import OUTDATED
 from rayft.transfer.checked_writes import ATTEMPTS_MAX
-from rayft.transfer.cluster import ImportStopped, ImportTarget, ScriptDatabase
 from rayft.transfer.declared_schema import fitted_to_graph_type, without_undeclared
 from rayft.transfer.entities import FileProblem
+from rayft.transfer.import_target import ImportStopped, ImportTarget
 from rayft.transfer.importer import OF_ROWS, SHOWN_MAX
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.model import Reference
@@ -52,7 +51,7 @@ class RefreshOptions:
 
 
 def refresh_plan(
-    database: ScriptDatabase,
+    database: ImportTarget,
     plan: ImportPlan,
     options: RefreshOptions,
     progress: Callable[[int], None],
@@ -95,7 +94,7 @@ def refresh_tables(
     Raises:
         FileProblem: a row is bad or breaks a constraint, or too much would be removed. Nothing was
             written.
-        ImportStopped, Neo4jError: a write has failed, and those before it stay.
+        ImportStopped, QueryError: a write has failed, and those before it stay.
     """
 
     def compare() -> Difference:
@@ -145,7 +144,7 @@ def _add_and_update(database: ImportTarget, difference: Difference) -> Differenc
         if not writer.write_nodes() and difference.types:
             return None
         writer.write_relationships()
-    except Neo4jError as error:
+    except QueryError as error:
         if error.code != OUTDATED:
             raise
         return None
@@ -204,8 +203,8 @@ def before_writing() -> Iterator[None]:
 def _writing(state: str) -> Iterator[None]:
     try:
         yield
-    except (FileProblem, GraphError, ImportStopped, Neo4jError) as error:
-        if isinstance(error, Neo4jError) and not (error.code or "").startswith(_REFUSALS):
+    except (FileProblem, GraphError, ImportStopped, QueryError) as error:
+        if isinstance(error, QueryError) and not error.code.startswith(_REFUSALS):
             raise
         # Use only the error's reason. Its outcome, such as "Nothing was done", holds for only one
         # batch.

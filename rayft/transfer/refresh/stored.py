@@ -14,8 +14,8 @@ from rayft.graph.library.procedures.bulk_reads import (
     decode_page,
 )
 from rayft.graph.values.vector import IntArray, Kind, Vector
-from rayft.transfer.cluster import ImportTarget
 from rayft.transfer.entities import FileProblem
+from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.refresh.hashes import RowIndex, cell_hashes, row_hashes
 
 # Each page is a slice of the ids that were asked for, and a column for each property.

@@ -26,8 +26,8 @@ from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.values.vector import IntArray
 from rayft.transfer.checked_writes import CheckedWrites, CreatedIds
-from rayft.transfer.cluster import ImportTarget, rows_if_allowed
 from rayft.transfer.entity_batches import Batch
+from rayft.transfer.import_target import ImportTarget, rows_if_allowed
 from rayft.transfer.importer import BATCH_BYTES, check_size
 from rayft.transfer.refresh.difference import NEW, Difference, Handovers, RefreshRows
 from rayft.transfer.refresh.stored import joined_ids

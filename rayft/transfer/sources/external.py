@@ -6,8 +6,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final, Self
 
-from rayft.transfer.cluster import ImportStopped, ImportTarget
 from rayft.transfer.entities import FileProblem
+from rayft.transfer.import_target import ImportStopped, ImportTarget
 from rayft.transfer.mapping.earlier_imports import recognize_tables
 from rayft.transfer.sources.address import SourceAddress, SourceLogin, reading
 from rayft.transfer.sources.catalog import Relation

@@ -15,7 +15,6 @@ from typing import Any, Final
 
 import msgspec
 import numpy as np
-from neo4j import graph as driver
 
 from rayft.actors.base.json_values import json_value
 from rayft.bolt.columns import ColumnKind, WireColumn, column_batches
@@ -51,7 +50,7 @@ from rayft.transfer.typed_text import (
 
 _BATCH_ROWS: Final = 2_000
 _IN_MEMORY_BYTES_MAX: Final = 2**22
-_ENTITIES: Final = (Node, Relationship, Path, driver.Node, driver.Relationship, driver.Path)
+_ENTITIES: Final = (Node, Relationship, Path)
 _PLAIN_TYPES: Final = {str: "string", int: "long", float: "double", bool: "boolean"}
 _PLAIN: Final = frozenset({str, int, bool, type(None)})
 _DELIMITER: Final = '[",;|\t\r\n]'  # what an import may take for the end of a cell

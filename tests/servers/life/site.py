@@ -14,6 +14,7 @@ from rayft.actors.database.auth import passwords
 from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
 from rayft.cli.administration_commands import _status_without_groups
 from rayft.cli.cluster_status import ClusterStatus
+from rayft.client.handle import Database
 from tests.servers.life.model import Graph, Node
 
 ADMINISTRATOR, PASSWORD = "ada", "a long password"
@@ -29,6 +30,7 @@ class Site(BoltCluster):
         super().__init__(size, AuthenticationSettings(True, first), log_size_snapshot_threshold=40)
         self.bookmark = ""  # of the last statement
         self._drivers: dict[tuple[str, int], neo4j.Driver] = {}
+        self._handles: dict[tuple[str, int], Database] = {}
 
     def __enter__(self) -> Site:
         super().__enter__()
@@ -38,6 +40,8 @@ class Site(BoltCluster):
     def __exit__(self, *_: object) -> None:
         for driver in self._drivers.values():
             driver.close()
+        for handle in self._handles.values():
+            handle.close()
         super().__exit__()
 
     @property
@@ -58,6 +62,13 @@ class Site(BoltCluster):
                 key[1], auth=(user, PASSWORD), notifications_min_severity="OFF"
             )
         return self._drivers[key]
+
+    def handle_of(self, user: str = ADMINISTRATOR, server: int = 0) -> Database:
+        """A user's handle, as a command has it; by default, for a running server's gateway."""
+        key = user, server or self.running[0]
+        if key not in self._handles:
+            self._handles[key] = self.handle(key[1], auth=(user, PASSWORD))
+        return self._handles[key]
 
     def run(self, query: str, database: str = "system", **parameters: Any) -> list[list[Any]]:
         """Run a statement once, as the administrator."""
@@ -81,10 +92,7 @@ class Site(BoltCluster):
     def status(self) -> ClusterStatus:
         """What ``rayft status`` finds."""
 
-        def ask(statement: object, *, group: int | None = None) -> list[list[Any]]:
-            return self.run(str(statement), "neo4j")
-
-        return _status_without_groups(ask)
+        return _status_without_groups(self.handle_of().use("neo4j"))
 
     # ----------------------------------------------------------------- time and processes
 

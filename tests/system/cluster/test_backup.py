@@ -30,6 +30,7 @@ from rayft.backup.files import (
 from rayft.backup.saved import SavedBackup
 from rayft.backup.upload import Uploader
 from rayft.cli import backup_commands
+from tests.support.fake_handles import answering
 
 pytestmark = [pytest.mark.slow, pytest.mark.cluster]
 
@@ -293,7 +294,7 @@ def steps(session: neo4j.Session, after: int, do: Any) -> Any:
 
 def send_backup(file: Path, run: Any) -> None:
     for _, graph in SavedBackup(file).graphs():
-        Uploader(replace=True).send(graph, run)
+        Uploader(replace=True).send(graph, answering(run))
 
 
 def test_the_leader_dies_half_way(saved: Saved, cluster: Cluster) -> None:

@@ -24,7 +24,7 @@ import rayft
 from rayft.actors.launch.in_process import directory_sharing as sharing
 from rayft.actors.launch.in_process.directory_sharing import announcement
 from rayft.cli.backup_commands import backup
-from rayft.cli.directory_port import directory_port
+from rayft.cli.shell.command import shell
 from rayft.cli.subcommand import PROGRAM
 from rayft.cli.transfer.export_command import export
 from rayft.cli.transfer.import_command import import_files
@@ -231,12 +231,6 @@ def test_commands_take_a_directory(tmp_path):
         assert "does not share it" in command("shell", "./graph", "-c", "RETURN 1", status=1)
 
 
-def test_the_port_of_a_command_is_for_its_own_process(root, other):
-    with directory_port(root, writes=True) as address, rayft.connect(address) as db:
-        assert count(db) == 0
-        assert "No Rayft database was found" in other.ask(f"rayft.connect({address!r})")
-
-
 def test_a_command_takes_its_directory_as_the_first_argument(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("RAYFT_ADDRESS", "./people.csv/none")
@@ -268,8 +262,7 @@ def test_root_leaves_no_files_that_lock_the_owner_out(tmp_path, monkeypatch):
         for path in [tmp_path, *tmp_path.rglob("*")]:
             os.chown(path, 65534, 65534)
     before = {path: path.stat().st_mtime_ns for path in tmp_path.rglob("*")}
-    with directory_port(tmp_path, writes=False) as address, rayft.connect(address) as db:
-        assert count(db) == 0
+    assert shell([str(tmp_path), "--access-mode", "read", "-c", "MATCH (n) RETURN n"]) == 0
     with pytest.raises(rayft.RayftError, match="belongs to the user"):
         rayft.open(tmp_path, shared=True)
     assert {path: path.stat().st_mtime_ns for path in tmp_path.rglob("*")} == before
@@ -414,7 +407,7 @@ def test_the_port_of_a_reader_routes_no_driver_to_a_port_that_writes(root):
 def test_an_unreadable_directory_is_called_so(root, other):
     rayft.open(root).close()
     other.ask("(export := __import__('rayft.cli.transfer.export_command', {}, {}, 'x'))")
-    other.ask("__import__('rayft.cli.directory_port'), rayft.open")
+    other.ask("__import__('rayft.client.opened'), rayft.open")
     other.ask("setattr(sys, 'stderr', sys.stdout), os.geteuid() or os.seteuid(65534)")
     root.chmod(0)
     try:

@@ -29,6 +29,10 @@ from rayft.actors.database.gateway.security.authentication import Authenticator
 from rayft.actors.database.rpc.codec import decode_requests
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.replies import Reply
+from rayft.client.cluster_address import ClusterAddress
+from rayft.client.connection_pool import JobPool
+from rayft.client.discovery import place_at, token_of
+from rayft.client.handle import Database
 
 PUMP_SECONDS = 0.002
 IDLE_SECONDS = 0.01  # the pump's interval when there has been no request for a tick
@@ -104,6 +108,11 @@ class BoltCluster:
         defaults = {"max_transaction_retry_time": 20.0, "connection_timeout": 10.0}
         url = f"{scheme}://{self.address(server)}"
         return neo4j.GraphDatabase.driver(url, **{**defaults, **options})
+
+    def handle(self, server: int = 1, scheme: str = "bolt", auth: Any = None) -> Database:
+        """A handle on one server's gateway, as the commands for backups and standbys have it."""
+        address = ClusterAddress.parse(f"{scheme}://{self.address(server)}")
+        return Database._made(JobPool(place_at(address, token_of(auth))))
 
     def do[T](self, action: Callable[[], T]) -> T:
         """Run a function in the database's thread."""

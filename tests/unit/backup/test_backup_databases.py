@@ -18,12 +18,13 @@ from rayft.backup.incremental import IncrementalBackup
 from rayft.backup.leases import Lease
 from rayft.backup.locations import location_of
 from rayft.backup.log_archive import AnswerOfLog, LogArchiver
-from rayft.backup.restoring import PartlyRestored, RestoreChoice, restore_backup
+from rayft.backup.restoring import PartlyRestored, RestoreOptions, restore_backup
 from rayft.backup.saved import SavedBackup
 from rayft.backup.schedule import BackupSchedule
 from rayft.cli.backup_commands import backup, restore
 from rayft.cli.transfer.export_command import export
 from rayft.cli.transfer.import_command import import_files
+from tests.support.fake_handles import disturbed
 
 pytestmark = pytest.mark.extended(needs="whole servers")
 
@@ -123,13 +124,12 @@ def test_nothing_is_restored_unless_all_can_be(
 
 
 def test_a_restore_that_breaks_off_says_how_far_it_came(whole: str, db: rayft.Database) -> None:
-    def run(database: str, statement: str, parameters: dict[str, Any]) -> list[Any]:
+    def before(database: str, statement: str, options: Any) -> None:
         if (database, statement) == ("archive", "RESTORE DATABASE PART"):
             raise OSError("the network is gone")
-        return db.use(database).query(statement, parameters).all()
 
     with pytest.raises(PartlyRestored, match=r"2 of 4 databases \(neo4j, sales\), and 'archive'"):
-        restore_backup(SavedBackup(Path(whole)), run, RestoreChoice())
+        restore_backup(SavedBackup(Path(whole)), disturbed(db, before), RestoreOptions())
     db.restore(whole, replace=True)
     assert values(db, "archive") == ["archive"]
 
@@ -184,7 +184,7 @@ def test_a_backup_of_a_release(file: Path, db: rayft.Database) -> None:
     nodes = db.use("old").restore(file).nodes
     assert len(values(db, "old")) == nodes > 0
     db.query("CREATE DATABASE allowed")
-    db.restore(file)
+    db.restore(file, functions=False)  # a Bolt port takes none
     assert len(values(db, "neo4j")) == nodes
     had_one_database = inspect_backup(file).format == 1
     with pytest.raises(rayft.QueryError, match="LightRAG") if had_one_database else nullcontext():

@@ -19,6 +19,7 @@ from rayft.cli.backup_commands import backup as backup_command
 from rayft.cli.backup_commands import restore as restore_command
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import Root
+from tests.support.fake_handles import answering
 
 CHECK = ["BEGIN", "CANCEL"]  # which tells the client what the servers take
 
@@ -106,7 +107,7 @@ class Server:
 
 def send_backup(path: Path, run: Any, **options: Any) -> None:
     for _, graph in SavedBackup(path).graphs():
-        Uploader(**options).send(graph, run)
+        Uploader(**options).send(graph, answering(run))
 
 
 def test_a_file_is_sent_in_parts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -292,7 +292,7 @@ def test_a_group_is_lost_in_the_middle_of_a_move(site, tmp_path, monkeypatch, st
 
 
 def test_a_standby_keeps_its_copy_of_a_lost_database(site, other, tmp_path):
-    command = StandbyCluster(site.driver_of(), site.address(), other.driver_of())
+    command = StandbyCluster(site.handle_of(), site.address(), other.handle_of())
     rounds = command.run(replace=False, report=print)
     next(rounds)
     lose(site, 1)

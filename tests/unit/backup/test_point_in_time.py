@@ -54,7 +54,7 @@ from rayft.backup.point_in_time import (
     replay,
     spans_text,
 )
-from rayft.backup.restoring import RestoreChoice
+from rayft.backup.restoring import RestoreOptions
 from rayft.backup.retention import RetentionPolicy, decide_retention
 from rayft.backup.saved import SavedBackup
 from rayft.backup.schedule import BackupSchedule
@@ -527,10 +527,10 @@ def test_exactly_the_verified_moments_can_be_restored(
     write_twice()
     assert backup_commands.backup([str(tmp_path), "--verify"]) == (harm != "reset")
     with pytest.raises(BackupRefused, match="2026-12-24 06:00:03"):
-        world.restored(latest_point(world.place, world.place.names(), RestoreChoice()))
+        world.restored(latest_point(world.place, world.place.names(), RestoreOptions()))
     world.back_up()
     write_twice()
-    assert latest_point(world.place, world.place.names(), RestoreChoice()).moment == world.time
+    assert latest_point(world.place, world.place.names(), RestoreOptions()).moment == world.time
     spans = restorable_moments(world.place, read_chains(world.place), world.place.names()).spans
     assert len(spans) == 2
     halves = (START + timedelta(seconds=half / 2) for half in range(22))

@@ -100,7 +100,7 @@ def test_a_move(site):
 def test_a_standby(site, other, monkeypatch):
     for name in ("POLL_SECONDS", "AGAIN_SECONDS"):
         monkeypatch.setattr(standby_cluster, name, 0.01)
-    command = standby_cluster.StandbyCluster(site.driver_of(), site.address(), other.driver_of())
+    command = standby_cluster.StandbyCluster(site.handle_of(), site.address(), other.handle_of())
     rounds = command.run(replace=False, report=print)
     next(rounds)
     site.run("CREATE BRANCH trial FROM wiki")
@@ -110,7 +110,7 @@ def test_a_standby(site, other, monkeypatch):
     declared = site.run(SHOW, "wiki")
     assert "size" in declared[0][0]
     assert any(other.run(SHOW, "wiki") == declared for _ in islice(rounds, 100))
-    take_over(other.driver_of(), "")
+    take_over(other.handle_of(), "")
     check_enforced(other, declared)
 
 

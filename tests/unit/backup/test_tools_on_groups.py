@@ -25,7 +25,7 @@ from rayft.backup.standby import cluster as standby_cluster
 from rayft.backup.standby.cluster import StandbyCluster
 from rayft.backup.standby.take_over import take_over
 from rayft.cli import administration_commands
-from rayft.cli.backup_commands import _in_this_context, backup, restore
+from rayft.cli.backup_commands import backup, restore
 from tests.servers.life.site import ADMINISTRATOR, PASSWORD, Site
 
 pytestmark = pytest.mark.extended(needs="whole servers")
@@ -299,10 +299,10 @@ def test_a_backup_in_the_middle_of_a_move(
 
         async def write(self: Caller, request: Any) -> Any:
             if wanted and site.groups[2].servers[1].machine.replica.arrivals.blocks.names:
-                await asyncio.to_thread(in_context, wanted.pop())
+                await asyncio.to_thread(wanted.pop())
             return await unpatched(self, request)
 
-        unpatched, in_context = Caller.write, _in_this_context()
+        unpatched = Caller.write
         monkeypatch.setattr(Caller, "write", write)
         site.move("one", 2)
         site.write("one", "after")
@@ -343,7 +343,7 @@ def test_a_standby_follows_across_moves_on_both_sides(
     said: list[str] = []
 
     def follow(*, replace: bool) -> Iterator[Any]:
-        command = StandbyCluster(site.driver_of(), site.address(), other.driver_of(), only)
+        command = StandbyCluster(site.handle_of(), site.address(), other.handle_of(), only)
         return command.run(replace=replace, report=said.append)
 
     def catch_up(text: str) -> None:
@@ -359,10 +359,10 @@ def test_a_standby_follows_across_moves_on_both_sides(
     assert only or other.texts() == site.texts()
     with pytest.raises(ClientError):
         other.write("one", "too early")
-    take_over(other.driver_of(), only)
+    take_over(other.handle_of(), only)
     rounds = follow(replace=True)
     catch_up("again")
-    assert take_over(other.driver_of(), only).reports
+    assert take_over(other.handle_of(), only).reports
     other.write("one", "its own")
 
 
@@ -373,7 +373,7 @@ def test_a_standby_passes_over_a_group_without_a_leader(other: Groups, side: str
             site.run(f"CREATE DATABASE {name} OPTIONS {{group: {group}}}")
             other.run(f"CREATE DATABASE {name}")
         source, target = (site, other) if side == "source" else (other, site)
-        command = StandbyCluster(source.driver_of(), source.address(), target.driver_of())
+        command = StandbyCluster(source.handle_of(), source.address(), target.handle_of())
         rounds = command.run(replace=False, report=print)
         next(rounds)
         for name, reasons in ("two", [f"group 1 of the {side} has no leader"]), ("one", []):

@@ -12,8 +12,7 @@ from bolt_cluster import BoltCluster
 from little_cluster import LittleCluster
 
 import rayft
-from rayft.backup import log_archive, schedule
-from rayft.cli import backup_commands
+from rayft.backup import log_archive, making, schedule
 from rayft.cli.backup_commands import backup, restore
 
 pytestmark = pytest.mark.extended(needs="whole servers")
@@ -112,7 +111,7 @@ def test_the_newest_backups_are_kept_and_restored(
     host: Host, wrong: int, is_ranked: bool, monkeypatch: pytest.MonkeyPatch, capsys: Capture
 ) -> None:
     if not is_ranked:
-        monkeypatch.setattr(backup_commands, "rank_of_new", lambda *_: 0, raising=False)
+        monkeypatch.setattr(making, "rank_of_new", lambda *_: 0)
     warnings = []
     for seconds in (wrong, 0, 0) if wrong > 0 else (0, wrong, wrong):
         host.set_clock(seconds)

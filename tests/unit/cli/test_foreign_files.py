@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 import rayft
+from rayft.backup import making
 from rayft.backup.joining import cluster_rows
-from rayft.cli import backup_commands
 from rayft.cli.backup_commands import backup
 from rayft.cli.transfer.export_command import export
 from rayft.cli.transfer.import_command import import_files
@@ -116,7 +116,7 @@ def test_what_takes_the_name_meanwhile_stays(db: Any, monkeypatch: pytest.Monkey
         Path("a.backup").write_text("mine")
 
     monkeypatch.setattr(ExportReader, "schema", schema)
-    monkeypatch.setattr(backup_commands, "cluster_rows", rows)
+    monkeypatch.setattr(making, "cluster_rows", rows)
     with pytest.raises(FileExistsError):
         db.export("out")
     assert backup(["a.backup", "--address", db.serve()]) == 1

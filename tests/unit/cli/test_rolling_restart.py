@@ -1,7 +1,7 @@
 """Rolling restarts: the order, what they wait for, and when they leave everything alone."""
 
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
+from contextlib import nullcontext
 from itertools import product
 from typing import Any
 
@@ -245,16 +245,13 @@ def test_a_host_that_declines_ends_it_at_once() -> None:
 def test_a_server_that_is_not_met_yet_is_asked_again(monkeypatch: pytest.MonkeyPatch) -> None:
     asked: list[RestartServer] = []
 
-    @contextmanager
-    def asking(address: str, group: int) -> Iterator[Callable[[RestartServer], None]]:
-        def ask(statement: RestartServer) -> None:
-            asked.append(statement)
-            if len(asked) < 3:
-                raise NotNow("Server 2 is not there to be restarted. Nothing was done.")
+    def ask(db: None, statement: RestartServer) -> None:
+        asked.append(statement)
+        if len(asked) < 3:
+            raise NotNow("Server 2 is not there to be restarted. Nothing was done.")
 
-        yield ask
-
-    monkeypatch.setattr(administration_commands, "_asking", asking)
+    monkeypatch.setattr(administration_commands, "_asking", lambda *_: nullcontext())
+    monkeypatch.setattr(administration_commands, "_ask", ask)
     monkeypatch.setattr(administration_commands, "POLL_SECONDS", 0)
     administration_commands._Running("127.0.0.1:1").restart(2)
     assert asked == [RestartServer(2)] * 3

@@ -43,17 +43,12 @@ def test_an_invalid_statement_about_servers_is_explained(capsys) -> None:
         assert "an id of its own" in capsys.readouterr().err
 
 
-@pytest.mark.parametrize("amid_a_read", [False, True])
-def test_ctrl_c_ends_a_command_without_a_traceback(
-    capsys: pytest.CaptureFixture[str], amid_a_read: bool
-) -> None:
-    @click.command(cls=Subcommand, aborted="Nothing was done.")
+def test_ctrl_c_ends_a_command_with_the_outcome_of_its_statement(capsys) -> None:
+    @click.command(cls=Subcommand, aborted="Stopped.")
     def command() -> None:
-        view = memoryview(buffer := bytearray(2))
-        try:
-            raise KeyboardInterrupt(view)
-        finally:
-            buffer += bytes(amid_a_read)  # as the driver does when its session is closed
+        interrupt = KeyboardInterrupt()
+        interrupt.add_note("Nothing of it was done.")
+        raise interrupt
 
     assert command([]) == 130
-    assert capsys.readouterr().err.strip() == "Nothing was done."
+    assert capsys.readouterr().err == "Stopped.\nNothing of it was done.\n"

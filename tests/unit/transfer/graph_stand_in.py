@@ -3,12 +3,11 @@
 from collections.abc import Iterable
 from pathlib import Path
 from random import Random
-from types import SimpleNamespace
 from typing import Any
 
-from neo4j.exceptions import ClientError
 from neo4j.time import DateTime
 
+from rayft.client.errors import QueryError
 from rayft.graph.engine import Engine, QueryLimits, Transaction
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.store import IdAllocator, Root
@@ -39,7 +38,7 @@ class Crash(BaseException):
 
 
 class Graph:
-    """Stands in for a ``Cluster``, with the real engine. It dies after call number ``crash``."""
+    """Stands in for an ``ImportTarget``, with the engine. It dies after call number ``crash``."""
 
     def __init__(self) -> None:
         self.root = Root.empty()
@@ -61,12 +60,8 @@ class Graph:
 
     def transact(self, name: str, work: Any) -> None:
         if name not in self.done:
-            work(SimpleNamespace(run=self._statement))
+            work(self._rows)
             self._committed(name)
-
-    def _statement(self, text: str, parameters: dict[str, Any] | None = None) -> Any:
-        self._rows(text, parameters or {})
-        return SimpleNamespace(consume=lambda: None)
 
     def _committed(self, name: str) -> None:
         self.done |= {name} - {""}
@@ -82,7 +77,7 @@ class Graph:
         try:
             rows = transaction.run(ENGINE.prepare(text), parameters).rows()
         except GraphError as error:
-            raise ClientError._hydrate_neo4j(code=error.code, message=str(error)) from None
+            raise QueryError(error.code, str(error)) from None
         self.root = transaction.root
         return [list(row) for row in rows]
 

@@ -3,6 +3,7 @@
 import shlex
 from contextlib import nullcontext
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -58,6 +59,8 @@ def command(
 ) -> Command:
     found = Command(capsys)
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(import_command, "connected", lambda address: nullcontext())
-    monkeypatch.setattr(import_command, "Cluster", lambda *_: found.graph)
+    monkeypatch.setattr(
+        import_command, "connected", lambda *_, **__: nullcontext(SimpleNamespace(use=id))
+    )
+    monkeypatch.setattr(import_command, "ImportTarget", lambda *_: found.graph)
     return found

@@ -4,12 +4,12 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from neo4j.exceptions import ClientError
 
+from rayft.client.errors import QueryError
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
-from rayft.transfer.cluster import ImportStopped
 from rayft.transfer.entity_batches import ImportInput
+from rayft.transfer.import_target import ImportStopped
 from rayft.transfer.importer import Importer, ImportReport
 from rayft.transfer.script_runner import ScriptRunner, check_script
 from rayft.transfer.unfinished import undo_all, unfinished
@@ -80,7 +80,7 @@ def test_the_merge_refuses_what_is_no_import(change: Callable[[WriteSet], None],
     graph, rows = Graph(), WriteSet()
     graph.run("CREATE (:A)", {})
     change(rows)
-    with pytest.raises(ClientError, match=said):
+    with pytest.raises(QueryError, match=said):
         graph.run("CALL rayft.import.merge($rows) YIELD first RETURN first", {"rows": encode(rows)})
 
 

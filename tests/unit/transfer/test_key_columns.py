@@ -8,8 +8,8 @@ import pandas as pd
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
-from neo4j.exceptions import ClientError
 
+from rayft.client.errors import QueryError
 from rayft.frames.typed_cells import arrow_vector, pandas_vector
 from rayft.transfer import existing
 from rayft.transfer.entity_batches import Keys, NodeIdentity
@@ -117,7 +117,7 @@ def test_short_and_long_columns_are_looked_up_together(has_index, monkeypatch):
 
 @pytest.mark.parametrize("data", [None, "text", b"", b"\0\0\0\0\1\0\0", b"\xff\xff\xff\xff\1\0\3"])
 def test_what_is_no_column_of_keys_is_refused(data: Any) -> None:
-    with pytest.raises(ClientError, match="needs a byte array that encodes a column"):
+    with pytest.raises(QueryError, match="needs a byte array that encodes a column"):
         Graph().run("CALL rayft.import.find('A', 'k', $v) YIELD ids RETURN ids", {"v": data})
 
 

@@ -24,9 +24,9 @@ class Following:
 
 
 def _rounds(life: Life, *, replace: bool = False, confirmed: str = "") -> Iterator[StandbyProgress]:
-    target = life.state(Following).site.driver_of()
+    target = life.state(Following).site.handle_of()
     choice = FollowChoice(users=True, branches=False)
-    command = StandbyCluster(life.site.driver_of(), "the first cluster", target, "", choice)
+    command = StandbyCluster(life.site.handle_of(), "the first cluster", target, "", choice)
     return islice(command.run(replace=replace, report=life.story.append, confirmed=confirmed), 5)
 
 

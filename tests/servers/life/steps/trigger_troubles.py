@@ -194,7 +194,7 @@ def take_over_after_a_rename(life: Life) -> None:
         life.run(f"RENAME USER {user} TO new_{user}")
         _create_administrator(standby, f"new_{user}")
         _order(run, range(2))
-        source, target = life.site.driver_of(), standby.driver_of()
+        source, target = life.site.handle_of(), standby.handle_of()
         follower = StandbyCluster(source, "the first cluster", target, "shop")
         rounds = follower.run(replace=False, report=life.story.append)
         next(progress for progress in rounds if not progress.transactions)

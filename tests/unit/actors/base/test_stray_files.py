@@ -86,7 +86,7 @@ def test_a_failed_export_leaves_a_volume_as_it_was(
         return rename(source, destination)
 
     def export() -> None:
-        with replacing(tmp_path, True, "") as new:
+        with replacing(tmp_path, True) as new:
             new.mkdir()
             (new / "nodes-1.csv").write_text("new")
             (new / "nodes-2.csv").write_text("new")

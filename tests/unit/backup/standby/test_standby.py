@@ -4,16 +4,8 @@ from collections.abc import Callable, Iterator
 from itertools import islice
 from typing import Any
 
-import neo4j
 import pytest
 from bolt_cluster import BoltCluster
-from neo4j.exceptions import (
-    ClientError,
-    Neo4jError,
-    ServiceUnavailable,
-    SessionExpired,
-    TransientError,
-)
 
 import rayft
 from rayft.backup.standby import cluster as standby_cluster
@@ -22,7 +14,9 @@ from rayft.backup.standby.cluster import StandbyCluster
 from rayft.backup.standby.database import NotFollowing, Standby
 from rayft.backup.standby.take_over import take_over
 from rayft.bolt import status as codes
+from rayft.client.errors import NotReachable, QueryError
 from rayft.graph.library.procedures.cdc_procedures import INVALID
+from tests.support.fake_handles import disturbed
 
 pytestmark = pytest.mark.extended(needs="whole servers")
 
@@ -47,150 +41,139 @@ def test_a_second_cluster_follows() -> None:
     with (
         BoltCluster() as cluster,
         BoltCluster() as other,
-        cluster.driver(scheme="neo4j") as source,
-        other.driver(scheme="neo4j") as target,
+        cluster.handle(scheme="neo4j") as source,
+        other.handle(scheme="neo4j") as target,
     ):
         other.leader()
-        source.execute_query("CREATE (:F {x: 1})")
+        source.query("CREATE (:F {x: 1})")
         with pytest.raises(NotFollowing, match="the same cluster"):
             catch_up(StandbyCluster(source, "neo4j://there", source), replace=True)
         assert "copied" in catch_up(StandbyCluster(source, "neo4j://there", target))[-1]
-        source.execute_query("MATCH (f:F) CREATE (f)-[:R {y: [1.5]}]->(:F {x: 2})")
-        source.execute_query("CREATE INDEX FOR (f:F) ON (f.x)")
+        source.query("MATCH (f:F) CREATE (f)-[:R {y: [1.5]}]->(:F {x: 2})")
+        source.query("CREATE INDEX FOR (f:F) ON (f.x)")
         catch_up(StandbyCluster(source, "neo4j://there", target))
         again = Standby(source, "neo4j://there", target)  # nothing was remembered here
         assert catch_up(StandbyCluster(source, "neo4j://there", target)) == ["going on"]
         cluster.kill(cluster.leader())
-        source.execute_query("MATCH (f:F {x: 2}) SET f.x = 3")
+        source.query("MATCH (f:F {x: 2}) SET f.x = 3")
         catch_up(StandbyCluster(source, "neo4j://there", target))
-        rows = target.execute_query(query).records
-        assert rows and rows == source.execute_query(query).records
-        with pytest.raises(ClientError, match="follows the one at neo4j://there"):
-            target.execute_query("CREATE ()")
+        rows = target.query(query).all()
+        assert rows and rows == source.query(query).all()
+        with pytest.raises(QueryError, match="follows the one at neo4j://there"):
+            target.query("CREATE ()")
         assert again.take_over() == "neo4j://there"
-        target.execute_query("CREATE ()")
+        target.query("CREATE ()")
         with pytest.raises(NotFollowing, match="does not follow"):
             again.take_over()
 
 
-class Faulty:
-    """A driver that calls ``before(query, access mode)`` before each query; that may raise."""
+def faulty(db: rayft.Database, before: Callable[[str, bool], None]) -> rayft.Database:
+    """A handle that calls ``before(query, whether a follower may answer)``, which may raise."""
 
-    def __init__(self, driver: neo4j.Driver, before: Callable[[str, str], None]) -> None:
-        self._driver = driver
-        self._before = before
+    def check(database: str | None, query: str, options: Any) -> None:
+        if options.read and query not in ("BACKUP DATABASE", "SHOW VERSION"):
+            assert options.timeout, "a frozen follower would hold this up"
+        before(query, bool(options.read) and query != "SHOW VERSION")
 
-    def session(self, **options: Any) -> neo4j.Session:
-        session = self._driver.session(**options)
-        run = session.run
-
-        def faulty_run(query: str | neo4j.Query, *arguments: Any, **values: Any) -> neo4j.Result:
-            mode = options.get("default_access_mode", neo4j.WRITE_ACCESS)
-            if mode == neo4j.READ_ACCESS and query != "BACKUP DATABASE":
-                assert getattr(query, "timeout", None), "a frozen follower would hold this up"
-            self._before(str(query), mode)
-            return run(query, *arguments, **values)
-
-        session.run = faulty_run
-        return session
+    return disturbed(db, check)
 
 
-def refusal(code: str) -> Neo4jError:
-    return Neo4jError._hydrate_neo4j(code=code, message=code)
+def refusal(code: str) -> QueryError:
+    return QueryError(code, code)
 
 
 @pytest.fixture(scope="module")
-def drivers() -> Iterator[tuple[neo4j.Driver, neo4j.Driver]]:
+def handles() -> Iterator[tuple[rayft.Database, rayft.Database]]:
     with (
         BoltCluster(1) as first,
         BoltCluster(1) as second,
-        first.driver(scheme="neo4j") as source,
-        second.driver(scheme="neo4j") as target,
+        first.handle(scheme="neo4j") as source,
+        second.handle(scheme="neo4j") as target,
     ):
-        source.execute_query("CREATE ()")
+        source.query("CREATE ()")
         catch_up(StandbyCluster(source, "there", target))
         yield source, target
 
 
-def nodes(driver: neo4j.Driver) -> int:
-    return int(driver.execute_query("MATCH (n) RETURN count(n)").records[0][0])
+def nodes(db: rayft.Database) -> int:
+    return int(db.query("MATCH (n) RETURN count(n)").all()[0][0])
 
 
 @pytest.mark.parametrize(
-    "error", [SessionExpired("no reader"), refusal(INVALID)], ids=["dead", "behind"]
+    "error", [NotReachable("no reader"), refusal(INVALID)], ids=["dead", "behind"]
 )
-def test_the_leaders_answer_if_the_readers_do_not(drivers: Any, error: Exception) -> None:
-    def no_readers(query: str, mode: str) -> None:
-        if mode == neo4j.READ_ACCESS:
+def test_the_leaders_answer_if_the_readers_do_not(handles: Any, error: Exception) -> None:
+    def no_readers(query: str, at_follower: bool) -> None:
+        if at_follower:
             raise error
 
-    source, target = (Faulty(driver, no_readers) for driver in drivers)
+    source, target = (faulty(db, no_readers) for db in handles)
     for replace in (True, False):
-        drivers[0].execute_query("CREATE ()")
+        handles[0].query("CREATE ()")
         said = catch_up(StandbyCluster(source, "there", target), replace=replace)
-        assert nodes(drivers[1]) == nodes(drivers[0])
+        assert nodes(handles[1]) == nodes(handles[0])
         assert not any("trying again" in line for line in said)
 
 
 @pytest.mark.parametrize(
     "error",
     [
-        ServiceUnavailable("no server"),
+        NotReachable("no server"),
         refusal("Neo.TransientError.General.DatabaseUnavailable"),
         refusal("Neo.ClientError.Transaction.TransactionTimedOut"),
         refusal("Neo.DatabaseError.Transaction.TransactionCommitFailed"),
     ],
     ids=["connection", "leader", "timeout", "unknown"],
 )
-def test_each_step_is_tried_again(drivers: Any, error: Exception) -> None:
+def test_each_step_is_tried_again(handles: Any, error: Exception) -> None:
     failed: list[str] = []
 
-    def fail_twice(query: str, mode: str) -> None:
+    def fail_twice(query: str, at_follower: bool) -> None:
         if failed.count(query) < 2 and not query.endswith(("CANCEL", "END")):
             failed.append(query)
             raise error
 
-    source, target = (Faulty(driver, fail_twice) for driver in drivers)
+    source, target = (faulty(db, fail_twice) for db in handles)
     for replace in (True, False):
-        drivers[0].execute_query("CREATE ()")
+        handles[0].query("CREATE ()")
         said = catch_up(StandbyCluster(source, "there", target), replace=replace)
-        assert nodes(drivers[1]) == nodes(drivers[0])
+        assert nodes(handles[1]) == nodes(handles[0])
         assert any("trying again" in line for line in said)
     assert {"BACKUP DATABASE", "RESTORE DATABASE PART"} < set(failed)
 
 
-def test_a_batch_that_was_committed_late_is_passed_over(drivers: Any) -> None:
-    source, target = drivers
+def test_a_batch_that_was_committed_late_is_passed_over(handles: Any) -> None:
+    source, target = handles
 
-    def overtake(query: str, mode: str) -> None:
+    def overtake(query: str, at_follower: bool) -> None:
         if "follow.apply" in query:
             catch_up(StandbyCluster(source, "there", target))
 
-    source.execute_query("CREATE ()")
-    catch_up(StandbyCluster(source, "there", Faulty(target, overtake)))
+    source.query("CREATE ()")
+    catch_up(StandbyCluster(source, "there", faulty(target, overtake)))
     assert nodes(target) == nodes(source)
 
 
 @pytest.mark.parametrize("code", [INVALID, "Neo.ClientError.Security.Forbidden"])
-def test_a_refusal_of_the_leader_ends_it(drivers: Any, code: str) -> None:
-    def refuse(query: str, mode: str) -> None:
+def test_a_refusal_of_the_leader_ends_it(handles: Any, code: str) -> None:
+    def refuse(query: str, at_follower: bool) -> None:
         raise refusal(code)
 
-    with pytest.raises((NotFollowing, ClientError), match=code):
-        catch_up(StandbyCluster(Faulty(drivers[0], refuse), "there", drivers[1]))
+    with pytest.raises((NotFollowing, QueryError), match=code):
+        catch_up(StandbyCluster(faulty(handles[0], refuse), "there", handles[1]))
 
 
-def test_a_cluster_that_took_over_meanwhile_is_not_replaced(drivers: Any) -> None:
-    source, target = drivers
+def test_a_cluster_that_took_over_meanwhile_is_not_replaced(handles: Any) -> None:
+    source, target = handles
 
-    def lose_source(query: str, mode: str) -> None:
+    def lose_source(query: str, at_follower: bool) -> None:
         if query == "BACKUP DATABASE":
-            if mode == neo4j.WRITE_ACCESS:  # the last attempt
+            if not at_follower:  # the last attempt
                 Standby(target, "", target).take_over()
-            raise ServiceUnavailable("no server")
+            raise NotReachable("no server")
 
     with pytest.raises(NotFollowing, match="has taken over"):
-        catch_up(StandbyCluster(Faulty(source, lose_source), "there", target), replace=True)
+        catch_up(StandbyCluster(faulty(source, lose_source), "there", target), replace=True)
     catch_up(StandbyCluster(source, "there", target), replace=True)
 
 
@@ -205,8 +188,8 @@ def test_all_databases_are_followed(monkeypatch: pytest.MonkeyPatch) -> None:
     with (
         BoltCluster(1) as first,
         BoltCluster(1) as second,
-        first.driver() as source,
-        second.driver() as target,
+        first.handle() as source,
+        second.handle() as target,
         rayft.connect(first.address()) as there,
         rayft.connect(second.address()) as here,
     ):
@@ -237,25 +220,26 @@ def test_all_databases_are_followed(monkeypatch: pytest.MonkeyPatch) -> None:
         assert state(here)[1] == ("sold", [], [3, 4, 5])
 
 
-def test_a_batch_that_is_refused_for_memory_is_sent_in_smaller_ones(drivers, monkeypatch) -> None:
-    source, target = drivers
+def test_a_batch_that_is_refused_for_memory_is_sent_in_smaller_ones(handles, monkeypatch) -> None:
+    source, target = handles
     catch_up(StandbyCluster(source, "there", target))
     standby = Standby(source, "there", target)
-    run = standby._run
+    query = standby._target.query
     sizes = []
     room = 2
 
-    def run_with_little_room(driver, query, values):
-        sizes.append(len(values["records"]))
-        if sizes[-1] > room:
-            raise refusal(codes.MEMORY_POOL_OUT_OF_MEMORY)
-        run(driver, query, values)
+    def query_with_little_room(text, values=None):
+        if values is not None:
+            sizes.append(len(values["records"]))
+            if sizes[-1] > room:
+                raise refusal(codes.MEMORY_POOL_OUT_OF_MEMORY)
+        return query(text, values)
 
-    monkeypatch.setattr(standby, "_run", run_with_little_room)
+    monkeypatch.setattr(standby._target, "query", query_with_little_room)
     for _ in range(20):
-        source.execute_query("CREATE ()")
+        source.query("CREATE ()")
     for _ in range(2):
-        with pytest.raises(TransientError):
+        with pytest.raises(QueryError):
             standby.step()
     room = 5
     assert standby.step().transactions == 15

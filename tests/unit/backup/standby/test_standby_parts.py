@@ -2,7 +2,6 @@
 
 from contextlib import nullcontext
 
-import neo4j
 import pytest
 from neo4j.exceptions import ClientError, Neo4jError
 
@@ -49,7 +48,7 @@ def on(site, *statements):
 def rounds_of(source, target, **choice):
     address = f"bolt://{source.address()}"
     command = StandbyCluster(
-        source.driver_of(), address, target.driver_of(), "", FollowChoice(**choice)
+        source.handle_of(), address, target.handle_of(), "", FollowChoice(**choice)
     )
     return rereading(command)
 
@@ -121,7 +120,7 @@ def test_an_interruption_between_new_passwords_loses_no_user(sites, monkeypatch)
 
 def test_a_command_that_has_missed_the_take_over_changes_no_users(sites):
     source, target = sites
-    late = parts.StandbyParts(source.driver_of(), target.driver_of(), FollowChoice(True), None)
+    late = parts.StandbyParts(source.handle_of(), target.handle_of(), FollowChoice(True), None)
     assert not problems(rounds_of(source, target))
     assert follow(["--take-over", "-a", target.address()]) == 0
     target.run("DROP USER bob")
@@ -153,9 +152,9 @@ def test_the_standbys_own_users_need_a_choice(sites):
 def test_the_command_stays_an_administrator_of_the_standby(sites):
     source, target = sites
     on(source, f"CREATE USER root {WITH_PASSWORD}", "GRANT ROLE admin TO root")
-    other = source.driver_of("root")
-    other.execute_query(f"REVOKE ROLE admin FROM {ADMINISTRATOR}", database_="system")
-    command = StandbyCluster(other, "there", target.driver_of(), "", FollowChoice(users=True))
+    other = source.handle_of("root")
+    other.use("system").query(f"REVOKE ROLE admin FROM {ADMINISTRATOR}")
+    command = StandbyCluster(other, "there", target.handle_of(), "", FollowChoice(users=True))
     with pytest.raises(NotFollowing, match="would be no administrator"):
         next(command.run(replace=False, report=print))
 
@@ -179,20 +178,17 @@ def test_functions_are_followed_over_a_trusted_connection():
         names = (row[0] for row in db.query("SHOW FUNCTIONS YIELD name"))
         return sorted(name for name in names if name.startswith("my."))
 
-    def run(database, statement, values):
-        return standby.use(database).query(statement, values).all()
-
     with (
         rayft.open(allow_user_functions=True) as source,
         rayft.open(allow_user_functions=True) as standby,
-        neo4j.GraphDatabase.driver(source.serve()) as there,
-        neo4j.GraphDatabase.driver(standby.serve()) as here,
+        rayft.connect(source.serve()) as there,
+        rayft.connect(standby.serve()) as here,
     ):
         source.register(lambda x: x * 2, "my.times")
         source.register(lambda: 1, "my.one")
         with pytest.raises(NotFollowing, match="--no_functions"):
             next(StandbyCluster(there, "there", here).run(replace=False, report=print))
-        command = StandbyCluster(there, "there", here, trusting=lambda _: nullcontext(run))
+        command = StandbyCluster(there, "there", here, trusting=lambda _: nullcontext(standby))
         rounds = rereading(command)
         assert not problems(rounds) and functions(standby) == ["my.one", "my.times"]
         source.unregister("my.one")

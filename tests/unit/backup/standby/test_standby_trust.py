@@ -5,11 +5,8 @@ import time
 from collections.abc import Callable, Iterator
 from itertools import islice
 from pathlib import Path
-from typing import Any
 
-import neo4j
 import pytest
-from neo4j.exceptions import ClientError
 
 from rayft.actors.database.gateway.connections.metrics import Metrics
 from rayft.backup.standby import cluster as standby_cluster
@@ -21,6 +18,7 @@ from rayft.backup.standby.users_and_functions import FollowChoice
 from rayft.backup.upload import Uploader
 from rayft.cli.backup_commands import backup, restore
 from rayft.cli.standby_command import follow
+from rayft.client.errors import QueryError
 from tests.servers.life.site import ADMINISTRATOR, PASSWORD, Site
 
 pytestmark = pytest.mark.extended(needs="whole servers")
@@ -34,14 +32,20 @@ class Pair:
     def __init__(self, source: Site, target: Site) -> None:
         self.source, self.target = source, target
         self.address = f"bolt://{source.address()}"
+        self.followed = source.handle_of()
         self.restart()
 
-    def session(self, **options: Any) -> neo4j.Session:
-        return self.source.driver_of().session(**options)
+    def move_address(self, source: Site, user: str = ADMINISTRATOR) -> None:
+        """Let the source's address lead to another cluster, under a running command."""
+        pool = self.followed._pool
+        self.source = source
+        pool.place = source.handle_of(user)._pool.place
+        while connection := pool._take_idle():
+            connection.close()
 
     def restart(self, *, replace: bool = False, confirmed: str = "", users=None) -> Pair:
         choice = FollowChoice(users)
-        command = StandbyCluster(self, self.address, self.target.driver_of(), "", choice)
+        command = StandbyCluster(self.followed, self.address, self.target.handle_of(), "", choice)
         self.rounds = command.run(replace=replace, report=print, confirmed=confirmed)
         return self
 
@@ -187,24 +191,26 @@ def refusal_code(pair: Pair, reason: str) -> str:
 
 
 def test_an_empty_source_needs_a_decision(pair: Pair) -> None:
-    with Site(1) as pair.source:
+    with Site(1) as other:
+        pair.move_address(other)
         refusal_code(pair, "is another cluster")
         code = refusal_code(pair.restart(replace=True), "is another cluster")
         assert pair.count("neo4j") == pair.count("sales") == 1 and code in pair.problems()
         pair.restart(replace=True, confirmed=code).until()
         assert pair.count("neo4j") == 0
-    with Site(1) as pair.source:
+    with Site(1) as other:
+        pair.move_address(other)
         refusal_code(pair.restart(replace=True, confirmed=code), "is another cluster")
 
 
 def test_writes_after_a_take_over_need_a_decision(pair: Pair) -> None:
-    take_over(pair.target.driver_of())
+    take_over(pair.target.handle_of())
     pair.restart(replace=True).until()  # nothing was written
-    take_over(pair.target.driver_of())
+    take_over(pair.target.handle_of())
     pair.target.run("CREATE ()", "sales")
     refusal_code(pair.restart(replace=True), "it took over at")
     Pair(pair.target, pair.source).restart(replace=True).until()
-    take_over(pair.source.driver_of())
+    take_over(pair.source.handle_of())
     pair.restart(replace=True).until()
     assert (pair.count("sales"), pair.problems()) == (2, "")
 
@@ -213,11 +219,11 @@ def test_writes_after_a_take_over_need_a_decision(pair: Pair) -> None:
 def test_no_clock_decides_which_take_over_was_the_last(pair: Pair, hours: int) -> None:
     runtime = pair.target.servers[0].machine.executor.runtime
     object.__setattr__(runtime, "time_of_day", lambda: time.time() + 3_600 * hours)
-    take_over(pair.target.driver_of())
+    take_over(pair.target.handle_of())
     pair.target.run("CREATE ()", "sales")
     back = Pair(pair.target, pair.source)
     back.restart(replace=True).until()
-    take_over(pair.source.driver_of())
+    take_over(pair.source.handle_of())
     pair.source.run("CREATE ()", "sales")
     refusal_code(back.restart(replace=True), "it took over at")
     pair.restart(replace=True).until()
@@ -231,13 +237,13 @@ def test_a_user_who_may_not_restore_the_source_can_follow_it(pair: Pair) -> None
     source.run("DENY DROP DATABASE ON DBMS TO careful")
     source.run("GRANT ROLE admin, careful TO copier")
     source.run("CREATE ()", "sales")
-    pair.session = source.driver_of("copier").session
+    pair.move_address(source, "copier")
     pair.restart().until(lambda _: pair.count("sales") == 2)
 
 
 def test_no_copy_arrives_after_a_take_over(pair: Pair, monkeypatch: pytest.MonkeyPatch) -> None:
     pair.source.run("CREATE OR REPLACE DATABASE neo4j")
-    before_each_upload(monkeypatch, lambda: take_over(pair.target.driver_of()))
-    with pytest.raises((ClientError, NotFollowing), match="has taken over"):
+    before_each_upload(monkeypatch, lambda: take_over(pair.target.handle_of()))
+    with pytest.raises((QueryError, NotFollowing), match="has taken over"):
         pair.until()
     assert (pair.count("neo4j"), pair.problems()) == (1, "")

@@ -1,6 +1,5 @@
 """The shell answers what people type out of habit."""
 
-import neo4j
 import pytest
 
 import rayft
@@ -13,10 +12,10 @@ pytestmark = pytest.mark.extended(needs="whole servers")
 
 @pytest.fixture(scope="module")
 def session():
-    with rayft.open() as db, neo4j.GraphDatabase.driver(db.serve()) as driver:
+    with rayft.open() as db:
         db.query("CREATE (:Person {name: 'Ada'})-[:KNOWS {since: 1833}]->(:Person)")
         db.query("CREATE CONSTRAINT one_name FOR (p:Person) REQUIRE p.name IS UNIQUE")
-        shell = ShellSession(driver, print, "plain", chatty=True)
+        shell = ShellSession(db, print, "plain", chatty=True)
         yield shell
         shell.close()
 

@@ -2,7 +2,6 @@
 
 import json
 
-import neo4j
 import pytest
 
 import rayft
@@ -28,13 +27,12 @@ def db():
 
 def run(db, script, form="plain"):
     lines = []
-    with neo4j.GraphDatabase.driver(db.serve()) as driver:
-        shell = ShellSession(driver, lines.append, form, chatty=False)
-        try:
-            for statement in split_script([script]):
-                shell.run(statement)
-        finally:
-            shell.close()
+    shell = ShellSession(db, lines.append, form, chatty=False)
+    try:
+        for statement in split_script([script]):
+            shell.run(statement)
+    finally:
+        shell.close()
     return lines
 
 

@@ -10,8 +10,8 @@ import pytest
 
 import rayft
 from rayft.cli.main import main
-from rayft.client.bulk.batch_writer import BatchWriter
 from rayft.client.display import warned
+from rayft.transfer.import_target import ImportTarget
 from tests.unit.client.both_kinds import KINDS, Servers, new_handle, started
 
 pytestmark = pytest.mark.extended(needs="whole servers")
@@ -157,7 +157,7 @@ def test_a_script_goes_on_after_its_correction(db: rayft.Database) -> None:
 def test_an_interrupted_import_goes_on_or_is_undone(
     db: rayft.Database, monkeypatch: pytest.MonkeyPatch, undoes: bool
 ) -> None:
-    run = BatchWriter.run
+    run = ImportTarget.run
 
     def interrupted(*arguments: Any) -> Any:
         rows = run(*arguments)
@@ -166,7 +166,7 @@ def test_an_interrupted_import_goes_on_or_is_undone(
         return rows
 
     with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt, match="undo=True"):
-        patch.setattr(BatchWriter, "run", interrupted)
+        patch.setattr(ImportTarget, "run", interrupted)
         db.import_files("club")
     db.import_files(undo=True) if undoes else db.import_files("club")
     assert size(db) == ([0, 0] if undoes else [5, 3])

@@ -19,14 +19,15 @@ from rayft.actors.database.auth import passwords
 from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
 from rayft.cli.transfer.export_command import export
 from rayft.cli.transfer.import_command import import_files
+from rayft.client.bolt_connection import NotBolt
 from rayft.graph.cypher.syntax.literals import cypher_name
-from rayft.transfer.cluster import Cluster
-from rayft.transfer.databases import source_graph
+from rayft.transfer.databases import bolt_source, source_graph
 from rayft.transfer.databases.source_schema import (
     SourceSchema,
     missing_schema,
     read_schema,
 )
+from rayft.transfer.import_target import ImportTarget
 from tests.unit.transfer.graph_stand_in import Crash
 from tests.unit.transfer.test_round_trip import NAMES, NESTED_VALUES, VALUES
 
@@ -104,8 +105,16 @@ def databases() -> Iterator[tuple[Database, Database]]:
             yield pair
 
 
+def refuse_handshake(endpoint: Any) -> None:
+    raise NotBolt("no Bolt server answers there", sent=False)
+
+
 @pytest.fixture
-def source(databases: tuple[Database, Database], request: Any) -> Iterator[Database]:
+def source(
+    databases: tuple[Database, Database], request: Any, monkeypatch: pytest.MonkeyPatch
+) -> Iterator[Database]:
+    if getattr(request, "param", "") == "the driver":  # which reads other products
+        monkeypatch.setattr(bolt_source, "BoltConnection", refuse_handshake)
     if getattr(request, "param", "") != "Neo4j":
         databases[0].clear()
         yield databases[0]
@@ -142,7 +151,7 @@ def run(target: Database, capsys: pytest.CaptureFixture[str]) -> Run:
     return run
 
 
-@pytest.mark.parametrize("source", ["Rayft", "Neo4j"], indirect=True)
+@pytest.mark.parametrize("source", ["Rayft", "the driver", "Neo4j"], indirect=True)
 def test_all_values_names_indexes_and_constraints(
     source: Database, target: Database, run: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -267,16 +276,16 @@ def test_a_copy_that_was_cut_off(
 ) -> None:
     monkeypatch.setattr(source_graph, "_BLOCK_BYTES", 4_000)
     source(PEOPLE)
-    send = Cluster.run
+    send = ImportTarget.run
 
-    def dies(cluster: Cluster, text: str, parameters: Any, name: str = "") -> Any:
+    def dies(cluster: ImportTarget, text: str, parameters: Any, name: str = "") -> Any:
         rows = send(cluster, text, parameters, name)
         if parameters.get("record", {}).get("place"):
             raise Crash
         return rows
 
     with monkeypatch.context() as patch, pytest.raises(Crash):
-        patch.setattr(Cluster, "run", dies)
+        patch.setattr(ImportTarget, "run", dies)
         run(source.address)
     if changes:
         source("MATCH (p:Person {id: 1}) SET p.name = 'new'")

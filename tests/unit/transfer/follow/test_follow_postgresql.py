@@ -10,7 +10,6 @@ from types import SimpleNamespace
 
 import pytest
 from bolt_cluster import BoltCluster
-from neo4j.exceptions import ServiceUnavailable
 
 import rayft
 from rayft.actors.database.auth import passwords
@@ -229,17 +228,14 @@ def test_tables_share_their_reads_and_a_deletion_asks_only_about_its_own_label(
     assert dump(db) == fresh_import(source.address)
 
 
-def test_a_signal_stops_the_command_within_a_call_of_the_driver(db, source, monkeypatch, capsys):
+def test_a_signal_stops_the_command_within_a_step(db, source, monkeypatch, capsys):
     source.run(SHOP)
     step, signals = stream.ChangeStream.step, [signal.SIGTERM]
 
     def signalled(self):
-        try:
-            if signals:
-                signal.pthread_kill(threading.main_thread().ident, signals.pop())
-            step(self)
-        except KeyboardInterrupt:  # as in the driver, whose rollback finds a half-read connection
-            raise ServiceUnavailable("Failed to read from defunct connection") from None
+        if signals:
+            signal.pthread_kill(threading.main_thread().ident, signals.pop())
+        step(self)
 
     monkeypatch.setattr(stream.ChangeStream, "step", signalled)
     assert import_files([source.address, "--follow", "--address", db.serve()]) == 0

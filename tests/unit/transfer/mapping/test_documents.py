@@ -172,7 +172,7 @@ def test_so_do_the_first_answers_at_a_terminal(
     command: Command, monkeypatch: pytest.MonkeyPatch, document: Any, expected: list[str]
 ) -> None:
     command.write({"d.json": json.dumps(document)})
-    monkeypatch.setattr("rayft.cli.transfer.import_plan.has_terminal", lambda: True)
+    monkeypatch.setattr("rayft.cli.terminal.has_terminal", lambda: True)
     monkeypatch.setattr("sys.stdin", io.StringIO("1\n" * 9 + "y\n"))
     command("d.json")
     assert command.relationships() == expected

@@ -196,7 +196,7 @@ def test_only_the_last_word_of_an_offered_label_is_singular(command: Command) ->
 def test_a_terminal_is_asked(
     command: Command, monkeypatch: pytest.MonkeyPatch, flags: str, count: int
 ) -> None:
-    monkeypatch.setattr("rayft.cli.transfer.import_plan.has_terminal", lambda: True)
+    monkeypatch.setattr("rayft.cli.terminal.has_terminal", lambda: True)
     monkeypatch.setattr("sys.stdin", io.StringIO("1\ny\n"))
     tables = {"sales": table(30, sale_id=int), "online_sales": table(9, sale_id=int, url=["a"])}
     assert len(links(command, tables, flags)) == count

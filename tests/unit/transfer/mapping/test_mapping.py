@@ -210,7 +210,7 @@ def test_without_a_terminal_it_says_what_to_add(
 
 def test_on_a_terminal_it_asks(command: Command, monkeypatch: pytest.MonkeyPatch) -> None:
     command.write({**CINEMA, "c/tickets.csv": "id,thing_id\n7,1\n"})
-    monkeypatch.setattr("rayft.cli.transfer.import_plan.has_terminal", lambda: True)
+    monkeypatch.setattr("rayft.cli.terminal.has_terminal", lambda: True)
     monkeypatch.setattr("sys.stdin", io.StringIO("1\nn\n1\ny\n"))
     command("c", status=1)
     assert not command.nodes()

@@ -15,8 +15,8 @@ from bolt_cluster import BoltCluster
 import rayft
 from rayft.actors.database.auth import passwords
 from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
-from rayft.client.bulk.batch_writer import BatchWriter
 from rayft.frames.frame import Frame
+from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.refresh import stored, writer
 from rayft.transfer.tables import table
 
@@ -273,16 +273,16 @@ def test_a_refresh_survives_a_lost_answer_to_any_write(
     files(**first)
     db.import_files(".")
     files(**second)
-    expected, run = imported(db), BatchWriter.run
+    expected, run = imported(db), ImportTarget.run
 
-    def lossy(self: BatchWriter, text: str, parameters: Any, name: str = "") -> Any:
+    def lossy(self: ImportTarget, text: str, parameters: Any, name: str = "") -> Any:
         if name:
             run(self, text, parameters, name)
             if fails:
                 raise RuntimeError
         return run(self, text, parameters, name)
 
-    monkeypatch.setattr(BatchWriter, "run", lossy)
+    monkeypatch.setattr(ImportTarget, "run", lossy)
     for _ in range(5 * fails):
         with pytest.raises(RuntimeError):
             db.refresh_files(".")

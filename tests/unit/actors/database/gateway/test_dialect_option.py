@@ -87,7 +87,9 @@ def test_a_standby_takes_it_from_its_source(monkeypatch):
         second.leader()
         for chosen in ("memgraph", "neo4j"):
             source.execute_query("ALTER DATABASE neo4j SET OPTION dialect $it", it=chosen)
-            rounds = StandbyCluster(source, "there", target).run(replace=False, report=[].append)
+            rounds = StandbyCluster(first.handle_of(), "there", second.handle_of()).run(
+                replace=False, report=[].append
+            )
             next(one for one in rounds if not one.transactions)
             next(rounds)  # it reads the directory again
             assert MEANINGS[target.execute_query(TIE, routing_="r").records[0][0]] == chosen

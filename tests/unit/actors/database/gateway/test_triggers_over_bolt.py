@@ -458,7 +458,9 @@ def test_a_standby_runs_no_trigger_until_it_takes_over(monkeypatch: pytest.Monke
         source, target = first.driver_of(), second.driver_of()
 
         def catch_up() -> list[int]:
-            rounds = StandbyCluster(source, "there", target).run(replace=False, report=[].append)
+            rounds = StandbyCluster(first.handle_of(), "there", second.handle_of()).run(
+                replace=False, report=[].append
+            )
             next(one for one in rounds if not one.transactions)
             return [row[0] for row in target.execute_query(AUDITED).records]
 
@@ -472,7 +474,7 @@ def test_a_standby_runs_no_trigger_until_it_takes_over(monkeypatch: pytest.Monke
         first.cluster.servers[1].machine._backlogs.turn = lambda: None
         source.execute_query("CREATE ({id: 2})")
         assert catch_up() == catch_up() == [1, 1, 2]
-        Standby(source, "there", target).take_over()
+        Standby(first.handle_of(), "there", second.handle_of()).take_over()
         target.execute_query("CREATE ({id: 3})")
         second.do(second.cluster.settle)
         assert [row[0] for row in target.execute_query(AUDITED).records] == [1, 1, 2, 2, 3, 3]

@@ -21,6 +21,7 @@ from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import Root
+from tests.support.fake_handles import answering
 
 pytestmark = pytest.mark.extended(needs="whole servers")
 
@@ -64,7 +65,7 @@ def send(cluster: LittleCluster, graph: Root, before: Callable[[int], Any]) -> N
         return step(cluster, statement, **values)
 
     file = b"".join(write_graph(graph, LogPlace(9, 2, "ab" * 16), "now"))
-    Uploader(replace=True).send(GraphInFile("it", iter([file]), len(file)), run)
+    Uploader(replace=True).send(GraphInFile("it", iter([file]), len(file)), answering(run))
 
 
 def states(cluster: LittleCluster) -> set[tuple[bytes, str]]:
@@ -87,7 +88,7 @@ def test_parts_are_joined_for_a_distant_cluster(
         return step(cluster, statement, **values)
 
     file = b"".join(write_graph(graph, LogPlace(9, 2, "ab" * 16), "now"))
-    Uploader(replace=True).send(GraphInFile("it", iter([file]), len(file)), run)
+    Uploader(replace=True).send(GraphInFile("it", iter([file]), len(file)), answering(run))
     assert max(sizes) > 60_000 and {one for one, _ in states(cluster)} == {digest(graph)}
 
 

@@ -1,0 +1,244 @@
+"""Makes backups of a running cluster, into a file or into a folder."""
+
+from collections.abc import Generator, Iterable, Iterator
+from contextlib import closing, contextmanager, suppress
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+from msgspec import structs
+
+from rayft.actors.base.bookmarks import bookmark_of
+from rayft.actors.base.errors import RayftError
+from rayft.actors.database.databases.directory import SYSTEM_DATABASE
+from rayft.actors.database.storage.backup_file import BackupHead, BlocksHead, DatabasesHead
+from rayft.actors.database.storage.backup_manifest import BackupJobKind, BackupRequest
+from rayft.backup.files import BackupRefused, damage_refused
+from rayft.backup.group_logs import ClusterArchiver, of_group
+from rayft.backup.incremental import IncrementalBackup
+from rayft.backup.joining import GroupUnavailable, cluster_rows
+from rayft.backup.leases import Lease
+from rayft.backup.listing import outline_of, rank_of_new
+from rayft.backup.locations import Location, location_of, resolve
+from rayft.backup.remote_directory import check_server, listed, system_of
+from rayft.backup.restoring import NEVER_SAVED
+from rayft.backup.schedule import BackupSchedule
+from rayft.client.errors import NotReachable, QueryError
+from rayft.graph.errors import ErrorText
+from rayft.tool_output import ToolOutput
+
+if TYPE_CHECKING:
+    from rayft.client.handle import Database
+
+
+class IncompleteBackup(RayftError):
+    """A backup was made, but lacks a group that did not answer."""
+
+
+@dataclass(frozen=True, slots=True)
+class BackupOptions:
+    """The options of ``rayft backup`` and of ``Database.backup``."""
+
+    database: str = ""  # the only database to save; empty for all
+    # Whether these parts are saved. None leaves users and functions out if a database is chosen.
+    users: bool | None = None
+    branches: bool | None = None
+    functions: bool | None = None
+    force: bool = False  # an existing file is replaced
+    self_contained: bool = False  # a backup in a folder shares no data with the others
+    keep: int = 0  # how many backups a folder keeps; 0 for all
+    forget_dropped: bool = False  # the last backup of a dropped database is not kept
+
+    @property
+    def only(self) -> str:
+        """The only database to save; empty for all, for which ``system`` stands, too."""
+        return "" if self.database.lower() == SYSTEM_DATABASE else self.database
+
+    def validate(self) -> None:
+        """Raise ``ValueError`` for options that do not go together."""
+        if type(self.keep) is not int or self.keep < 0:
+            raise ValueError(f"--keep takes a number of backups, not {self.keep!r}")
+        if self.forget_dropped and not self.keep:
+            raise ValueError("--forget_dropped needs --keep")
+
+    def place(self, target: str) -> tuple[Location, str]:
+        """Return a target's folder, and the name of the file, which is empty for a folder."""
+        return (location_of(target), "") if self.keep else resolve(target)
+
+
+@dataclass(slots=True)
+class BackupStart:
+    """How far a command has come. A mistake in its arguments must not raise an alarm."""
+
+    has_begun: bool = False  # a server has accepted a request
+    is_refused: bool = False  # the file's name is taken, or a server has rejected the request
+
+
+class BackupMaker:
+    """Makes backups through a handle. The methods raise ``BackupRefused``, and its errors."""
+
+    def __init__(
+        self, db: Database, options: BackupOptions, output: ToolOutput, *, repeats: bool = False
+    ) -> None:
+        """With ``repeats``, all errors are ``BackupRefused``, after which a schedule goes on."""
+        self._db = db
+        self._options = options
+        self._output = output
+        self._repeats = repeats
+        self._missing: dict[int, str] = {}  # the groups that the last backup lacks, and why
+        self.wanted = BackupRequest.of_choices(
+            options.users,
+            options.branches is not False,
+            options.functions,
+            is_whole=not options.only,
+        )
+        self.start = BackupStart()
+        self.archiver: ClusterArchiver | None = None
+
+    def once(self, location: Location, name: str) -> BackupHead:
+        """Make one backup, in a folder if ``name`` is empty. Raises ``IncompleteBackup``, too."""
+        if name:
+            force = self._options.force
+            self.start.is_refused = not force and location.exists(name)
+            with closing(self._rows(self.wanted)) as rows:
+                return into_file(location, name, rows, self._output, force=force)
+        head = self.schedule(location).once()
+        if self._missing:
+            raise IncompleteBackup(self._omission())
+        return head
+
+    def schedule(self, location: Location, **more: Any) -> BackupSchedule:
+        """The schedule of a folder. ``more`` are further arguments of ``BackupSchedule``."""
+        return BackupSchedule(
+            location,
+            self._into_folder,
+            self._options.keep,
+            report=self._output.warn,
+            forget_dropped=self._options.forget_dropped,
+            omission=self._omission,
+            archiver=self.archiver,
+            **more,
+        )
+
+    def _omission(self) -> str:
+        groups = listed([*map(str, self._missing)])
+        return groups and f"the backup was made without group {groups}"
+
+    def _into_folder(self, name: str, lease: Lease, job: BackupJobKind) -> BackupHead:
+        location = lease.location
+        output = self._output
+        shared = None if self._options.self_contained else IncrementalBackup(lease, output.warn)
+        wanted = structs.replace(self.wanted, job=job, rank=rank_of_new(location, name))
+        self._missing = {}
+        rows = self._rows(wanted, None if shared is None else shared.known, self._missing)
+        try:
+            if self._repeats:
+                self._db._pool.find_gateways()
+            with closing(rows), output.bytes_bar() as show:
+                head = (shared or location).receive(name, rows, show)
+        except RayftError as error:
+            if isinstance(error, BackupRefused) or not self._repeats:
+                raise
+            raise BackupRefused(str(error)) from None
+        text = f"{location.describe(name)}: {described(head, is_whole=not self._missing)}"
+        if shared is not None and isinstance(head, BlocksHead):
+            text += f", {shared.new_bytes / 2**20:,.1f} MiB of new blocks"
+        with suppress(OSError):  # a schedule continues when the disk with its output is full
+            output.say(text)
+        for reason in self._missing.values():
+            output.warn(f"warning: the backup lacks the databases of {reason}")
+        note_omissions(location, name, output)
+        return head
+
+    def _rows(
+        self,
+        wanted: BackupRequest,
+        known: bytes | None = None,
+        missing: dict[int, str] | None = None,
+    ) -> Generator[bytes]:
+        """Yield the parts of a new backup, without the blocks that are listed in ``known``.
+
+        If ``missing`` is given, groups that do not answer are skipped and recorded in it.
+        """
+
+        @contextmanager
+        def begin(group: int, parameters: dict[str, Any]) -> Iterator[Iterator[bytes]]:
+            db = self._db.use(system_of(group) if group else self._options.only or SYSTEM_DATABASE)
+            values = wanted.parameters() | parameters | {"known": known}
+            # The server must have applied all that is archived of the group's log.
+            if index := self.archiver.archived_in(group) if self.archiver else 0:
+                db.bookmark = bookmark_of(index, group)
+            try:
+                rows = db._stream("BACKUP DATABASE", values, read=True)
+            except QueryError as error:
+                if group:
+                    reason = ErrorText.from_error(error).cause.rstrip(".")
+                    raise GroupUnavailable(of_group(group, reason)) from error
+                self.start.is_refused = error.code.startswith("Neo.ClientError.")
+                raise
+            finally:
+                if index:
+                    db.bookmark = 0
+            self.start.has_begun = True
+            yield (row["part"] for row in rows)
+
+        try:
+            check_server(self._db)
+            yield from cluster_rows(begin, missing=missing)
+        except QueryError as error:
+            if error.outcome != "unknown":
+                raise
+            lost = "The connection was lost during the backup. Nothing was done."
+            raise NotReachable(lost) from error
+
+
+def check_absent(location: Location, name: str, *, force: bool) -> None:
+    """Raise ``BackupRefused`` if a file exists, and may not be replaced."""
+    if not force and location.exists(name):
+        raise BackupRefused(
+            f"{location.describe(name)} exists already; choose another name, or add --force"
+        )
+
+
+def into_file(
+    location: Location, name: str, rows: Iterable[bytes], output: ToolOutput, *, force: bool
+) -> BackupHead:
+    """Write a backup's parts to a single file, which may exist only with ``force``."""
+
+    def while_absent() -> Iterator[bytes]:
+        yield from rows
+        check_absent(location, name, force=force)
+
+    check_absent(location, name, force=force)
+    with output.bytes_bar() as show:
+        head = location.receive(name, while_absent(), show)
+    output.say(f"{location.describe(name)}: {described(head)}")
+    note_omissions(location, name, output)
+    return head
+
+
+def note_omissions(location: Location, name: str, output: ToolOutput) -> None:
+    """Print a note on what the backup does not contain, such as users or branches."""
+    # This note is optional, and the backup has already been checked.
+    with suppress(BackupRefused), damage_refused(name):
+        manifest = outline_of(location, name).manifest
+        if manifest is None:
+            omitted = ["users, roles, grants, denials and branches (it has an earlier format)"]
+        else:
+            omitted = [] if manifest.holds.users else ["users, roles, grants"]
+            if names := listed(manifest.omitted_branches):
+                omitted.append(f"the branches {names}")
+            omitted += [] if manifest.holds.functions else ["functions"]
+        output.note(f"not in the backup: {'; '.join([*omitted, NEVER_SAVED])}")
+
+
+def described(head: BackupHead, *, is_whole: bool = True) -> str:
+    scope = ""
+    if isinstance(head, DatabasesHead) and head.only:
+        scope = f"only the database {head.only}, with "
+    elif isinstance(head, DatabasesHead) and head.databases > 1:
+        scope = f"{'all' if is_whole else 'only'} {head.databases} databases, with "
+    return (
+        f"{scope}{head.nodes} nodes and {head.relationships} relationships of cluster "
+        f"{head.cluster_id}, as of log index {head.index}, made {head.created}, "
+        f"digest {head.digest}"
+    )

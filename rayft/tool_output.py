@@ -1,0 +1,51 @@
+"""What an import, an export, a backup or a restore tells its user, and what it asks.
+
+A tool neither prints nor prompts. It names an option by its flag, such as ``--no_users``, and each
+caller spells that for its own users: the command in ``cli/terminal.py``, and the handle in
+``client/program_output.py``.
+"""
+
+import shlex
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager
+
+
+class ToolOutput(ABC):
+    """The user of a tool. By default, nobody can answer a question."""
+
+    has_flags = True  # whether the user writes options as flags
+    shows_values = True  # whether a note may quote a value of the data
+    can_ask = False
+
+    @abstractmethod
+    def say(self, text: str) -> None:
+        """Report a result."""
+
+    @abstractmethod
+    def note(self, text: str) -> None:
+        """Report what accompanies a result."""
+
+    @abstractmethod
+    def warn(self, text: str) -> None:
+        """Report what the user must not overlook."""
+
+    @abstractmethod
+    def rows_bar(self, total: int) -> AbstractContextManager[Callable[..., None]]:
+        """Show progress. The function adds finished rows; ``total`` is 0 if it is unknown."""
+
+    @abstractmethod
+    def bytes_bar(self) -> AbstractContextManager[Callable[[int, int], None]]:
+        """Show progress. The function takes the finished bytes, and their total or 0."""
+
+    def spell(self, flags: Sequence[tuple[str, str]]) -> str:
+        """Write options with their values as the user would. A switch has an empty value."""
+        return shlex.join(word for flag, value in flags for word in (f"--{flag}", value) if word)
+
+    def choose(self, question: str, answers: Sequence[str]) -> int:
+        """Return the index of the user's answer. Only called with ``can_ask``."""
+        raise NotImplementedError
+
+    def agrees(self, question: str, *, default: bool) -> bool:
+        """Return the user's answer to a question, or ``default`` if there is none."""
+        return default

@@ -1,0 +1,190 @@
+"""Copies a running graph database: its graph, indexes and constraints.
+
+The source has a login of its own, so the target's password is never sent to it.
+"""
+
+from collections.abc import Sequence
+from contextlib import ExitStack
+from uuid import uuid4
+
+from rayft.client.cluster_address import SCHEMES, ClusterAddress
+from rayft.client.errors import QueryError
+from rayft.client.handle import Database
+from rayft.tool_output import ToolOutput
+from rayft.transfer.constraints import read_constraints
+from rayft.transfer.databases.automation import omitted_automation, other_databases
+from rayft.transfer.databases.bolt_source import opened_source, reading
+from rayft.transfer.databases.source_graph import SourceGraph, count_graph
+from rayft.transfer.databases.source_schema import SourceSchema, missing_schema, read_schema
+from rayft.transfer.entities import FileProblem
+from rayft.transfer.file_import import show_report
+from rayft.transfer.import_options import ImportOptions, WrongOptions
+from rayft.transfer.import_target import ImportTarget, stores_nested
+from rayft.transfer.importer import SHOWN_MAX, Importer, ImportReport, check
+from rayft.transfer.mapping.options import MappingOptions
+from rayft.transfer.plan import goes_on, import_rows
+from rayft.transfer.sources.address import PASSWORD_VARIABLE, is_address
+from rayft.transfer.unfinished import id_at_start, unfinished
+
+
+def graph_address(text: str) -> ClusterAddress | None:
+    """Parse the address of a graph database; None for another text. Raises ``FileProblem``."""
+    scheme, separator, rest = text.partition("://")
+    if not separator or (is_address(text) and scheme not in SCHEMES):
+        return None
+    if "@" in text:  # do not echo the address, which may contain a password
+        raise FileProblem(
+            "an address cannot contain a login; use --source-username with a password, such as in "
+            f"the variable {PASSWORD_VARIABLE}"
+        )
+    if set(rest.rstrip("/")) & set("/?#"):
+        raise FileProblem(
+            "the address must not have a path after its port; name a database with "
+            "--source-database"
+        )
+    try:
+        return ClusterAddress.parse(text)
+    except ValueError as error:
+        raise FileProblem(str(error)) from None
+
+
+def source_among(locations: Sequence[object], options: ImportOptions) -> ClusterAddress | None:
+    """Return the database to copy, if the locations name one. Raises ``WrongOptions``."""
+    address = next((one for one in locations if isinstance(one, ClusterAddress)), None)
+    saves = options.save_mapping or options.save_graph_type
+    if address is None:
+        if options.source_database:
+            raise WrongOptions("Name the database to copy, such as neo4j://old-host.")
+    elif len(locations) > 1 or options.tables != MappingOptions() or options.names_files or saves:
+        raise WrongOptions(
+            "Copying a database cannot be combined with files, or with options for files."
+        )
+    elif options.refresh:
+        raise WrongOptions(
+            "--refresh works only with tables, not with a running graph database as the source."
+        )
+    return address
+
+
+def copy_database(
+    target: ImportTarget | None, source: ClusterAddress, options: ImportOptions, output: ToolOutput
+) -> tuple[ImportReport, bool]:
+    """Copy a database, and return the report, and whether its schema and counts are complete."""
+    nested = stores_nested(target)
+    existing = _check_target(target, str(source), options) if target else SourceSchema()
+    with ExitStack() as files:
+        graph, wanted = _read(files, source, options, nested, output)
+        schema = missing_schema(wanted, existing, nested)
+        if schema.problems:
+            output.warn("\n  ".join(["This cannot be copied:", *schema.problems]))
+        if options.dry_run or target is None:
+            report = check([graph], None)
+            show_report(report, output)
+            return report, not schema.problems
+        if schema.problems and not (
+            options.yes or output.agrees("Copy all the rest?", default=False)
+        ):
+            raise FileProblem(
+                "nothing was imported, because parts of the source's schema are not supported. "
+                "--yes copies everything that is supported"
+            )
+        return _write(target, graph, schema, str(source), options.bad_tolerance, output)
+
+
+def _check_target(target: ImportTarget, source: str, options: ImportOptions) -> SourceSchema:
+    """Return the target's schema. Raises ``FileProblem`` if the copy should not go there."""
+    cut_off = unfinished(target)
+    goes_on(target, [name for name, files in cut_off.items() if files == source])
+    if not (cut_off or options.append) and target.run("MATCH (n) RETURN 1 LIMIT 1", {}):
+        raise FileProblem(
+            "nothing was imported: the graph is not empty, and a copy does not merge with "
+            "existing nodes. --append adds the copy anyway"
+        )
+    return read_schema(lambda text: target.db.query(text).data())
+
+
+def _read(
+    files: ExitStack,
+    source: ClusterAddress,
+    options: ImportOptions,
+    nested: bool,
+    output: ToolOutput,
+) -> tuple[SourceGraph, SourceSchema]:
+    """Read a database into temporary files. The schema's problems include those of the graph."""
+    database = options.source_database or None
+    login = (options.login.user, options.login.password) if options.login.user else None
+    remedy = f"Use --source-username with a password, such as in the variable {PASSWORD_VARIABLE}"
+    try:
+        with opened_source(source, login, remedy) as opened:
+            in_system = reading(opened, "system")
+            for note in (
+                () if database else other_databases(in_system, "copied", "--source-database")
+            ):
+                output.note(f"note: {note}")
+            graph = files.enter_context(SourceGraph(opened, database, nested))
+            schema = read_schema(reading(opened, database), nested)
+            if isinstance(opened, Database):
+                schema.problems += omitted_automation(reading(opened, database))
+            with output.rows_bar(graph.counts.total) as progress:
+                schema.problems += graph.read(progress)
+    except FileProblem as problem:
+        raise FileProblem(f"{str(problem).rstrip('.')}. Nothing was imported.") from None
+    except OSError as error:
+        raise FileProblem(
+            f"the graph cannot be kept in a temporary file: {error}. Name a directory with room "
+            "in the variable TMPDIR. Nothing was imported."
+        ) from None
+    return graph, schema
+
+
+def _write(
+    target: ImportTarget,
+    graph: SourceGraph,
+    schema: SourceSchema,
+    source: str,
+    skipped_max: int | None,
+    output: ToolOutput,
+) -> tuple[ImportReport, bool]:
+    name = graph.digest.hexdigest()[:24]
+    if unfinished(target).keys() - {name}:
+        raise FileProblem(
+            f"{source} has changed since its copy was interrupted, so the copy cannot resume. Add "
+            "--undo to delete what was imported and begin again"
+        )
+    # The rows obey the source's constraints, so only those of the target can refuse one.
+    if not unfinished(target) and read_constraints(target):
+        check([graph], target).refuse_bad_rows(skipped_max)
+    # Create constraints first, so that they check the imported rows. Create indexes last, because
+    # building one from all rows is faster.
+    refused = _create_all(target, schema.constraints, output)
+    with output.rows_bar(graph.counts.total) as progress:
+        importer = Importer(target, name, source, skipped_max=skipped_max, progress=progress)
+        report = import_rows(importer, [graph])
+    copied = count_graph(lambda query: target.run(query, {}), id_at_start(target, name))
+    refused += _create_all(target, schema.indexes, output)
+    differences = graph.counts.differences(copied)
+    for what, there, here in differences[:SHOWN_MAX]:
+        output.warn(f"The counts differ: {there:,} {what} in the source, {here:,} here")
+    if not differences:
+        output.say("The counts of all labels and types equal those of the source")
+    created = len(schema.constraints) + len(schema.indexes) - refused
+    output.say(f"{created:,} indexes and constraints")
+    try:
+        show_report(report, output)
+    finally:
+        importer.forget()
+    return report, not (differences or refused or schema.problems)
+
+
+def _create_all(target: ImportTarget, statements: Sequence[str], output: ToolOutput) -> int:
+    """Run schema statements, and return how many failed, such as on data that violates them."""
+    refused = 0
+    for statement in statements:
+        try:
+            target.run(statement, {}, uuid4().hex)
+        except QueryError as error:
+            if ".Security." in error.code:
+                raise
+            output.warn(f"{statement} has failed: {error.message}")
+            refused += 1
+    return refused

@@ -1,0 +1,96 @@
+"""One export, from its options to its files, for the command and for the handle."""
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import neo4j
+
+from rayft.client.handle_result import Result
+from rayft.client.transaction import Transaction
+from rayft.tool_output import ToolOutput
+from rayft.transfer.databases.automation import omission_notes
+from rayft.transfer.export_files import ENDINGS, form_of, replacing, write_graph
+from rayft.transfer.exporter import ExportReader
+from rayft.transfer.row_files import write_batches
+
+if TYPE_CHECKING:
+    from rayft.client.handle import Database
+
+
+@dataclass(frozen=True, slots=True)
+class ExportOptions:
+    """The options of ``rayft export`` and of ``Database.export``."""
+
+    target: Path  # - stands for standard output
+    query: str | None = None  # exports its rows instead of the graph
+    parameters: Mapping[str, Any] = field(default_factory=dict)
+    format: str | None = None  # by default, it follows the target's extension
+    raw: bool = False  # in CSV, text that a spreadsheet would run as a formula is not escaped
+    replace: bool = False  # a file, or the folder of an earlier export, is replaced
+    force: bool = False  # with ``replace``: so is a folder with other files
+
+    @property
+    def form(self) -> str:
+        return self.format or form_of(self.target) or ""
+
+    def validate(self) -> None:
+        """Raise ``ValueError`` if the format is unknown, or does not fit the target."""
+        if self.form not in ENDINGS.values():
+            forms = ", ".join(sorted(set(ENDINGS.values())))
+            raise ValueError(
+                f"{self.format or self.target.suffix.lower()} is not a known file extension or "
+                f"format. The extension, or the value of --format, must be one of {forms}"
+            )
+        if str(self.target) == "-" and self.query is None and self.form in ("csv", "parquet"):
+            raise ValueError(
+                f"a graph exported as {self.form} needs a folder; to write to standard output (-), "
+                "use --format jsonl"
+            )
+
+
+def export_database(db: Database, options: ExportOptions, output: ToolOutput) -> dict[str, int]:
+    """Write the files, and return the counts of their contents.
+
+    Raises ``FileProblem``, ``OSError`` and the handle's errors, and has then replaced nothing.
+    """
+    db = db.independent()
+    if options.query is not None:
+        with _new(options) as new, db.transaction(read=True) as transaction:
+            result = transaction.query(options.query, options.parameters)
+            batches = result._column_batches()
+            return {
+                "rows": write_batches(new, options.form, result.keys(), batches, raw=options.raw)
+            }
+    omitted = omission_notes(lambda text: db.query(text, read=True).data())
+    with db.transaction(read=True) as transaction:
+        return export_graph(transaction, options, output, omitted)
+
+
+def export_graph(
+    transaction: Transaction | neo4j.Transaction,
+    options: ExportOptions,
+    output: ToolOutput,
+    omitted: list[str],
+) -> dict[str, int]:
+    """Write the graph that a transaction sees. ``omitted`` are notes on what the export lacks."""
+    with _new(options) as new:
+        is_own = isinstance(transaction, Transaction)
+        reader = ExportReader(transaction, Result._column_batches if is_own else None)
+        with output.rows_bar(reader.nodes + reader.relationships) as progress:
+            notes = [*write_graph(reader, options.form, new, options.raw, progress), *omitted]
+    if notes:
+        output.warn("\n".join(f"note: {note}" for note in notes))
+    return {"nodes": reader.nodes, "relationships": reader.relationships}
+
+
+@contextmanager
+def _new(options: ExportOptions) -> Iterator[Path]:
+    """Yield the path to write to, which is a temporary one unless it is standard output."""
+    if str(options.target) == "-":
+        yield options.target
+        return
+    with replacing(options.target, options.replace, force=options.force) as new:
+        yield new

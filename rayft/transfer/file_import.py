@@ -1,0 +1,200 @@
+"""One import of files, from its options to its report, for the command and for the handle."""
+
+from collections.abc import Sequence
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Final
+
+from rayft.tool_output import ToolOutput
+from rayft.transfer.entities import FileProblem
+from rayft.transfer.files import Files, Location, find_files
+from rayft.transfer.import_options import ImportOptions
+from rayft.transfer.import_target import ImportTarget, stores_nested
+from rayft.transfer.importer import ImportReport, check
+from rayft.transfer.mapping.description import describe
+from rayft.transfer.mapping.mapping_file import MappingFile, earlier_mapping
+from rayft.transfer.mapping.options import Choice, MappingOptions
+from rayft.transfer.mapping.proposal import Proposal
+from rayft.transfer.plan import ImportPlan, carried_out, propose_for, saved_proposal
+from rayft.transfer.refresh.run import refresh_plan
+from rayft.transfer.refresh.summary import RefreshSummary
+from rayft.transfer.script_runner import check_script
+from rayft.transfer.sources.external import ExternalSources
+from rayft.transfer.unfinished import forget_all, undo_all, unfinished
+
+_SET_GRAPH_TYPE: Final = "ALTER CURRENT GRAPH TYPE SET"
+
+
+class FileImport(ExitStack):
+    """The steps of an import. The end of its ``with`` block deletes the copies of its sources.
+
+    ``target`` is None if the options only read, and the graph is assumed to be empty. The methods
+    raise ``FileProblem``, ``ImportStopped``, ``OSError``, and the errors of ``ImportTarget``.
+    """
+
+    def __init__(
+        self, target: ImportTarget | None, options: ImportOptions, output: ToolOutput
+    ) -> None:
+        super().__init__()
+        self._target = target
+        self._options = options
+        self._output = output
+
+    def plan(self, locations: Sequence[Location]) -> ImportPlan | None:
+        """Open the files, clean up earlier imports, and report the mapping. None without files."""
+        options = self._options
+        output = self._output
+        saved = MappingFile(options.mapping) if options.mapping else None
+        files = self._open(locations, saved)
+        if self._target and (options.undo or options.forget) and not options.only_reads:
+            self._clean(self._target)
+        if files.is_empty:
+            return None
+        if saved:
+            proposal = saved_proposal(files, saved)
+            tables = options.tables.of_files(saved.options)
+        else:
+            proposal, tables = self._settled(files)
+        plan = ImportPlan.of(files, proposal, tables, append=options.append, spelling=self._spell)
+        if options.save_mapping:
+            plan = plan.save(options.save_mapping, saved)
+        # The headers of neo4j-admin state the mapping already, and an export may have hundreds of
+        # files.
+        for table in plan.tables:
+            if not any(":" in name for name in table.table.header) or proposal.is_guessed:
+                output.note("\n".join(describe(table, shows_values=output.shows_values)))
+        for note in (*plan.notes, *(doubt.as_note(self._spell) for doubt in plan.doubts)):
+            output.note(f"note: {note}")
+        for offer in plan.offers:
+            output.note(f"note: to {offer.meaning}, add {self._spell(offer)}")
+        if path := options.save_mapping:
+            call = "rayft import " * output.has_flags + output.spell([("mapping", str(path))])
+            output.say(f"Wrote {path}. To import by it: {call}")
+        if options.save_graph_type:
+            self._save_graph_type(plan, options.save_graph_type)
+        self.callback(self._add_late_notes, plan)
+        return plan
+
+    def run(self, plan: ImportPlan) -> ImportReport:
+        """Import the rows, or only check them, and report the result."""
+        options = self._options
+        target = self._target
+        if options.dry_run:
+            for path in plan.files.scripts:
+                check_script(path, plan.options.encoding)
+            report = check(plan.fitted_to(target).sources, target)
+            show_report(report, self._output)
+            if target and not (options.skip_existing or report.exceeds(options.bad_tolerance or 0)):
+                report.overlaps.refuse_partial(target)
+            return report
+        if target is None or options.only_reads:
+            return ImportReport()
+        with carried_out(
+            target,
+            plan,
+            self._output.rows_bar,
+            skipped_max=options.bad_tolerance,
+            skips_existing=options.skip_existing,
+            confirm=self._confirm,
+        ) as report:
+            show_report(report, self._output)
+        return report
+
+    def refresh(self, plan: ImportPlan) -> RefreshSummary:
+        """Make the graph equal to the tables."""
+        assert self._target is not None, "even a dry run compares with the graph"
+        if not self._options.dry_run:
+            self._confirm(plan)
+        guards = self._options.guards(has_flags=self._output.has_flags)
+        with self._output.rows_bar(plan.row_count) as progress:
+            return refresh_plan(self._target, plan, guards, progress)
+
+    def _spell(self, choice: Choice) -> str:
+        return self._output.spell(choice.flags)
+
+    def _add_late_notes(self, plan: ImportPlan) -> None:
+        for note in plan.late_notes():
+            self._output.note(f"note: {note}")
+
+    def _open(self, locations: Sequence[Location], saved: MappingFile | None) -> Files:
+        """The files that the user names, or else those that the mapping file names."""
+        options = self._options
+        nested = stores_nested(self._target)
+        external = self.enter_context(
+            ExternalSources(options.login, self._target, shows_values=self._output.shows_values)
+        )
+        if saved:
+            return saved.open_files(locations, options.tables, nested, external)
+        earlier = earlier_mapping(options.save_mapping) if options.save_mapping else None
+        named = options.nodes, options.relationships
+        ignored = earlier.ignores if earlier else None
+        files = find_files(locations, *named, options.tables, nested, external, ignored)
+        files.saved_options = earlier.options if earlier else None
+        return files
+
+    def _settled(self, files: Files) -> tuple[Proposal, MappingOptions]:
+        """Propose a mapping, and ask one question at a time, since its answer may settle others."""
+        tables = self._options.tables
+        answers: list[Choice] = []
+        while True:
+            proposal = propose_for(files, tables, self._target, refreshes=self._options.refresh)
+            questions = proposal.questions + ([] if self._options.yes else proposal.doubts)
+            if not (questions and self._output.can_ask):
+                if answers:
+                    self._output.note(f"Next time, add: {' '.join(map(self._spell, answers))}")
+                return proposal, tables
+            choices = questions[0].choices
+            meanings = [choice.meaning for choice in choices]
+            answers.append(choices[self._output.choose(questions[0].text, meanings)])
+            tables = tables.answered(answers[-1])
+
+    def _confirm(self, plan: ImportPlan) -> None:
+        asks = plan.is_guessed and not self._options.yes
+        if asks and not self._output.agrees("Import so?", default=True):
+            raise FileProblem(
+                "nothing was imported. --save-mapping FILE writes this mapping for editing"
+            )
+
+    def _save_graph_type(self, plan: ImportPlan, path: Path) -> None:
+        """Write the statement that sets the source's graph type, as a script."""
+        if not (graph_type := plan.graph_type(self._target)):
+            raise FileProblem(
+                "--save-graph-type needs PostgreSQL or MySQL as the only source. For other data, "
+                "import it first, and CALL db.schema.graphType()"
+            )
+        if path.is_file() and path.stat().st_size:
+            with path.open("rb") as file:
+                if _SET_GRAPH_TYPE.encode() not in file.read(2**16):
+                    raise FileProblem(
+                        f"{path} exists already, and is no graph type; choose another name"
+                    )
+        path.write_text(f"{_SET_GRAPH_TYPE} {graph_type};\n", "utf-8")
+        self._output.say(f"Wrote {path}. It is a Cypher script that declares the graph type")
+
+    def _clean(self, target: ImportTarget) -> None:
+        """Undo or forget the imports that were interrupted."""
+        say = self._output.say
+        names = "; ".join(unfinished(target).values()) or "no import was interrupted"
+        if not self._options.undo:
+            forget_all(target)
+            say(f"{names}: forgotten")
+            return
+        undone = undo_all(target)
+        if undone.nodes or not undone.scripts:
+            say(f"{names}: deleted {undone.nodes:,} nodes, and the imported relationships")
+        if undone.updated:
+            say(f"{undone.updated:,} rows had updated existing data; those changes stay")
+        if undone.scripts:
+            done = "; ".join(f"{n:,} statements of {name}" for name, n in undone.scripts.items())
+            raise FileProblem(
+                f"a script cannot be undone: {done} are committed, and stay. Run its command again "
+                "to continue, or rayft import --forget to abandon it"
+            )
+
+
+def show_report(report: ImportReport, output: ToolOutput) -> None:
+    """Report the counts of an import, and the rows that it has left out."""
+    for line in report.summary():
+        output.say(line)
+    if problems := report.problems():
+        output.warn("\n".join(problems))

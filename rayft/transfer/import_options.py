@@ -1,0 +1,123 @@
+"""The options of an import of files, which the command, the handle and the web page share."""
+
+import os
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field, fields
+from pathlib import Path
+from typing import Any, Final
+
+from rayft.transfer.entities import FileProblem
+from rayft.transfer.mapping.options import MappingOptions
+from rayft.transfer.refresh.run import RefreshOptions
+from rayft.transfer.refresh.summary import REMOVED_FRACTION_MAX
+from rayft.transfer.sources.address import PASSWORD_VARIABLE, SourceLogin
+
+
+class WrongOptions(FileProblem):
+    """An option has an invalid value, or does not go with another. Nothing was done."""
+
+
+@dataclass(frozen=True, slots=True)
+class ImportOptions:
+    """Each field is a flag of ``rayft import``, whose help explains it."""
+
+    tables: MappingOptions = field(default_factory=MappingOptions)  # its fields are flags, too
+    nodes: tuple[str, ...] = ()
+    relationships: tuple[str, ...] = ()
+    mapping: Path | None = None
+    save_mapping: Path | None = None
+    save_graph_type: Path | None = None
+    append: bool = False
+    skip_existing: bool = False
+    bad_tolerance: int | None = None
+    yes: bool = False
+    dry_run: bool = False
+    undo: bool = False
+    forget: bool = False
+    refresh: bool = False
+    max_removed: float = REMOVED_FRACTION_MAX
+    skip_missing_nodes: bool = False
+    keep_nodes: bool = False
+    source_username: str = ""
+    source_password: str = field(default="", repr=False)
+    source_database: str = ""
+
+    @staticmethod
+    def of(given: Mapping[str, Any]) -> ImportOptions:
+        """Convert and check values by their names in ``DEFAULTS``. None stands for the default.
+
+        Raises ``TypeError`` for a wrong type, and ``WrongOptions``.
+        """
+        values = {name: _converted(name, one) for name, one in given.items() if one is not None}
+        try:
+            tables = MappingOptions(**{n: values.pop(n) for n in TABLE_OPTIONS & values.keys()})
+            options = ImportOptions(tables.checked(), **values)
+        except ValueError as error:
+            raise WrongOptions(str(error)) from None
+        options.validate()
+        return options
+
+    def validate(self) -> None:
+        """Raise ``WrongOptions`` for options that do not go together."""
+        if self.mapping and (
+            self.tables != self.tables.of_files() or self.nodes or self.relationships
+        ):
+            raise WrongOptions(
+                "--mapping cannot be combined with options that describe tables; edit the mapping "
+                "file instead."
+            )
+        if (self.bad_tolerance or 0) < 0:
+            raise WrongOptions("--bad-tolerance takes a number of rows")
+        if self.refresh:
+            others = ("append", "skip_existing", "save_mapping", "save_graph_type", "bad_tolerance")
+            self.refuse(others, "--refresh")
+
+    def refuse(self, names: Collection[str], job: str) -> None:
+        """Raise ``WrongOptions`` if one of these options is set, which ``job`` does not take."""
+        for name in (one for one in names if getattr(self, one)):
+            raise WrongOptions(f"{job} cannot be combined with --{name.replace('_', '-')}.")
+
+    @property
+    def names_files(self) -> bool:
+        return bool(self.nodes or self.relationships or self.mapping)
+
+    @property
+    def only_reads(self) -> bool:
+        return bool(self.dry_run or self.save_mapping or self.save_graph_type)
+
+    @property
+    def login(self) -> SourceLogin:
+        password = self.source_password or os.environ.get(PASSWORD_VARIABLE, "")
+        return SourceLogin(self.source_username, password)
+
+    def guards(self, *, has_flags: bool) -> RefreshOptions:
+        """The options of a refresh."""
+        return RefreshOptions(
+            self.dry_run, self.max_removed, self.skip_missing_nodes, self.keep_nodes, has_flags
+        )
+
+
+def _defaults(record: Any) -> dict[str, Any]:
+    return {one.name: getattr(record, one.name) for one in fields(record) if one.name != "tables"}
+
+
+TABLE_OPTIONS: Final = frozenset(_defaults(MappingOptions()))
+DEFAULTS: Final = _defaults(MappingOptions()) | _defaults(ImportOptions())
+RENAMED: Final = {"from": "start", "to": "end"}  # the flags whose option has another name
+
+
+def _converted(name: str, value: Any) -> Any:
+    """Convert a value to its option's type. A repeated flag takes a list or a dictionary, too."""
+    default = DEFAULTS[name]
+    value = os.fspath(value) if isinstance(value, os.PathLike) else value
+    if isinstance(default, tuple):
+        if isinstance(value, Mapping):
+            return tuple(f"{key}={meaning}" for key, meaning in value.items())
+        return tuple(map(str, value)) if isinstance(value, list | tuple) else (str(value),)
+    kind = int if name == "bad_tolerance" else str if default is None else type(default)
+    if kind is not float and not isinstance(value, kind):  # a refresh checks its fraction
+        shown = type(value).__name__ if name == "source_password" else repr(value)
+        raise TypeError(f"{name} must be of type {kind.__name__}, not {shown}")
+    if default is None and kind is str:
+        return Path(value).expanduser() if value else None
+    return value

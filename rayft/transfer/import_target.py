@@ -1,0 +1,146 @@
+"""Runs the statements of an import on a handle, each exactly once, even if a server fails."""
+
+import time
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Any, Final
+
+from rayft.actors.base.errors import RayftError
+from rayft.actors.database.past.authors import job_metadata
+from rayft.client.cancellation import WORK
+from rayft.client.display.warned import warn_of
+from rayft.client.errors import NotReachable, QueryError
+from rayft.client.handle_result import Result
+from rayft.client.query_runner import QueryOptions, retry_pauses
+from rayft.graph.errors import ErrorText
+from rayft.graph.notifications import VECTOR_NOT_INDEXED
+
+if TYPE_CHECKING:
+    from rayft.client.handle import Database
+
+# The time limit for resending a statement. An import that stops after it can be started again.
+PATIENCE_SECONDS: Final = 120.0
+# The most warnings that are kept. A warning may name a vector's length, so each batch could add a
+# new one.
+_WARNINGS_MAX: Final = 20
+
+
+class ImportStopped(Exception):
+    """An import stopped early. Its rows so far stay, and the same command resumes it."""
+
+
+class ImportTarget:
+    """The database of an import. The methods raise ``QueryError`` and ``NotReachable``.
+
+    If the awaiting coroutine is cancelled, the current batch finishes and the next is refused.
+    Statements without an idempotency key still run, so that an import can delete its records.
+    """
+
+    def __init__(self, db: Database, operation: str = "import") -> None:
+        """Raises ``QueryError`` inside a transaction, since each batch commits by itself."""
+        self.db = db.use(db.name)
+        self.db._runner = self._runner = db._runner.apart("This call")
+        self._runner.metadata = job_metadata(operation, db._runner.metadata)
+        self._work = WORK.get()
+        WORK.set(None)
+        self.warnings: list[str] = []  # the server's warnings about the imported rows
+
+    def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
+        """Run a statement and return its rows.
+
+        ``name`` is an idempotency key: a write that was done before returns no rows. Without one,
+        the statement must be safe to repeat.
+        """
+        options = QueryOptions(transaction_id=name or None)
+        self._begin(is_batch=bool(name))
+        return _repeated(lambda: self._rows(self._runner.run(text, parameters, options)))
+
+    def write(self, text: str, parameters: dict[str, Any]) -> dict[str, Any]:
+        """Run a write with a new idempotency key, and return its summary."""
+        options = QueryOptions(transaction_id=self._runner.new_name())
+        self._begin(is_batch=True)
+        return _repeated(lambda: self._runner.run(text, parameters, options).consume())
+
+    def run_once(self, text: str) -> None:
+        """Run a statement without retries, because it commits part of its work while it runs."""
+        self._begin(is_batch=True)
+        self._note(self._runner.run(text, {}, QueryOptions()).consume())
+
+    def transact(self, name: str, work: Callable[[Callable[..., object]], None]) -> None:
+        """Call ``work`` with a function that runs a statement in a transaction with this key."""
+
+        def attempt() -> None:
+            with self.db.transaction(transaction_id=name) as transaction:
+                work(lambda *statement: self._note(transaction.query(*statement).consume()))
+
+        self._begin(is_batch=True)
+        _repeated(attempt)
+
+    def _begin(self, *, is_batch: bool) -> None:
+        if self._work is not None:
+            self._work.may_have_written = True
+            if is_batch and self._work.given_up:
+                raise RayftError("the coroutine was cancelled; earlier batches stay committed")
+
+    def _rows(self, result: Result) -> list[list[Any]]:
+        rows = [row.values() for row in result]
+        self._note(result.summary)
+        return rows
+
+    def _note(self, summary: Mapping[str, Any]) -> None:
+        notes = warnings_of_rows(summary)
+        warn_of({"notifications": notes}, None)
+        for line in (f"warning: {note['description']}" for note in notes):
+            if line not in self.warnings and len(self.warnings) < _WARNINGS_MAX:
+                self.warnings.append(line)
+
+
+def _repeated[T](attempt: Callable[[], T]) -> T:
+    pauses = retry_pauses(time.monotonic() + PATIENCE_SECONDS)
+    while True:
+        try:
+            return attempt()
+        except QueryError as error:
+            if not may_pass(error) or (pause := next(pauses, None)) is None:
+                raise
+        time.sleep(pause)
+
+
+def may_pass(error: QueryError | NotReachable) -> bool:
+    """Whether an error is the cluster's, and not the statement's."""
+    return isinstance(error, NotReachable) or error.retryable or error.outcome == "unknown"
+
+
+def failure_text(error: QueryError | NotReachable) -> str:
+    """The message of an error, whose own outcome is only that of the import's last statement."""
+    if not may_pass(error):
+        return str(error)
+    reason = ErrorText.from_error(error).reason
+    return f"{reason}. The import stopped, and its rows so far stay. Run it again to continue"
+
+
+def warnings_of_rows(summary: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+    """The notifications about the user's data, without those about the import's own statements."""
+    notes = summary.get("notifications") or ()
+    return [n for n in notes if n.get("neo4j_code", n.get("code", "")).endswith(VECTOR_NOT_INDEXED)]
+
+
+def rows_if_allowed(database: ImportTarget, query: str) -> list[list[Any]]:
+    """Run a schema query and return its rows, or no rows if the user lacks the privilege."""
+    try:
+        return database.run(query, {})
+    except QueryError as error:
+        if not error.code.endswith("Forbidden"):
+            raise
+        return []
+
+
+def stores_nested(database: ImportTarget | None) -> bool:
+    """Whether a database stores maps and nested lists; False if that cannot be determined."""
+    if database is None:
+        return False
+    try:
+        ((name,),) = database.run("CALL db.info() YIELD name", {})
+        rows = database.run("SHOW DATABASE $name YIELD options", {"name": name})
+    except QueryError:  # a serious cause stops the import's next statement
+        return False
+    return any((options or {}).get("nestedProperties") for (options,) in rows)

@@ -1,0 +1,180 @@
+"""The commands use the handle, so each of the two has what the other has."""
+
+import os
+import signal
+import threading
+from functools import partial
+from pathlib import Path
+
+import neo4j
+import pytest
+
+import rayft
+from rayft.backup.files import BackupRefused
+from rayft.backup.group_logs import ClusterArchiver
+from rayft.backup.locations import location_of
+from rayft.backup.making import BackupMaker, BackupOptions
+from rayft.cli.administration_commands import servers, status
+from rayft.cli.backup_commands import _archived_log, backup, restore
+from rayft.cli.jobs_command import jobs
+from rayft.cli.ping_command import ping
+from rayft.cli.shell import prompt
+from rayft.cli.shell.command import shell
+from rayft.cli.shell.session import ShellSession
+from rayft.cli.terminal import Terminal
+from rayft.cli.transfer.export_command import export
+from rayft.cli.transfer.import_command import import_files
+from rayft.client import bolt_connection
+from rayft.transfer.databases import bolt_source
+
+pytestmark = pytest.mark.extended(needs="whole servers")
+
+PASSWORD = "a long password"
+
+
+@pytest.fixture(autouse=True)
+def folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    for name in ("NEO4J_USERNAME", "NEO4J_PASSWORD", "NEO4J_DATABASE"):
+        monkeypatch.delenv(name, raising=False)
+    Path("people.csv").write_text("id,name\n1,Ada\n2,Bob\n")
+
+
+@pytest.fixture
+def db():
+    with rayft.open() as opened:
+        yield opened
+
+
+def count(db):
+    return db.query("MATCH (n) RETURN count(n)").single()[0]
+
+
+def test_no_command_opens_the_driver(db, monkeypatch):
+    monkeypatch.setattr(neo4j.GraphDatabase, "driver", lambda *_, **__: pytest.fail("a driver"))
+    address = db.serve()
+    for command, *arguments in (
+        (import_files, "people.csv"),
+        (export, "graph.jsonl"),
+        (shell, "-c", "RETURN 1"),
+        (backup, "a.backup"),
+        (restore, "a.backup", "--replace"),
+        (jobs,),
+        (ping,),
+        (servers,),
+        (status,),
+    ):
+        assert command([*arguments, "-a", address]) == 0, command
+    assert import_files([address, "-a", "./copy"]) == 0
+
+
+def test_a_directory_takes_the_login_of_the_command_line(monkeypatch, capsys):
+    with rayft.open("graph") as db:
+        db.query("CREATE (:Open), (:Secret)")
+        db.run_script(
+            f"CREATE USER cy SET PASSWORD '{PASSWORD}' CHANGE NOT REQUIRED; CREATE ROLE blind;"
+            "DENY TRAVERSE ON GRAPH * NODES Secret TO blind; GRANT ROLE reader, blind TO cy"
+        )
+    counting = ["./graph", "--format", "csv", *["-c", "MATCH (n) RETURN count(n) AS n"] * 3]
+    as_cy = ["-u", "cy", "-p", PASSWORD]
+    for mode in ("read", "write"):
+        assert shell([*counting, *as_cy, "--access-mode", mode]) == 0
+        assert capsys.readouterr().out.split() == ["n", "1"] * 3
+    assert shell(["./graph", "-c", "CREATE ()", *as_cy]) == 1
+    assert export(["./graph", "out.jsonl", *as_cy]) == 0
+    assert "Secret" not in Path("out.jsonl").read_text()
+    assert shell([*counting, "-u", "cy", "-p", "wrong"]) == 1
+    assert "the password is wrong" in capsys.readouterr().err
+    monkeypatch.setenv("NEO4J_USERNAME", "the user of a server")
+    assert shell(counting) == 0
+    assert capsys.readouterr().out.split() == ["n", "2"] * 3
+
+
+def test_no_part_of_a_failed_transaction_of_the_shell_is_done(db, capsys):
+    for mistake in ("RETURN 1 / 0;", "USE other;"):
+        script = f":begin\nCREATE ();\n{mistake}\nCREATE ();\n:commit\nCREATE (:After);"
+        assert shell(["-a", db.serve(), "--fail-at-end", "-c", script]) == 1
+        assert "Nothing of this transaction was done" in capsys.readouterr().err
+    assert db.query("MATCH (n) RETURN collect(labels(n))").single()[0] == [["After"]] * 2
+
+
+def test_ctrl_c_ends_the_query_and_not_the_shell(db, capsys):
+    def interrupt():
+        while not db.query("SHOW TRANSACTIONS WHERE currentQuery STARTS WITH 'UNWIND'").all():
+            pass
+        os.kill(os.getpid(), signal.SIGINT)
+
+    endless = "UNWIND range(1, 99999) AS a UNWIND range(1, 99999) AS b WITH * WHERE a + b = rand()"
+    with rayft.connect(db.serve()) as own:
+        session = ShellSession(own, print, "plain", chatty=False)
+        before = signal.signal(signal.SIGINT, signal.default_int_handler)
+        try:
+            threading.Thread(target=interrupt, daemon=True).start()
+            prompt._run(session, f"{endless} CREATE ();")
+        finally:
+            signal.signal(signal.SIGINT, before)
+        assert "Nothing of it was done" in capsys.readouterr().err
+        prompt._run(session, "CREATE ();")
+    assert count(db) == 1
+
+
+def test_only_an_export_reads_another_product(db, monkeypatch, capsys):
+    db.query("CREATE ({at: datetime('2024-07-01T12:00Z')})-[:R]->()")
+    db.export("own.jsonl")
+    monkeypatch.setattr(bolt_connection, "COLUMNS_PATCH", "a patch that no server confirms")
+    sessions = []
+    session = bolt_source._session
+    monkeypatch.setattr(bolt_source, "_session", lambda *a: sessions.append(a) or session(*a))
+    assert export(["other.jsonl", "-a", db.serve()]) == 0
+    assert sessions and Path("other.jsonl").read_text() == Path("own.jsonl").read_text()
+    assert import_files(["people.csv", "-a", db.serve()]) == 1
+    assert "is not a Rayft server" in capsys.readouterr().err
+
+
+def test_python_restores_to_a_point_in_time(db):
+    location = location_of("backups")
+    maker = BackupMaker(db, BackupOptions(), Terminal())
+    log = partial(_archived_log, db.use("system"))
+    maker.archiver = ClusterArchiver(location, lambda group: log, list, report=print)
+    maker.archiver.turn()
+    maker.once(location, "")
+    db.query("CREATE ()")
+    bookmark = db.bookmark
+    db.query("CREATE ()")
+    maker.archiver.turn()
+    with rayft.open() as other:
+        with pytest.warns(UserWarning, match="later writes"):
+            other.restore("backups", until=bookmark)
+        assert count(other) == 1
+        with pytest.raises(BackupRefused, match=r"^replace=True from a folder .* until='latest'"):
+            other.restore("backups", replace=True)
+        with pytest.raises(ValueError, match="the value of until= is invalid"):
+            other.restore("backups", until="whenever")
+        other.restore("backups", until="latest", replace=True)
+        assert count(other) == 2
+
+
+def test_python_keeps_a_folder_of_backups(db):
+    for _ in range(2):
+        db.query("CREATE ()")
+        db.backup("backups", keep=1)
+    assert len(list(Path("backups").glob("*.backup"))) == 1
+    with rayft.open() as other:
+        assert other.restore("backups").nodes == count(other) == 2
+
+
+def test_python_checks_files_without_importing_them(db):
+    assert db.import_files("people.csv", dry_run=True).nodes_created == 2
+    Path("bad.csv").write_text("id:ID,age:int\n1,old\n")
+    with pytest.raises(rayft.FrameError, match="bad_tolerance=1"):
+        db.import_files(nodes="bad.csv", dry_run=True)
+    assert count(db) == 0
+
+
+def test_python_copies_a_running_database(db):
+    db.query("CREATE (:Person)-[:KNOWS]->(:Person)")
+    with rayft.open() as other:
+        summary = other.import_files(db.serve())
+        assert (summary.nodes_created, summary.relationships_created, count(other)) == (2, 1, 2)
+        with pytest.raises(rayft.FrameError, match="name a database with source_database="):
+            other.import_files(f"{db.serve()}/sales")
