@@ -19,6 +19,7 @@ import inspect
 import sys
 import threading
 import weakref
+from collections.abc import Callable
 from concurrent.futures import Future
 from contextvars import Context, ContextVar
 from types import FrameType
@@ -291,8 +292,9 @@ class _ThreadEnd:
     def add(self, new: Begun) -> None:
         self._transactions = [*(t for t in self._transactions if not t.session.has_ended), new]
 
-    def __del__(self) -> None:
-        for transaction in self._transactions:
+    def __del__(self, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:
+        # At the end of the program, modules are gone, and the closed sockets roll back.
+        for transaction in () if is_finalizing() else self._transactions:
             if transaction.session.is_own and not transaction.session.has_ended:
                 transaction.abandon()
 
