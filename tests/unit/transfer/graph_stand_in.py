@@ -49,7 +49,7 @@ class Graph:
         self.warnings: list[str] = []
 
     def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
-        if name in self.done:
+        if name in self.done or text.startswith("SHOW DATABASE"):  # which only a server answers
             return []
         rows = self._rows(text, parameters)
         self._committed(name)
