@@ -281,11 +281,11 @@ def test_a_lazy_import_meets_one_of_the_program(tmp_path, imports):
 
 def test_no_module_enters_these_packages_by_a_submodule():
     """They import their own submodules, so that could deadlock with a program's import of them."""
-    entry = re.compile(r"^\s*(?:from|import) (neo4j\.(?:graph|spatial|time)|rapidfuzz\.)", re.M)
     paths = [path for top in ("actors", "graph", "rayft") for path in (ROOT / top).rglob("*.py")]
-    assert {path.name for path in paths if entry.search(path.read_text("utf-8"))} == {
-        "driver_types.py"
-    }
+    for package in ("neo4j", "rapidfuzz"):
+        entry = re.compile(rf"^\s*(?:from|import) {package}\b(\.?)", re.MULTILINE)
+        firsts = {path: entry.search(path.read_text("utf-8")) for path in paths}
+        assert [path for path, first in firsts.items() if first and first[1]] == []
 
 
 def test_the_kernels_of_a_server_do_not_load_pandas(tmp_path):

@@ -5,7 +5,7 @@ Both would change the data in the target by themselves, so the user must set the
 
 from collections.abc import Sequence
 
-from neo4j.exceptions import Neo4jError
+import neo4j
 
 from rayft.actors.base.errors import RayftError
 from rayft.backup.remote_directory import listed
@@ -47,5 +47,5 @@ def omission_notes(query: Query) -> list[str]:
 def _rows(query: Query, statement: str) -> Sequence[Row]:
     try:
         return query(statement)
-    except Neo4jError, RayftError:
+    except neo4j.exceptions.Neo4jError, RayftError:
         return ()

@@ -17,9 +17,9 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import IO, Any, Final
 
+import neo4j
 import zstandard
 from msgspec import msgpack
-from neo4j.exceptions import BrokenRecordError
 
 from rayft.graph.cypher.syntax.literals import CONTROLS, cypher_name
 from rayft.graph.errors import GraphError, NestedValueError
@@ -155,7 +155,7 @@ class SourceGraph:
         for record in records:
             try:
                 key, names, properties, *ends = record
-            except BrokenRecordError:
+            except neo4j.exceptions.BrokenRecordError:
                 key, names, *ends = (record[at] for at in range(len(record)) if at != 2)
                 properties = self._readable_properties(entity, key, names)
             self._read.add(entity, names)
@@ -170,7 +170,7 @@ class SourceGraph:
         for record in read_alone(self._source, self._database, query, id=key):
             try:
                 properties[record[0]] = record[1]
-            except BrokenRecordError:
+            except neo4j.exceptions.BrokenRecordError:
                 reason = "a year outside 1 to 9999, or an unknown time zone"
                 self._leave_out(entity, key, names, record[0], reason)
         return properties

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from random import Random
 from typing import Any, Final
 
-from neo4j.exceptions import ClientError, Neo4jError
+import neo4j
 
 from rayft.client.errors import QueryError
 from rayft.graph.cypher.syntax.literals import CONTROLS, literal, quoted_name
@@ -60,10 +60,10 @@ def read_schema(query: Query, nested: bool = False) -> SourceSchema:
     """
     try:
         return _neo4j_schema(query)
-    except (Neo4jError, QueryError) as first:
+    except (neo4j.exceptions.Neo4jError, QueryError) as first:
         try:
             return _memgraph_schema(query, nested)
-        except (Neo4jError, QueryError) as second:
+        except (neo4j.exceptions.Neo4jError, QueryError) as second:
             error = second if "Memgraph" in (second.code or "") else first
             reason = _first_line(str(error.message))
             return SourceSchema(
@@ -142,7 +142,7 @@ def _graph_type(query: Query) -> list[str]:
     """Return the statements that recreate a Rayft source's graph type; empty for other servers."""
     try:
         return [text for row in query(GRAPH_TYPE_STATEMENTS) for text in row["createStatements"]]
-    except ClientError, QueryError:
+    except neo4j.exceptions.ClientError, QueryError:
         return []
 
 
