@@ -89,6 +89,7 @@ class MoveAnswer(Struct, frozen=True, omit_defaults=True):
     obstacle: str = ""  # why the step must be sent again a little later
     data: bytes = b""  # blocks, or their names
     ends_round: bool = False  # all blocks of one state of the database have been sent
+    top: bytes = b""  # the name of the top block; set only once the frozen state has been sent
     format: int = 0  # the format of the group's log; set in the answer to ``Look``
 
 

@@ -115,7 +115,7 @@ class Mover:
         else:
             names = self._arrivals.blocks.names if isinstance(step, Look) else ()
             data = b"".join(islice(names, _NAMES_MAX))
-            self._answer(context, MoveAnswer(stage, data=data))
+            self._answer(context, MoveAnswer(stage, data=data, format=self._replica.format))
 
     def sweep(self, *, may_propose: bool) -> None:
         """Abort a move that has blocked writes for too long, without asking any other group."""
