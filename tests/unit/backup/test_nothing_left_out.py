@@ -141,7 +141,7 @@ def test_access_that_was_taken_away_returns_only_on_request(tmp_path, change):
         db.backup(tmp_path / "b")
         db.restore(tmp_path / "b", replace=True)
         db.query(change)
-        with pytest.raises(BackupRefused, match=r"since the backup: (bob|clerk)\. Add --users"):
+        with pytest.raises(BackupRefused, match=r"since the backup: (bob|clerk)\. Add users=True"):
             db.restore(tmp_path / "b", replace=True)
         db.restore(tmp_path / "b", replace=True, users=True)
         assert parts(db) == EVERYTHING

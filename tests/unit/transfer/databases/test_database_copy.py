@@ -200,9 +200,7 @@ def test_values_that_cannot_be_copied(source: Database, target: Database, run: R
 @pytest.mark.parametrize("source", ["Neo4j"], indirect=True)
 def test_swapped_addresses(source: Database, target: Database, run: Run) -> None:
     target("CREATE ()")
-    assert "must name the Rayft server that receives" in run(
-        target.address, "-a", source.address, status=1
-    )
+    assert "is not a Rayft server" in run(target.address, "-a", source.address, status=1)
     assert source.contents() == [[], []]
 
 
