@@ -142,6 +142,7 @@ spec:
             - --coordination_config_file=/config/coordination.json
             - --raft_config_file=/config/raft.json
             - --replace_if_empty
+            - --cluster_name=rayft.$(NAMESPACE)
             - --log_format=json
             - --cores=$(CORES)
             - --zone=$(ZONE)

@@ -13,6 +13,8 @@ DECLINED_RESTARTS = "declined_restarts"  # how often that has made it ignore RES
 APPLIED_INDEX = "applied_index"
 BUILDING_INDEX = "building_index"  # the progress of an index that cannot be searched yet
 REBUILDING_INDEX = "rebuilding_index"  # the same, if the server has lacked it since its start
+CLUSTER_NAME = "cluster_name"  # if the host has one
+HOLDERS = "holders"  # the endpoints at which the host has found data while it was empty
 FOREIGN_SERVERS = "foreign_servers"  # a text about each running server of another cluster
 QUARANTINES = "quarantines"  # a text, if the server has often taken another one's state
 

@@ -19,7 +19,7 @@ from ray.exceptions import RayError
 from rayft.actors.base.addresses import parse_address, write_host_port
 from rayft.actors.base.logs import log
 from rayft.actors.database.rpc.bridge import RemoteActor, as_seen_from_afar
-from rayft.actors.database.rpc.introduction import Introduction
+from rayft.actors.database.rpc.introduction import Introduction, Life
 from rayft.actors.launch.channel_ports import PeerPorts
 
 ANSWER_SECONDS_MAX = 5.0
@@ -50,8 +50,8 @@ class Discovery:
         self._has_data = has_data
         self._ports = ports or PeerPorts()
         self._known: dict[str, Introduction] = {}  # by actor name
-        # The actors of hosts that run a separate Ray: server id -> (kind, group, key) -> actor.
-        self._apart: dict[int, dict[tuple[str, int, int], Introduction]] = {}
+        # The actors of hosts that run a separate Ray: server id -> life -> actor.
+        self._apart: dict[int, dict[Life, Introduction]] = {}
         self._lock = threading.Lock()
 
     def known(self) -> list[Introduction]:
@@ -92,7 +92,7 @@ class Discovery:
     def _is_named(self, server: Introduction) -> bool:
         """Whether this incarnation of a server was found in our Ray cluster."""
         with self._lock:
-            return any(_life(one) == _life(server) for one in self._known.values())
+            return any(one.life == server.life for one in self._known.values())
 
     def _find_apart(self, members: Mapping[int, str], *, ask_ray: bool, checks_ports: bool) -> None:
         """Find the servers outside our Ray cluster, by probing all channel ports in parallel.
@@ -126,7 +126,7 @@ class Discovery:
         if not found or found[0].server_id != server_id:
             return  # the server has not started yet, or another server of that machine has the port
         self._forget_predecessors(found[0])
-        is_new = ("server", 0, found[0].incarnation) not in self._apart.get(server_id, {})
+        is_new = found[0].life not in self._apart.get(server_id, {})
         if ask_ray and is_new and not self._is_named(found[0]):
             # The server may have started in our Ray cluster since the search by name. Others keep
             # the first handle that they get, and would never call it through Ray.
@@ -135,10 +135,7 @@ class Discovery:
             with self._lock:
                 self._apart.pop(server_id, None)
             return
-        now = {
-            (one.kind, one.group, one.key or one.incarnation): one
-            for one in as_seen_from_afar(found, endpoint)
-        }
+        now = {one.life: one for one in as_seen_from_afar(found, endpoint)}
         with self._lock:
             before = self._apart.get(server_id, {})
             self._apart[server_id] = now
@@ -212,10 +209,6 @@ def actor_names() -> set[str] | None:
         log.info("cannot look for other servers", error=repr(error))
         return None
     return {str(actor["name"]) for actor in actors if actor["namespace"] == "rayft"}
-
-
-def _life(actor: Introduction) -> tuple[str, str, int]:
-    return actor.name, actor.directory, actor.incarnation
 
 
 def _is_of_others(name: str, mine: set[int]) -> bool:

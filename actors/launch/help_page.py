@@ -36,6 +36,7 @@ COMMANDS = {
         "start": "Start this host's server in the background",
         "stop": "Stop the server that runs in the background",
         "recover": "Recover from one server after the permanent loss of a majority",
+        "forget-refusal": "Let a refused host try again",
     },
 }
 # Maps each help section to a pattern of flag name prefixes. A flag is listed in the first section
@@ -43,7 +44,8 @@ COMMANDS = {
 _SUBJECTS = {
     "General flags": "port|durability|servers|cores|check_only|log_format|version|help",
     "Flags for the cluster": (
-        "server_id|coordination|raft|join|replace_if|channel|zone|preferred|keep_leader|transport"
+        "server_id|coordination|raft|join|replace_if|cluster_name|channel|zone|preferred|"
+        "keep_leader|transport"
     ),
     "Flags for connections": "bolt",
     "Flags for logins": "auth|insecure",

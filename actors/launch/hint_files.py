@@ -11,6 +11,9 @@ from typing import Any
 
 from rayft.actors.base.addresses import parse_address
 from rayft.actors.base.config import Member
+from rayft.actors.database.storage.disk import sync_directory
+
+HOLDERS_FILE = "hosts-with-data.json"
 
 
 def read_hints(file: Path) -> dict[str, Any]:
@@ -34,6 +37,32 @@ def write_hints(file: Path, hints: dict[str, Any]) -> None:
             output.flush()
             os.fsync(descriptor)
         new.replace(file)
+
+
+def remember_holders(root: Path, endpoints: tuple[str, ...]) -> None:
+    """Durably record in a durability directory at which endpoints an empty host has found data."""
+    if endpoints == known_holders(root):
+        return
+    with suppress(OSError):
+        root.mkdir(mode=0o700, parents=True, exist_ok=True)
+        if endpoints:
+            write_hints(root / HOLDERS_FILE, dict.fromkeys(endpoints, True))
+        else:
+            (root / HOLDERS_FILE).unlink()
+        sync_directory(root)
+        sync_directory(root.parent)
+
+
+def known_holders(root: Path) -> tuple[str, ...]:
+    """The endpoints that ``remember_holders`` has recorded."""
+    return tuple(filter(_is_endpoint, read_hints(root / HOLDERS_FILE)))
+
+
+def _is_endpoint(text: str) -> bool:
+    try:
+        return text.startswith("tcp:") and bool(parse_address(text.removeprefix("tcp:")))
+    except ValueError:
+        return False
 
 
 def remember_members(directory: Path, places: dict[int, str]) -> None:

@@ -11,17 +11,20 @@ from collections.abc import Callable
 from concurrent.futures import wait
 from contextlib import ExitStack
 from math import inf
+from pathlib import Path
 
 from msgspec import structs
 
 from rayft.actors.base.addresses import parse_address, write_host_port
 from rayft.actors.base.config import Member
 from rayft.actors.base.errors import DirectoryRefused, RayftError
+from rayft.actors.base.group_places import group_directory
 from rayft.actors.database.rpc.bridge import RemoteActor
 from rayft.actors.database.rpc.host_secrets import check_certificate
 from rayft.actors.database.rpc.vacancy import Vacancy
+from rayft.actors.database.storage.start_records import store_refusal
 from rayft.actors.launch import ray_node
-from rayft.actors.launch.hint_files import remember_members
+from rayft.actors.launch.hint_files import remember_holders, remember_members
 from rayft.actors.launch.options import LaunchPlan
 from rayft.actors.launch.peer_survey import (
     ANSWER_SECONDS_MAX,
@@ -33,6 +36,7 @@ from rayft.actors.launch.peer_survey import (
 from rayft.actors.launch.start_decision import (
     LISTEN_SECONDS,
     AskLeader,
+    Decision,
     Host,
     Peer,
     Refuse,
@@ -40,6 +44,7 @@ from rayft.actors.launch.start_decision import (
     Wait,
     current_directory,
     decide,
+    holders_after,
 )
 from rayft.actors.launch.successor import WAITS
 
@@ -67,6 +72,8 @@ class HostStart:
         self._host = plan.read_host()
         self._vacancy: Vacancy | None = None
         self._listening = ExitStack()
+        self._listens_since = -inf  # a host without a port need not wait for calls
+        self._reported = ""  # the last line for the operator
 
     def wait(self) -> Start | None:
         """Wait until a server may start. None if the command is stopped, or its data has appeared.
@@ -77,27 +84,12 @@ class HostStart:
         """
         if not self._listen():
             return None
-        begun = time.monotonic() if self._server.channel_port else -inf
-        said = ""
-        while True:
-            peers = self._survey(self._host, ANSWER_SECONDS_MAX)
-            if self._has_changed():
-                return None
-            listened_seconds = time.monotonic() - begun
-            decision = decide(self._host, peers, listened_seconds)
-            if isinstance(decision, AskLeader):
-                decision = self._ask(decision)
-            if isinstance(decision, Refuse):
-                raise DirectoryRefused(decision.reason)
-            if isinstance(decision, Start):
-                if decision.note:
-                    self._report(decision.note)
-                return decision
-            if decision.reason not in ("", said) and listened_seconds >= LISTEN_SECONDS:
-                self._report(f"{WAITS}, because {decision.reason}")
-                said = decision.reason
-            if self._stopped.wait(ROUND_SECONDS):
-                return None
+        if self._vacancy is not None:
+            self._listens_since = time.monotonic()
+        # A member's Ray starts while it listens for calls, and ``confirm`` waits for the rest.
+        return self._decide(
+            self._host, ANSWER_SECONDS_MAX, may_skip_listening=_has_data(self._host)
+        )
 
     def confirm(self, start: Start) -> Start:
         """Decide again, since hosts may have booted while Ray started. The server's id stays.
@@ -111,16 +103,67 @@ class HostStart:
             if not start.bootstraps:
                 return start
             host = structs.replace(host, replaces=False)
-        decision = decide(host, self._survey(host, CONFIRM_SECONDS_MAX), inf)
-        if isinstance(decision, Refuse):
-            raise DirectoryRefused(decision.reason)
-        if not isinstance(decision, Start) or decision.server_id != start.server_id:
+        decision = self._decide(host, CONFIRM_SECONDS_MAX)
+        if self._stopped.is_set():
+            return start
+        if decision is None or decision.server_id != start.server_id:
             raise RayftError(
                 f"{self._plan.durability_directory} has changed during the start. Start again."
             )
-        if decision.note not in ("", start.note):
-            self._report(decision.note)
         return decision
+
+    def rehearse(self) -> None:
+        """Ask the peers as a start would, but record nothing. Raises ``DirectoryRefused``."""
+        if _has_data(self._host):
+            peers = survey(self._plan, self._host, (), CONFIRM_SECONDS_MAX)
+            if isinstance(decision := decide(self._host, peers, inf), Refuse):
+                raise DirectoryRefused(decision.reason)
+
+    def _decide(
+        self, host: Host, answer_seconds: float, *, may_skip_listening: bool = False
+    ) -> Start | None:
+        """Survey the peers until the host may start. None if it is stopped, or has changed."""
+        while True:
+            listened_seconds = time.monotonic() - self._listens_since
+            peers = self._survey(host, answer_seconds)
+            if self._has_changed():
+                return None
+            decision = decide(host, peers, inf if may_skip_listening else listened_seconds)
+            host = self._remember(host, peers, decision)
+            if isinstance(decision, AskLeader):
+                decision = self._ask(decision)
+            if isinstance(decision, Refuse):
+                raise DirectoryRefused(decision.reason)
+            if isinstance(decision, Start):
+                self._report_once(decision.note)
+                return decision
+            if decision.reason and listened_seconds >= LISTEN_SECONDS:
+                self._report_once(f"{WAITS}, because {decision.reason}")
+            if self._stopped.wait(ROUND_SECONDS):
+                return None
+
+    def _remember(self, host: Host, peers: list[Peer], decision: Decision) -> Host:
+        """Record what a later start must know, even if it reaches nobody. Return the host then."""
+        if host.missing_volume:
+            return host
+        directory = current_directory(host)
+        if directory is not None and isinstance(decision, Refuse) and decision.is_lasting:
+            store_refusal(Path(directory.path), directory.cluster_id, decision.reason)
+        if directory is not None and isinstance(decision, Start):
+            for group, reason in decision.refusals.items():
+                path = group_directory(Path(directory.path), group)
+                store_refusal(path, directory.groups[group], reason)
+        holders = () if _has_data(host) else holders_after(host, peers)
+        remember_holders(self._plan.durability_directory, holders)
+        host = structs.replace(host, holders=holders)
+        if self._vacancy is not None:
+            self._vacancy.answer = own_answer(host)
+        return host
+
+    def _report_once(self, line: str) -> None:
+        if line not in ("", self._reported):
+            self._reported = line
+            self._report(line)
 
     def close(self) -> None:
         """Leave the channel port to the server."""
@@ -154,9 +197,13 @@ class HostStart:
         return True
 
     def _survey(self, host: Host, seconds: float) -> list[Peer]:
-        """A member ignores its callers: a recovered copy that calls must not keep it down."""
-        callers = self._vacancy.callers if self._vacancy and not _has_data(host) else ()
-        return survey(self._plan, host, callers, seconds)
+        if self._vacancy is None:
+            return survey(self._plan, host, (), seconds)
+        peers = survey(self._plan, host, self._vacancy.callers, seconds)
+        rejected = (f"a caller at {one}" for one in self._vacancy.rejected)
+        return peers + [
+            Peer(one, is_silent=True, is_listed=False, is_closed=True) for one in rejected
+        ]
 
     def _has_changed(self) -> bool:
         """Whether a volume was mounted, which may also have the host's token and certificates."""

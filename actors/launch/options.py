@@ -28,6 +28,7 @@ empty logs could elect their own leader.
 """
 
 import os
+import re
 import stat
 import sys
 from collections import Counter
@@ -38,6 +39,7 @@ from pathlib import Path
 from typing import Any, Literal, NoReturn
 
 import click
+from msgspec import structs
 
 from rayft.actors.base.addresses import join_host_port
 from rayft.actors.base.config import (
@@ -71,7 +73,7 @@ from rayft.actors.launch.bolt_options import BOLT_FLAGS, bolt_warnings, read_bol
 from rayft.actors.launch.channel_ports import PeerPorts, channel_port, with_channel_ports
 from rayft.actors.launch.flags import Flag, flags, number, read_directory, read_file, read_flags
 from rayft.actors.launch.help_page import GroupedHelp, program_name
-from rayft.actors.launch.hint_files import known_members
+from rayft.actors.launch.hint_files import known_holders, known_members
 from rayft.actors.launch.in_process.stored_settings import stored_settings
 from rayft.actors.launch.query_options import (
     QUERY_FLAGS,
@@ -97,6 +99,7 @@ BAD_CONFIGURATION_STATUS = 2  # the usual exit status for a usage error
 LOCAL_SERVERS = 3  # the smallest cluster that survives a failure
 LOCAL_SERVERS_MAX = 7
 CORES_MAX = 4096
+CLUSTER_NAME_CHARACTERS_MAX = 200  # room for the names of a release and a namespace in Kubernetes
 LOCAL_RPC_PORT = 7001
 LOCAL_HOST = "127.0.0.1"
 TRANSPORTS = ("sockets", "ray")
@@ -120,6 +123,7 @@ class LaunchOptions:
     insecure_bolt_without_authentication: bool  # whether bolt_address may be a public one
     join: bool = False  # the server waits until a running cluster adds it
     replace_if_empty: bool = False  # see ``start_decision.py``
+    cluster_name: str = ""  # the same
     queries: QuerySettings = DEFAULT_QUERIES
     bolt: BoltSettings = DEFAULT_BOLT
     channel_port: int | None = None  # see ``channel_ports.py``
@@ -172,6 +176,9 @@ class LaunchOptions:
         if self.replace_if_empty and self.server_id is None:
             remedy = "give it to the command of each host, with --server_id, or leave it out"
             refuse_flag("--replace_if_empty", "this flag is for one host of a cluster", remedy)
+        if self.cluster_name and self.server_id is None:
+            remedy = "give it to the command of each host, with --server_id, or leave it out"
+            refuse_flag("--cluster_name", "this flag is for one host of a cluster", remedy)
         file = "--coordination_config_file"
         if self.coordination_config_file is None and self.server_id is not None:
             remedy = f"add {file}, or leave --server_id out to start three servers on this machine"
@@ -205,6 +212,7 @@ class LaunchPlan:
     keep_leader: bool = False  # as in LaunchOptions
     zones: Zones = NO_ZONES  # as in LaunchOptions
     listing: Listing | None = None  # only with ``--replace_if_empty``
+    cluster_name: str = ""  # as in LaunchOptions
 
     @property
     def listed_id(self) -> int:
@@ -215,7 +223,8 @@ class LaunchPlan:
         """Read the directories of a command that runs one server, as they are now."""
         server = self.servers[0]
         listing = self.listing or Listing(self.coordination, server.member, server.joins)
-        return _read_host(self.durability_directory, listing, replaces=self.listing is not None)
+        host = _read_host(self.durability_directory, listing, replaces=self.listing is not None)
+        return structs.replace(host, cluster_name=self.cluster_name)
 
     def added(self, server_id: int, host: str, rpc_port: int) -> ServerPlan:
         """Plan a server that is added to the cluster while this command runs."""
@@ -316,6 +325,13 @@ def _integer(flag: str, text: str) -> int:
     return int(text)
 
 
+def _cluster_name(flag: str, text: str) -> str:
+    if not re.fullmatch(rf"[A-Za-z0-9._-]{{1,{CLUSTER_NAME_CHARACTERS_MAX}}}", text):
+        remedy = f"use up to {CLUSTER_NAME_CHARACTERS_MAX} letters, digits, dots, - and _"
+        refuse_flag(flag, f"{shown(text)} is not a valid name", remedy)
+    return text
+
+
 _LAUNCH_FLAGS = (
     Flag(
         "--servers",
@@ -380,6 +396,13 @@ _LAUNCH_FLAGS = (
         help="If this host has no data, have the leader replace the member at its address, under "
         "a new id. Keep --server_id as it is. A new cluster then begins only when all listed hosts "
         "run and are empty.",
+    ),
+    Flag(
+        "--cluster_name",
+        parse=_cluster_name,
+        metavar="NAME",
+        help="A name that tells this cluster from your others. The host stores it with its data, "
+        "and joins no cluster with another name.",
     ),
     Flag(
         "--bolt_address",
@@ -601,6 +624,7 @@ def plan_launch(options: LaunchOptions, start: Start | None = None) -> LaunchPla
         keep_leader=options.keep_leader,
         zones=options.zones,
         listing=listing,
+        cluster_name=options.cluster_name,
     )
     plan.validate()
     return plan
@@ -648,6 +672,7 @@ def _read_host(root: Path, listing: Listing, *, replaces: bool) -> Host:
         joins=listing.joins,
         replaces=replaces,
         missing_volume=missing_volume(root),
+        holders=known_holders(root),
     )
 
 
@@ -658,7 +683,9 @@ def _as_decided(server: ServerPlan, listing: Listing | None, start: Start | None
         server = replace(server, cluster_size=host.cluster_size)
     if start is None:
         return server
-    return replace(server, bootstraps=start.bootstraps, withheld=start.withheld)
+    return replace(
+        server, bootstraps=start.bootstraps, withheld=start.withheld, sightings=start.sightings
+    )
 
 
 def _founded_once(servers: Sequence[ServerPlan], root: Path) -> tuple[ServerPlan, ...]:
@@ -670,10 +697,16 @@ def _founded_once(servers: Sequence[ServerPlan], root: Path) -> tuple[ServerPlan
         message = f"{held[0].path} has a cluster's data, but none of the servers to start has any"
         remedy = "put their directories back, or name a new directory to begin a new cluster"
         refuse_flag("--durability_directory", message, remedy)
-    return tuple(
-        replace(server, bootstraps=may_bootstrap(server.member.server_id, directories))
-        for server in servers
-    )
+    sightings = [seen for one in directories for seen in one.sightings]
+
+    def completed(server: ServerPlan) -> ServerPlan:
+        own = server.member.server_id
+        # A server that began alone may elect itself before it meets those that know better.
+        is_hasty = DataDirectory.began_alone(server.directory)
+        seen = tuple(one for one in sightings if one[0] == own and is_hasty)
+        return replace(server, bootstraps=may_bootstrap(own, directories), sightings=seen)
+
+    return tuple(map(completed, servers))
 
 
 def _cluster(

@@ -8,6 +8,7 @@ and the test that draws operators' sequences call the same function, ``decide``.
 * An empty host cannot know by itself whether its cluster is new, or its disk. It founds a cluster
   only if nothing hints at an earlier one. Otherwise it waits to be called, or with
   ``--replace_if_empty`` asks the leader for a new id (``server/succession.py``).
+* What a host has learnt stays: a refusal of its directory, and which hosts have had data.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -17,10 +18,11 @@ from msgspec import Struct
 from rayft.actors.base.addresses import member_address
 from rayft.actors.base.config import Coordination, Member
 from rayft.actors.database.rpc.cluster_name import ClusterName, speaks_for
+from rayft.actors.database.storage.start_records import given_up_text
 
-# How long an empty host listens before it founds a cluster. A member calls each other one every
-# 5 s, or every 10 s while one is silent (``supervisor.py``). A host whose file lists nobody else
-# has no other evidence, so it waits for the longer interval.
+# How long a host listens before it founds a cluster, or starts as its cluster's only server.
+# Members call a missing one every few seconds (``supervisor.py``), and every 10 s at worst. An
+# empty host whose file lists nobody else has no other evidence, so it waits for longer.
 LISTEN_SECONDS = 7.0
 LISTEN_ALONE_SECONDS = 15.0
 
@@ -28,6 +30,10 @@ _EMPTY_IT = (
     "Move that directory away, or delete the volume, and start again. The empty host then joins "
     "under a new id."
 )
+
+
+# The fields of a ``Sighting``, as they travel between hosts (``server/rollbacks.py``).
+type Seen = tuple[int, str, int, str, int]
 
 
 class Directory(Struct, frozen=True):
@@ -42,6 +48,10 @@ class Directory(Struct, frozen=True):
     address: str = ""  # the host:rpc_port at which it last ran, if that is known
     is_removed: bool = False
     problem: str = ""  # why no server may use it
+    cluster_name: str = ""
+    refusals: dict[int, str] = {}  # the recorded ones, by group
+    is_alone: bool = False  # it knows of no other member
+    sightings: tuple[Seen, ...] = ()  # of all its groups
 
     @property
     def has_data(self) -> bool:
@@ -60,6 +70,8 @@ class Host(Struct, frozen=True):
     missing_volume: str = ""  # names the volume that has its newest data, if not mounted
     # In a rehearsal, the name of the directory that the running server has opened, or "".
     running: str | None = None
+    cluster_name: str = ""  # ``--cluster_name``
+    holders: tuple[str, ...] = ()  # the endpoints at which it has found data while it was empty
 
     @property
     def address(self) -> str:
@@ -72,11 +84,17 @@ class Host(Struct, frozen=True):
 
 
 class Peer(Struct, frozen=True):
-    """The answer of a host that is listed, is known from the log, or has called this one."""
+    """The answer of a host that is listed, is known from the log, has called, or has had data."""
 
     address: str
     is_silent: bool = False
-    has_data: bool = False
+    has_data: bool = False  # or, if it is silent, has had
+    is_listed: bool = True  # in the file or the log
+    is_closed: bool = False  # it is there, but has another token or certificate, or hangs
+    endpoint: str = ""  # where it was asked, if that is known
+    holders: tuple[str, ...] = ()  # as in ``Host``
+    cluster_name: str = ""
+    sightings: tuple[Seen, ...] = ()
     cluster_id: str = ""
     recovered_from: tuple[str, ...] = ()  # of all its groups
     # The remaining fields come only from a server that runs.
@@ -95,6 +113,8 @@ class Start(Struct, frozen=True):
     bootstraps: bool = False
     withheld: tuple[int, ...] = ()  # the further groups whose directories must not start
     note: str = ""  # for the operator
+    sightings: tuple[Seen, ...] = ()  # by which the server judges whether it was rolled back
+    refusals: dict[int, str] = {}  # to be recorded, by group
 
 
 class AskLeader(Struct, frozen=True):
@@ -112,9 +132,10 @@ class Wait(Struct, frozen=True):
 
 
 class Refuse(Struct, frozen=True):
-    """End the command, and change nothing."""
+    """End the command. If the refusal ``is_lasting``, it is recorded in the directory."""
 
     reason: str
+    is_lasting: bool = False
 
 
 type Decision = Start | AskLeader | Wait | Refuse
@@ -131,17 +152,18 @@ def decide(host: Host, peers: Sequence[Peer], listened_seconds: float) -> Decisi
     if _awaits_volume(host):
         return Wait(host.missing_volume)
     if directory is not None and directory.has_data:
-        return _as_member(host, directory, peers)
+        return _as_member(host, directory, peers, listened_seconds)
+    if directory is not None and not host.replaces:
+        if directory.is_removed:
+            return _as_removed(host, directory)
+        if refusal := _recorded_refusals(directory).get(0):
+            return Refuse(_remembered_text(directory, refusal))
+    if mismatch := _name_mismatch(host, peers):
+        return Wait(mismatch)
+    peers = _namesakes(host, peers)
     if host.replaces:
         return _as_successor(host, peers, listened_seconds)
-    if directory is not None and directory.is_removed:
-        return _as_removed(host, directory)
-    if host.joins:
-        return Start(host.entry.server_id)
-    if evidence := _exchanged_text(host, peers) or _earlier_cluster(host, peers):
-        note = f"this host founds no cluster, and waits for its leader, because {evidence}"
-        return Start(host.entry.server_id, note=note)
-    return _found(host, listened_seconds)
+    return _as_founder(host, peers, listened_seconds)
 
 
 def _is_hidden(host: Host, directory: Directory | None) -> bool:
@@ -164,8 +186,23 @@ def as_peer(host: Host) -> Peer:
             has_data=True,
             cluster_id=directory.cluster_id,
             recovered_from=directory.recovered_from,
+            cluster_name=host.cluster_name or directory.cluster_name,
+            sightings=directory.sightings,
         )
-    return Peer(host.address, has_data=_awaits_volume(host) or bool(_member_directories(host)))
+    has_data = _awaits_volume(host) or bool(_member_directories(host))
+    return Peer(
+        host.address, has_data=has_data, holders=host.holders, cluster_name=host.cluster_name
+    )
+
+
+def holders_after(host: Host, peers: Sequence[Peer]) -> tuple[str, ...]:
+    """The ``holders`` that an empty host remembers after a survey. Only an answer clears one."""
+    namesakes = _namesakes(host, peers)
+    heeded = (one for one in peers if one.is_listed or one in namesakes)
+    suspected = {one.endpoint for one in heeded if one.has_data or one.is_closed}
+    reported = {endpoint for one in peers for endpoint in one.holders}
+    cleared = {one.endpoint for one in peers if not one.is_silent} - suspected
+    return tuple(sorted({*host.holders, *suspected, *reported} - cleared - {""}))
 
 
 def current_directory(host: Host) -> Directory | None:
@@ -197,34 +234,84 @@ def may_bootstrap(server_id: int, directories: Sequence[Directory]) -> bool:
 # --- A host with data -----------------------------------------------------------------------------
 
 
-def _as_member(host: Host, directory: Directory, peers: Sequence[Peer]) -> Decision:
+def _as_member(
+    host: Host, directory: Directory, peers: Sequence[Peer], listened_seconds: float
+) -> Decision:
     if directory.problem:
         instead = f" With --replace_if_empty, do this instead: {_EMPTY_IT}"
         return Refuse(directory.problem + instead * host.replaces)
     if directory.is_removed:
         return _as_removed(host, directory)
-    for peer in peers:
+    if host.cluster_name and directory.cluster_name not in ("", host.cluster_name):
+        return Refuse(_renamed_text(host, directory))
+    recorded = _recorded_refusals(directory)
+    if 0 in recorded:
+        return Refuse(_remembered_text(directory, recorded[0]))
+    own = ClusterName(directory.cluster_id)
+    ours = [one for one in peers if speaks_for(own, ClusterName(one.cluster_id))]
+    # A recovered copy that calls must not keep down a member that has peers of its own.
+    heeded = [one for one in peers if one.is_listed or directory.is_alone]
+    for peer in heeded:
         if _is_recovered(directory.cluster_id, peer):
-            return Refuse(_recovered_text(host, directory, peer))
-        if not speaks_for(ClusterName(directory.cluster_id), ClusterName(peer.cluster_id)):
-            continue
+            return Refuse(_recovered_text(host, directory, peer), is_lasting=True)
+    for peer in ours:
         if _is_succeeded(host, directory, peer):
-            return Refuse(replaced_text(host, directory))
+            return Refuse(replaced_text(host, directory), is_lasting=True)
         if _is_copy(host, directory, peer):
             return Refuse(_copy_text(directory, peer))
-    withheld = tuple(
-        group
+    if _listens_first(directory) and listened_seconds < LISTEN_SECONDS:
+        return Wait()
+    refusals = recorded | {
+        group: _withheld_text(directory, group)
         for group, cluster_id in directory.groups.items()
-        if any(_is_recovered(cluster_id, peer) for peer in peers)
+        if any(_is_recovered(cluster_id, peer) for peer in heeded)
+    }
+    return Start(
+        directory.server_id,
+        bootstraps=may_bootstrap(directory.server_id, host.directories),
+        withheld=tuple(sorted(refusals)),
+        note=" ".join(refusals.values()),
+        sightings=_sightings_of(directory, peers),
+        refusals=refusals,
     )
-    note = " ".join(
+
+
+def _recorded_refusals(directory: Directory) -> dict[int, str]:
+    return directory.refusals
+
+
+def _listens_first(directory: Directory) -> bool:
+    """A server that is alone needs no vote. If its cluster has grown since, only callers know."""
+    return directory.is_alone
+
+
+def _sightings_of(directory: Directory, peers: Sequence[Peer]) -> tuple[Seen, ...]:
+    """A sighting names the id of a directory, so one of another cluster says nothing."""
+    seen = {one for peer in peers for one in peer.sightings if one[0] == directory.server_id}
+    return tuple(sorted(seen))
+
+
+def _withheld_text(directory: Directory, group: int) -> str:
+    return (
         f"warning: group {group} was recovered on another host, so this host's outdated directory "
         "of that group is not started. Before you add this host to that group again, stop it, "
         f"and move group_{group}/server_{directory.server_id} away."
-        for group in withheld
     )
-    bootstraps = may_bootstrap(directory.server_id, host.directories)
-    return Start(directory.server_id, bootstraps, withheld, note)
+
+
+def _remembered_text(directory: Directory, refusal: str) -> str:
+    return (
+        f"An earlier start was refused, and that still holds: {refusal} To take the refusal back, "
+        f"run: rayft forget-refusal {directory.path}"
+    )
+
+
+def _renamed_text(host: Host, directory: Directory) -> str:
+    return (
+        f"{directory.path} belongs to the cluster {directory.cluster_name}, but --cluster_name is "
+        f"{host.cluster_name}. Nothing was started. Correct the flag, or the volume. To rename the "
+        f"cluster, run this on each of its hosts: rayft forget-refusal {directory.path}"
+    )
 
 
 def _as_removed(host: Host, directory: Directory) -> Decision:
@@ -264,12 +351,8 @@ def replaced_text(host: Host, directory: Directory) -> str:
 
 
 def _recovered_text(host: Host, directory: Directory, peer: Peer) -> str:
-    return (
-        f"The host at {peer.address} runs a cluster that rayft recover has made from that of "
-        f"server {directory.server_id}, and {directory.path} has its outdated data. Nothing was "
-        "started. If the recovery was a mistake, stop the recovered cluster, and start this host "
-        f"again. Otherwise: {_renewal_text(host)}"
-    )
+    given_up = given_up_text(directory.server_id, directory.path, peer.address)
+    return f"{given_up} Otherwise: {_renewal_text(host)}"
 
 
 def _renewal_text(host: Host) -> str:
@@ -294,6 +377,83 @@ def _copy_text(directory: Directory, peer: Peer) -> str:
 # --- An empty host --------------------------------------------------------------------------------
 
 
+def _name_mismatch(host: Host, peers: Sequence[Peer]) -> str:
+    """Why the name keeps an empty host out of the cluster that it finds, or "".
+
+    A host that an operator adds by hand only needs no other name. One that a leader would admit by
+    itself needs the same. A cluster has a name if any of its hosts has.
+    """
+    ours = _namesakes(host, peers)
+    members = [one for one in ours if one.cluster_id]
+    names = {one.cluster_name for one in members} - {""}
+    others = [one for one in peers if one.is_listed and one not in ours]
+    if others and not members:
+        return (
+            f"it has the --cluster_name {host.cluster_name}, and {_addresses(others)} has another. "
+            "Correct the flag, or the coordination file"
+        )
+    if names and not host.cluster_name and host.replaces:
+        return f"the cluster at {_addresses(members)} needs --cluster_name {min(names)}"
+    if members and not names and host.cluster_name and (host.replaces or not host.joins):
+        return (
+            f"it has the --cluster_name {host.cluster_name}, and the cluster at "
+            f"{_addresses(members)} has none. If that is its cluster, restart a member with the "
+            "flag, or this host without it"
+        )
+    return ""
+
+
+def _namesakes(host: Host, peers: Sequence[Peer]) -> Sequence[Peer]:
+    """The peers, except for those of a cluster that has another name than a named host."""
+    if not host.cluster_name:
+        return peers
+    others = [one for one in peers if one.cluster_name not in ("", host.cluster_name)]
+    foreign = {one.cluster_id for one in others} - {""}
+    return [one for one in peers if one not in others and one.cluster_id not in foreign]
+
+
+def _as_founder(host: Host, peers: Sequence[Peer], listened_seconds: float) -> Decision:
+    if host.joins:
+        return Start(host.entry.server_id)
+    # A server that runs would vote for founders who know less, so this waits without one.
+    if doubt := _doubt(host, peers):
+        return Wait(doubt)
+    if evidence := _exchanged_text(host, peers) or _earlier_cluster(host, peers):
+        note = f"this host founds no cluster, and waits for its leader, because {evidence}"
+        return Start(host.entry.server_id, note=note)
+    return _found(host, listened_seconds)
+
+
+def _doubt(host: Host, peers: Sequence[Peer]) -> str:
+    """Why there may be data on a host that does not answer; "" if one with data does answer."""
+    if any(one.has_data and not one.is_silent for one in peers):
+        return ""
+    if closed := _closed(peers):
+        return (
+            f"{closed} is there, but has another token or certificate, or hangs, and may have "
+            "data. Give all hosts the token that is in the durability directory of a host with "
+            "data, or stop that host if it is of another cluster"
+        )
+    if unanswered := _unanswered_holders(host, peers):
+        return (
+            f"there is no answer from {unanswered}, where there has been data. Start that host. If "
+            "its data is lost or unwanted, stop the empty hosts, and run rayft forget-refusal on "
+            "the durability directory of each"
+        )
+    return ""
+
+
+def _closed(peers: Sequence[Peer]) -> str:
+    return _addresses(peer for peer in peers if peer.is_closed)
+
+
+def _unanswered_holders(host: Host, peers: Sequence[Peer]) -> str:
+    """This includes the holders that a peer has just reported, and that were not asked yet."""
+    answered = {one.endpoint for one in peers if not one.is_silent}
+    endpoints = (one for one in holders_after(host, peers) if one not in answered)
+    return ", ".join(one.removeprefix("tcp:") for one in endpoints)
+
+
 def _as_successor(host: Host, peers: Sequence[Peer], listened_seconds: float) -> Decision:
     if _is_forked(peers):
         return Wait(
@@ -306,6 +466,8 @@ def _as_successor(host: Host, peers: Sequence[Peer], listened_seconds: float) ->
         return _with_leader(host, max(led, key=lambda peer: peer.term))
     if exchanged := _exchanged_text(host, peers):
         return Wait(exchanged)
+    if doubt := _doubt(host, peers):
+        return Wait(doubt)
     if evidence := _earlier_cluster(host, peers):
         return Wait(
             f"{evidence}, but no leader. Start the other servers that have data. If most have lost "
@@ -351,6 +513,8 @@ def _earlier_cluster(host: Host, peers: Sequence[Peer]) -> str:
         return f"there is another server's data in {', '.join(beside)}"
     if holders := _holders(peers):
         return f"there is data at {holders}"
+    if refused := [one.path for one in host.directories if _recorded_refusals(one)]:
+        return f"a cluster has refused {', '.join(refused)} (see rayft forget-refusal)"
     return ""
 
 

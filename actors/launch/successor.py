@@ -18,6 +18,8 @@ from rayft.actors.database.storage.data_directory import (
     ServerIdentity,
     check_not_rolled_back,
 )
+from rayft.actors.database.storage.start_records import stored_name, stored_refusal
+from rayft.actors.database.storage.starts_file import stored_sightings
 from rayft.actors.launch.hint_files import known_members
 from rayft.actors.launch.start_decision import Directory
 
@@ -70,8 +72,8 @@ def read_directories(root: Path, own_id: int = 0) -> tuple[Directory, ...]:
 
 
 def _read_directory(path: Path, server_id: int) -> Directory:
-    known = (one for one in known_members(path) if one.server_id == server_id)
-    address = next(map(member_address, known), "")
+    known = known_members(path)
+    address = next((member_address(one) for one in known if one.server_id == server_id), "")
     try:
         identity = DataDirectory.inspect(path, server_id)
         check_not_rolled_back(path, server_id)
@@ -84,6 +86,10 @@ def _read_directory(path: Path, server_id: int) -> Directory:
         with suppress(DirectoryRefused, OSError):  # that group's server reports it
             further[group] = DataDirectory.inspect(directory, server_id) or blank
     ancestors = (cluster for one in (first, *further.values()) for cluster in one.recovered_from)
+    paths = {0: path} | group_directories(path)
+    identities = {0: first} | further
+    refusals = {one: stored_refusal(paths[one], identities[one].cluster_id) for one in identities}
+    sightings = [seen for one in paths.values() for seen in stored_sightings(one)]
     return Directory(
         server_id,
         str(path),
@@ -93,6 +99,10 @@ def _read_directory(path: Path, server_id: int) -> Directory:
         groups={group: one.cluster_id for group, one in further.items()},
         address=address,
         is_removed=first.removed,
+        cluster_name=stored_name(path),
+        refusals={group: reason for group, reason in refusals.items() if reason},
+        is_alone=len(known) == 1 if known else not sightings,
+        sightings=tuple(seen[:] for seen in sightings),
     )
 
 

@@ -40,10 +40,11 @@ from rayft.actors.base.errors import (
     DirectoryRefused,
     DiskFailure,
     RayftError,
+    RolledBack,
     ServerRemoved,
     explain_disk_error,
 )
-from rayft.actors.base.host_report import DECLINED_RESTARTS, FOREIGN_SERVERS, START_PROBLEM
+from rayft.actors.base.host_report import DECLINED_RESTARTS, FOREIGN_SERVERS, HOLDERS, START_PROBLEM
 from rayft.actors.base.logs import log
 from rayft.actors.database.databases.catalog import NO_GROUPS, Catalog
 from rayft.actors.database.gateway.bolt_settings import BoltSettings
@@ -59,6 +60,7 @@ from rayft.actors.launch import ray_node
 from rayft.actors.launch.child import Child, process_of
 from rayft.actors.launch.discovery import Discovery
 from rayft.actors.launch.group_plans import group_plans
+from rayft.actors.launch.hint_files import known_holders
 from rayft.actors.launch.host_ray import HostRay
 from rayft.actors.launch.leftovers import wait_until_gone
 from rayft.actors.launch.options import LaunchPlan
@@ -135,10 +137,12 @@ class Supervisor:
         self._nodes = nodes
         self._report = report
         self._pid = os.getpid() if local else 0
+        self._command = secrets.token_hex(8)  # see ``Introduction.command``
         self._ground = ground
         self._host = host
         self._head = host.head if host else None  # actors cannot start without Ray's head
         self._newest_actor = ""  # the name of the last child that was created
+        self._holders = " ".join(known_holders(plan.durability_directory))
         self._host_report: dict[str, str] = {}  # as last sent to the servers
         self._servers: dict[int, Child] = {}
         self._gateways: dict[tuple[int, int], Child] = {}  # by server id and process number
@@ -160,8 +164,7 @@ class Supervisor:
         self._deaths: dict[tuple[str, int, int, int], int] = {}
         self._pending = 0  # the number of children that are being restarted or stopped
         self._search = plan.mode == "one"
-        # The number of cluster members, as far as it is known.
-        self._members = len(plan.coordination.founders)
+        self._misses_members = True  # whether this host's server is not connected to all
         # The messages about refused servers that were already reported.
         self._said: set[str] = set()
         self._noticed = False  # whether ``report_notice`` is done
@@ -441,6 +444,9 @@ class Supervisor:
             transport=self._plan.transport,
             bolt_files=(self._plan.bolt.certificate_file, self._plan.bolt.key_file),
             cluster_size=plan.cluster_size,
+            cluster_name=self._plan.cluster_name,
+            sightings=plan.sightings,
+            command=self._command,
         )
         actor: Any = ray.remote(concurrency_groups=_SERVER_GROUPS)(ServerActor)  # type: ignore[call-overload]
         handle = actor.options(**self._placement("server", server_id, plan.group)).remote(settings)
@@ -460,6 +466,7 @@ class Supervisor:
             self._bolt_of(plan),
             self._plan.transport,
             plan.withheld,
+            self._command,
         )
         place = (self._plan.bolt_address, plan.bolt_port, self._advertised(plan))
         start = handle.start.remote(*place, plan.process, server_id not in self._served)
@@ -518,7 +525,8 @@ class Supervisor:
             ray.kill(handle)
             if answer.get("removed"):
                 raise ServerRemoved(answer["refused"])
-            raise DirectoryRefused(f"{what} refused to start. {answer['refused']}")
+            refusal = RolledBack if answer.get("rolled_back") else DirectoryRefused
+            raise refusal(f"{what} refused to start. {answer['refused']}")
         if answer.get("warning"):
             self._report(f"warning: {what}: {answer['warning']}")
         return dict(answer)
@@ -559,7 +567,7 @@ class Supervisor:
         """Send the servers the report about their host, if it has changed or with ``again``."""
         if self._host is None:
             return
-        report = self._host.facts() | {"newest_actor": self._newest_actor}
+        report = self._host.facts() | {"newest_actor": self._newest_actor, HOLDERS: self._holders}
         if self._renewals:
             has_gateway = any(not process for _, process in list(self._gateways))
             report |= {
@@ -685,7 +693,7 @@ class Supervisor:
                     self._report(f"{error}")
                 is_rays = _is_rays_fault(error) and not plan.group
                 self._want_new_node(maker, plan, "Ray does not start processes any more" * is_rays)
-                if plan.group and isinstance(error, ServerRemoved):
+                if plan.group and isinstance(error, ServerRemoved | RolledBack):
                     return
             except Exception as error:
                 log.exception("cannot start a child", exc_info=error)
@@ -885,7 +893,8 @@ class Supervisor:
 
     def _keep_searching(self) -> None:
         while True:
-            complete = len(self._neighbours.servers() | set(self._servers)) >= self._members
+            # A host that boots listens for only a few seconds (``start_decision.py``).
+            complete = not self._misses_members
             due = time.monotonic() + (SEARCH_IDLE_SECONDS if complete else SEARCH_SECONDS)
             while not self.stopping.wait(SEARCH_SECONDS):
                 if time.monotonic() >= due or self._misses_further_servers():
@@ -929,7 +938,9 @@ class Supervisor:
         return places | self._places
 
     def _note_members(self, status: dict[str, Any]) -> None:
-        self._members = max(1, len(status["members"]))
+        members = {server_id for server_id, _, _ in status["members"]}
+        members = members or set(self._plan.coordination.founders)
+        self._misses_members = bool(members - {status["server_id"], *status["connected"]})
         if status["members"]:
             # Until the leader has logged the founders' addresses, use those of the coordination
             # file.

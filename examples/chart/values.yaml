@@ -2,6 +2,8 @@
 
 # The name of the StatefulSet, which all other names begin with. Choose it before you install.
 fullnameOverride: ""  # the release's name; as a subchart, RELEASE-rayft
+# The volumes keep this name, and start under no other. Set it to use them in another namespace.
+clusterName: ""  # NAME.NAMESPACE
 # For the "condition" of a parent chart.
 enabled: true
 

@@ -18,7 +18,7 @@ from msgspec import structs
 
 from rayft.actors.base.addresses import write_host_port
 from rayft.actors.base.config import is_loopback
-from rayft.actors.base.errors import DirectoryRefused, RayftError
+from rayft.actors.base.errors import DirectoryRefused, RayftError, RolledBack
 from rayft.actors.database.readers.sizing import CORES_VARIABLE, usable_cores
 from rayft.actors.launch.help_page import program_name
 from rayft.actors.launch.leftovers import end_descendants, reap_children
@@ -103,11 +103,11 @@ def run_servers(arguments: list[str]) -> None:
             # The stop signal has also reached our child processes, which explains the error.
             _give_up_start()
         _report_failure(error)
-        sys.exit(FAILURE_STATUS)
+        sys.exit(BAD_CONFIGURATION_STATUS if isinstance(error, RolledBack) else FAILURE_STATUS)
     if end in _ANEW:
         next_start.run(end)
     # Ray's threads may still be winding down; everything of ours is stopped.
-    exit_at_once(FAILURE_STATUS if end is End.LOST else 0)
+    exit_at_once({End.LOST: FAILURE_STATUS, End.REFUSED: BAD_CONFIGURATION_STATUS}.get(end, 0))
 
 
 def _refuse_directory(error: DirectoryRefused) -> NoReturn:
@@ -193,7 +193,8 @@ class End(Enum):
     """Why a command has stopped its servers."""
 
     STOPPED = auto()  # a stop was requested, or the servers were removed from their cluster
-    LOST = auto()  # the server was refused, and must not rejoin in its current state
+    LOST = auto()  # the server was refused, but a later start may succeed
+    REFUSED = auto()  # the server's directory must never take part again
     RESTART = auto()  # an operator has requested a restart
     RENEWAL = auto()  # the Ray node must be replaced
     RAY_NODE_DIED = auto()  # this host's Ray node has ended, and all of its actors with it
@@ -409,7 +410,7 @@ def _rehearse_host(plan: LaunchPlan, *, is_full: bool) -> None:
         from rayft.actors.launch.host_start import HostStart
         from rayft.actors.platform import preloaded  # noqa: F401
 
-        HostStart(plan, threading.Event(), report).confirm(Start(server.member.server_id))
+        HostStart(plan, threading.Event(), report).rehearse()
         host_ray.HostRay(plan, threading.Event(), report).check_heads()
 
 
@@ -514,7 +515,10 @@ def _supervise(
     if supervisor.renewal:
         return End.RESTART if supervisor.is_renewal_requested else End.RENEWAL
     lost = [s for s, verdict in supervisor.verdicts.items() if verdict["kind"] != "removed"]
-    return End.LOST if len(lost) == len(plan.servers) else End.STOPPED
+    if len(lost) < len(plan.servers):
+        return End.STOPPED
+    is_for_good = plan.mode == "one" and isinstance(decide(plan.read_host(), (), 0.0), Refuse)
+    return End.REFUSED if is_for_good else End.LOST
 
 
 def _how_many(plan: LaunchPlan) -> str:

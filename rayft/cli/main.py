@@ -52,6 +52,7 @@ SUBCOMMANDS: dict[str, str] = {
     "start-workers": "rayft.cli.deployment.hosts:start_workers",
     "stop-workers": "rayft.cli.deployment.hosts:stop_workers",
     "recover": "rayft.cli.recovery_command:recover",
+    "forget-refusal": "rayft.cli.refusal_command:forget_refusal",
     "backup": "rayft.cli.backup_commands:backup",
     "restore": "rayft.cli.backup_commands:restore",
     "follow": "rayft.cli.standby_command:follow",
@@ -62,7 +63,7 @@ def main(argv: Sequence[str] | None = None) -> None:
     """Entry point.
 
     Exits with 0 after a clean stop, or if the server is removed from its cluster while it runs.
-    Exits with 2 for a bad configuration, or if the server had been removed before this start. Exits
+    Exits with 2 for a bad configuration, or if the server's directory is refused for good. Exits
     with 1 otherwise.
     """
     try:

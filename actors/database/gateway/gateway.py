@@ -26,6 +26,7 @@ from rayft.actors.base import formats, limits
 from rayft.actors.base.addresses import parse_address, write_host_port
 from rayft.actors.base.clock import server_clock
 from rayft.actors.base.config import ConfigurationError, is_loopback
+from rayft.actors.base.group_places import group_directory
 from rayft.actors.base.logs import configure_logs, log
 from rayft.actors.base.peer_certificates import certificate_proof
 from rayft.actors.database.execution.query_settings import QuerySettings
@@ -42,6 +43,7 @@ from rayft.actors.database.gateway.cluster.client import (
 from rayft.actors.database.gateway.cluster.heartbeats import Heartbeats
 from rayft.actors.database.gateway.cluster.moving import keep_moving
 from rayft.actors.database.gateway.cluster.publishing import keep_publishing
+from rayft.actors.database.gateway.cluster.roster import Roster
 from rayft.actors.database.gateway.cluster.rounds import seconds_to_round
 from rayft.actors.database.gateway.cluster.router import Router
 from rayft.actors.database.gateway.cluster.server_channel import ReaderSocket, ServerChannel
@@ -66,13 +68,14 @@ from rayft.actors.database.gateway.security.required_logins import (
 from rayft.actors.database.readers.sizing import usable_cores
 from rayft.actors.database.rpc.cluster_name import labelled
 from rayft.actors.database.rpc.codec import decode_replies
-from rayft.actors.database.rpc.gatekeeper import Gatekeeper
-from rayft.actors.database.rpc.introduction import Introduction
+from rayft.actors.database.rpc.introduction import Introduction, Life
 from rayft.actors.database.rpc.pulse import PulseReader
 from rayft.actors.database.rpc.ray_registry import Entry, uses_tls
 from rayft.actors.database.rpc.transport import LOOK_AGAIN_SECONDS
+from rayft.actors.database.rpc.verdicts import StartName
 from rayft.actors.database.storage.catalog_file import stored_catalog
 from rayft.actors.database.storage.data_directory import DataDirectory
+from rayft.actors.database.storage.starts_file import stored_sightings
 from rayft.actors.platform.oom_score import take_oom_score_of_parent
 
 DRAIN_POLL_SECONDS = 0.02
@@ -102,6 +105,7 @@ class Gateway:
         loop: asyncio.AbstractEventLoop,
         transport: str = "sockets",
         withheld: tuple[int, ...] = (),
+        command: str = "",
     ) -> None:
         self._dials = transport == "sockets"
         self._home = home
@@ -119,10 +123,12 @@ class Gateway:
         )
         self._view = self._router.view
         self._allegiance = allegiance = Allegiance(Path(directory), home, self._leave, withheld)
-        self._gatekeeper = Gatekeeper(
-            allegiance.name, self._admit, self._expel, loop.call_soon_threadsafe, allegiance.hear
+        self._command = command
+        self._roster = Roster(home, command, allegiance, self._is_own_server_answering)
+        self._chosen: dict[Life, Introduction] = {}  # the roster's last choice
+        self.announcements = Announcements(
+            self._router.in_group, allegiance, self._roster, self._review
         )
-        self.announcements = Announcements(self._router, allegiance, self._gatekeeper.review)
         self._frontend = Frontend(self._router, bolt)
         self._sessions = self._frontend.sessions
         self._view.table_seconds = bolt.routing_table_seconds
@@ -223,11 +229,15 @@ class Gateway:
             "open": not self._frontend.authenticator.requires_login,
             "provisional": logins.enabled and not is_settled and logins.administrator is None,
         }
-        return self._description | self._allegiance.own._asdict()
+        return self._description | self._origin()
 
     def describe(self) -> dict[str, Any] | None:
         """The fields of this gateway's ``Introduction``; ``None`` before it has started."""
-        return self._description and self._description | self._allegiance.own._asdict()
+        return self._description and self._description | self._origin()
+
+    def _origin(self) -> dict[str, Any]:
+        """The fields by which others know this gateway's server and cluster."""
+        return {"command": self._command, **self._allegiance.own._asdict()}
 
     async def stop(self, drain: bool) -> None:
         """Close the listener and all connections.
@@ -260,9 +270,12 @@ class Gateway:
             await asyncio.sleep(DRAIN_POLL_SECONDS)
 
     async def introduce(self, newcomers: list[Introduction]) -> None:
-        """Record the servers and gateways that are introduced, and watch the new ones."""
+        """Record the servers and gateways that are introduced, and meet the accepted ones."""
         for newcomer in newcomers:
-            self._gatekeeper.introduce(newcomer)
+            self._roster.introduce(newcomer)
+            if newcomer.life in self._chosen:
+                self._admit(newcomer)  # it may have been lost since
+        self._review()
 
     def deliver(self, data: bytes, group: int = 0) -> None:
         """Pass a server's message of replies to the router."""
@@ -323,6 +336,20 @@ class Gateway:
 
     # --- internals
 
+    def _review(self) -> None:
+        """Use the processes that the roster chooses now, and no others."""
+        before = self._chosen
+        self._chosen = self._roster.choose()
+        for life in before.keys() - self._chosen.keys():
+            self._expel(before[life])
+        for life, one in self._chosen.items():
+            if life not in before:
+                self._admit(one)
+        self.announcements.review()
+
+    def _is_own_server_answering(self, group: int) -> bool:
+        return self._home in self._router.in_group(group).view.responsive
+
     def _admit(self, newcomer: Introduction) -> None:
         if self._meet(newcomer):
             log.info("met", kind=newcomer.kind, id=newcomer.server_id)
@@ -335,7 +362,7 @@ class Gateway:
                 self._passed_over[place] = newcomer
 
     def _expel(self, foreigner: Introduction) -> None:
-        """Neither send requests to a process of another cluster, nor clients."""
+        """Send neither requests nor clients to a process that has left the roster."""
         view = self._router.in_group(foreigner.group).view
         for known in (*view.introductions(), *view.gateway_processes.values()):
             if known.life == foreigner.life:
@@ -347,7 +374,7 @@ class Gateway:
             del view.addresses[foreigner.server_id]
 
     def _leave(self, group: int) -> None:
-        self._router.in_group(group).view.forget_terms()
+        self.announcements.start_over(group)
 
     def _lose(self, gone: Introduction) -> None:
         self._router.lose(gone)
@@ -358,8 +385,7 @@ class Gateway:
             self._close_channel(gone)
 
     def _meet(self, newcomer: Introduction) -> bool:
-        is_welcome = newcomer.format >= formats.OLDEST_PEER and self._gatekeeper.accepts(newcomer)
-        if not is_welcome or not self._router.meet(newcomer):
+        if newcomer.life not in self._chosen or not self._router.meet(newcomer):
             return False
         if newcomer.kind == "gateway" and self._audit is None:
             self._learn_login_requirement(newcomer)
@@ -472,9 +498,11 @@ class Gateway:
                 log.info(what, kind=other.kind, id=other.server_id, error=type(error).__name__)
             self._lose(other)
             if not unavailable or not await self._is_found_again(other):
+                self._roster.forget(other)
+                self._chosen.pop(other.life, None)
                 return
             if not self._meet(other):
-                return  # a newer incarnation was introduced meanwhile
+                return  # another has taken its place meanwhile
             log.info("reachable", kind=other.kind, id=other.server_id)
 
     async def _is_found_again(self, other: Introduction) -> bool:
@@ -482,7 +510,9 @@ class Gateway:
         while True:
             await asyncio.sleep(LOOK_AGAIN_SECONDS)
             try:
-                return await other.handle.describe.remote() is not None
+                described = await other.handle.describe.remote()
+                # A call to another Ray cluster reaches whichever server has that port now.
+                return bool(described) and Introduction.of(None, described).life == other.life
             except ActorUnavailableError:
                 continue
             except Exception as error:
@@ -561,6 +591,11 @@ class Gateway:
         catalog = stored_catalog(Path(self._directory))
         self._router.on_catalog(catalog)
         self._allegiance.read(catalog)
+        self._roster.set_own_groups(self._allegiance.own_groups, self._stored_starts)
+
+    def _stored_starts(self, group: int) -> list[StartName]:
+        directory = group_directory(Path(self._directory), group)
+        return [seen[:4] for seen in stored_sightings(directory)]
 
     async def _housekeeping(self) -> None:
         assert self._listener is not None
@@ -571,7 +606,7 @@ class Gateway:
             if certificate:  # the sweep may have loaded a new one
                 self._note_certificate()
             self._note_groups()
-            self._gatekeeper.sweep()
+            self._review()
             try:
                 os.kill(self._supervisor_pid, 0)
             except ProcessLookupError:

@@ -18,9 +18,10 @@ from ray.util import get_node_ip_address
 
 from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES, QuerySettings
 from rayft.actors.database.gateway.bolt_settings import DEFAULT_BOLT, BoltSettings
-from rayft.actors.database.rpc.cluster_name import Named, split_named
+from rayft.actors.database.rpc.cluster_name import ClusterName, Named, split_named
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.ray_registry import publish
+from rayft.actors.database.rpc.verdicts import Verdicts, verdicts_in
 
 
 class GatewayActor:
@@ -36,6 +37,7 @@ class GatewayActor:
         bolt: BoltSettings = DEFAULT_BOLT,
         transport: str = "sockets",
         withheld: tuple[int, ...] = (),
+        command: str = "",
     ) -> None:
         from rayft.actors.database.gateway.gateway import Gateway
         from rayft.actors.platform import preloaded  # noqa: F401
@@ -52,6 +54,7 @@ class GatewayActor:
             self._loop,
             transport,
             withheld,
+            command,
         )
         threading.Thread(target=self._run, name="gateway", daemon=True).start()
 
@@ -151,26 +154,26 @@ class GatewayActor:
         """Queue a server's announcement of who leads."""
         announce = self._gateway.announcements.of_leader
         self._loop.call_soon_threadsafe(
-            announce, server_id, incarnation, term, leader, role, *split_named(group)
+            announce, server_id, incarnation, term, leader, role, *_sender(group)
         )
 
     @ray.method(concurrency_group="server", num_returns=0)
     def announce_readers(self, term: int, readers: tuple[int, ...], group: Named) -> None:
         """Queue the leader's announcement of the members that may answer reads."""
         announce = self._gateway.announcements.of_readers
-        self._loop.call_soon_threadsafe(announce, term, readers, *split_named(group))
+        self._loop.call_soon_threadsafe(announce, term, readers, *_sender(group))
 
     @ray.method(concurrency_group="server", num_returns=0)
     def announce_unheard(self, term: int, members: tuple[int, ...], group: Named) -> None:
         """Queue the leader's announcement of the members that do not answer it."""
         announce = self._gateway.announcements.of_unheard
-        self._loop.call_soon_threadsafe(announce, term, members, *split_named(group))
+        self._loop.call_soon_threadsafe(announce, term, members, *_sender(group))
 
     @ray.method(concurrency_group="server", num_returns=0)
     def announce_health(self, data: bytes, group: Named) -> None:
         """Queue the leader's verdict on the members, an encoded ``GroupHealth``."""
         self._loop.call_soon_threadsafe(
-            self._gateway.announcements.of_health, data, *split_named(group)
+            self._gateway.announcements.of_health, data, *_sender(group)
         )
 
     def _wait(self, work: Coroutine[Any, Any, Any]) -> Any:
@@ -179,6 +182,11 @@ class GatewayActor:
     def _run(self) -> None:
         asyncio.set_event_loop(self._loop)
         self._loop.run_forever()
+
+
+def _sender(named: Named) -> tuple[int, ClusterName, Verdicts | None]:
+    """The group, the cluster and the verdicts of an announcement's sender."""
+    return *split_named(named), verdicts_in(named)
 
 
 def _new_event_loop() -> asyncio.AbstractEventLoop:

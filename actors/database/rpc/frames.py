@@ -84,8 +84,11 @@ class Greeting(Struct, frozen=True):
 
     def choose(self, accepted: Sequence[bytes]) -> bytes:
         """The secret that the dialer has hinted at, or else the last one."""
-        hinted = (secret for secret in accepted if _hint(secret, self.nonce) == self.stream)
-        return next(hinted, accepted[-1])
+        return next(filter(self.hints_at, accepted), accepted[-1])
+
+    def hints_at(self, secret: bytes) -> bool:
+        """Whether the dialer of a bridge claims to know this secret."""
+        return _hint(secret, self.nonce) == self.stream
 
     def encode(self) -> bytes:
         return _GREETING.pack(_MAGIC, self.caller, self.sender, self.stream, self.nonce)

@@ -1,4 +1,4 @@
-"""Decides which of the introduced servers and gateways a process works with.
+"""Keeps the servers and gateways of other clusters away from a server.
 
 An introduction is written when its process starts, which may be before that has a cluster. So the
 gatekeeper asks such a process for its present name before it admits it, and again in each sweep
@@ -37,7 +37,7 @@ class Gatekeeper:
         admit: is called for each introduction of a process that is not foreign.
         expel: is called when an admitted process is found to be foreign.
         run: runs a task in the thread that calls ``introduce``, ``review`` and ``sweep``.
-        hear: is told each server's group and name, and returns whether ``ours`` has changed.
+        cluster_name: returns this host's ``--cluster_name``, or "".
     """
 
     def __init__(
@@ -46,13 +46,13 @@ class Gatekeeper:
         admit: Callable[[Introduction], None],
         expel: Callable[[Introduction], None],
         run: Callable[[Callable[[], None]], object],
-        hear: Callable[[int, ClusterName], bool] = lambda group, name: False,
+        cluster_name: Callable[[], str] = str,
     ) -> None:
         self._ours = ours
         self._admit = admit
         self._expel = expel
         self._run = run
-        self._hear = hear
+        self._cluster_name = cluster_name
         self._visitors: dict[Life, _Visitor] = {}
 
     def introduce(self, newcomer: Introduction) -> None:
@@ -92,7 +92,12 @@ class Gatekeeper:
         known = self._visitors.get(other.life)
         if known is not None:
             other = known.introduction
-        return not is_foreign(self._ours(other.group), other.cluster)
+        ours = self._ours(other.group)
+        # Names decide only until both have a log, so that a mistyped one splits no cluster.
+        names = {self._cluster_name(), other.cluster_name} - {""}
+        if len(names) > 1 and not (ours.cluster_id and other.cluster_id):
+            return False
+        return not is_foreign(ours, other.cluster)
 
     def foreign_servers(self, group: int) -> list[Introduction]:
         """The servers of other clusters that have answered lately. Any thread may ask."""
@@ -116,13 +121,10 @@ class Gatekeeper:
 
     def _forget_earlier(self, newcomer: Introduction) -> None:
         for life in list(self._visitors):
-            if life[:-1] == newcomer.life[:-1] and life[-1] < newcomer.incarnation:
+            if life[:5] == newcomer.life[:5] and life[5] < newcomer.incarnation:
                 del self._visitors[life]
 
     def _judge(self, visitor: _Visitor) -> None:
-        other = visitor.introduction
-        if other.kind == "server" and self._hear(other.group, other.cluster):
-            self.review()
         self._expel_if_foreign(visitor)
         self._admit_if_ours(visitor)
 

@@ -9,9 +9,11 @@ from typing import Any
 
 from rayft.actors.base import formats
 from rayft.actors.database.rpc.cluster_name import ClusterName
+from rayft.actors.database.rpc.verdicts import StartName
 
-# The kind, group, server id and process number, the directory or address, and the incarnation.
-Life = tuple[str, int, int, int, str, int]
+# The kind, group, server id and process number, the directory or address, the incarnation, and
+# the start's random id, without which a restored snapshot could pass for its original.
+Life = tuple[str, int, int, int, str, int, str]
 
 
 @formats.appendable
@@ -51,6 +53,9 @@ class Introduction:
     recovered_from: tuple[str, ...] = ()
     family: tuple[str, ...] = ()
     provisional: bool = False  # gateway: it requires logins, but knows of nobody who can log on
+    # A random id of the ``rayft`` command that has started the process; "" for release 0.12.0.
+    command: str = ""
+    cluster_name: str = ""  # server: see ``--cluster_name``
 
     @property
     def cluster(self) -> ClusterName:
@@ -64,7 +69,14 @@ class Introduction:
     def life(self) -> Life:
         """What tells this incarnation from all others, of any cluster."""
         place = self.directory or self.address
-        return self.kind, self.group, self.server_id, self.process, place, self.incarnation
+        who = self.kind, self.group, self.server_id, self.process
+        return *who, place, self.incarnation, self.start[-1]
+
+    @property
+    def start(self) -> StartName:
+        """The name by which the verdicts of other servers refer to a server."""
+        ids = (one for number, one, _ in self.starts[-1:] if number == self.incarnation)
+        return self.server_id, self.directory, self.incarnation, next(ids, "")
 
     @property
     def name(self) -> str:

@@ -25,13 +25,14 @@ retried.
 """
 
 import struct
-from typing import Any, NamedTuple
+from typing import Any
 
 from msgspec import DecodeError, Struct, msgpack, structs
 
 from rayft.actors.database.health.figures import HealthNote, Probe, ProbeReply
 from rayft.actors.database.rpc.part_notes import PartNote
 from rayft.actors.database.rpc.repair_messages import RepairNote
+from rayft.actors.database.storage.starts_file import Sighting
 
 _DIGEST, _WANTED, _CHUNK, _DISK, _ASKED, _ANSWERED, _CONNECTED, _KIND, _MEMORY = range(0xD1, 0xDA)
 _ENTRY, _REPAIR, _VIEWS = 0xDA, 0xDB, 0xDC
@@ -137,16 +138,6 @@ class ViewsWanted(Struct, frozen=True):
     """Asks the leader to keep the snapshots used by transactions in the sender's readers."""
 
     views: tuple[tuple[int, int], ...]  # (database number, log index) pairs
-
-
-class Sighting(NamedTuple):
-    """A start of a data directory, and a committed index that was durable there by then."""
-
-    server_id: int
-    directory: str
-    incarnation: int
-    start_id: str
-    stored_index: int
 
 
 class Sightings(Struct, frozen=True):

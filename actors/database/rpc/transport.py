@@ -31,6 +31,7 @@ from rayft.actors.database.rpc.codec import encode_replies
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.replies import Reply, lost_replies
 from rayft.actors.database.rpc.traffic import Traffic
+from rayft.actors.database.rpc.verdicts import Verdicts
 
 # The interval between probes of a peer whose connection broke.
 LOOK_AGAIN_SECONDS = 0.5
@@ -130,7 +131,8 @@ class Transport:
 
     Any thread may call ``send``, ``reply`` and ``announce``. The transport opens channels to other
     servers of its Ray cluster only if ``dials`` is True. Gateways decide for themselves whether to
-    open one. ``cluster`` returns the name that announcements and refusals carry.
+    open one. ``cluster`` returns the name that announcements and refusals carry. Announcements
+    also carry ``verdicts``.
     """
 
     def __init__(
@@ -148,6 +150,7 @@ class Transport:
     ) -> None:
         self._group = group
         self._cluster = cluster
+        self.verdicts = Verdicts((server_id, "", 0, ""))
         self._server_id = server_id
         self._on_down = on_down
         self._on_unreachable = on_unreachable
@@ -262,9 +265,10 @@ class Transport:
         self._tell_gateways("announce_health", msgpack.encode(health))
 
     def _tell_gateways(self, method: str, *news: Any) -> None:
+        named = *self._named(self._group), tuple(self.verdicts)
         for known in list(self._gateways.values()):
             with suppress(RayError):
-                getattr(known.handle, method).remote(*news, self._named(self._group))
+                getattr(known.handle, method).remote(*news, named)
 
     def _named(self, number: int) -> Named:
         return number, tuple(self._cluster())

@@ -2,16 +2,19 @@
 
 It takes only bridged calls, with the usual proof of the token. It tells other starting hosts
 whether it has data, and the cluster that the actors which it knew at this address have died. It
-notes the callers that have data.
+notes the callers that have data, and those that have another token.
 """
 
 import itertools
 import socket
 import threading
+import time
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Any, Self
+
+from cachetools import TTLCache
 
 from rayft.actors.database.rpc.bridge import answer_calls, bridge_secrets
 from rayft.actors.database.rpc.channels import STRANGER_SECONDS_MAX, STRANGERS_MAX
@@ -27,6 +30,8 @@ from rayft.actors.database.rpc.frames import (
 # Each other host needs a connection for its command, its server and each gateway process.
 CONNECTIONS_MAX = 256
 _WAKE_SECONDS = 0.2
+# A caller with another token is reported for this time, which outlasts the pause between its calls.
+REJECTED_SECONDS = 15.0
 # Stands for a host that has looked for a server here, and has not said whether it has data.
 UNNAMED = "unnamed"
 
@@ -42,17 +47,26 @@ class Vacancy:
         family = socket.AF_INET6 if ":" in host else socket.AF_INET
         self._listener = socket.create_server((host, port), family=family, backlog=STRANGERS_MAX)
         self._listener.settimeout(_WAKE_SECONDS)
-        self._own_answer = answer
+        self.answer = answer
         self._accepted: set[socket.socket] = set()
         self._closing = threading.Event()
         self._thread = threading.Thread(target=self._accept, name="vacancy", daemon=True)
         self._callers: dict[int, str] = {}  # by the number of the connection; "" without data
         self._numbers = itertools.count()
+        self._rejected: TTLCache[str, None]
+        self._rejected = TTLCache(CONNECTIONS_MAX, REJECTED_SECONDS, time.monotonic)
+        self._lock = threading.Lock()  # for ``_rejected``
 
     @property
     def callers(self) -> set[str]:
         """The endpoints of the hosts with data that have called, and perhaps ``UNNAMED``."""
         return set(self._callers.copy().values()) - {""}
+
+    @property
+    def rejected(self) -> list[str]:
+        """The IP addresses of the hosts that have lately called with another token."""
+        with self._lock:
+            return sorted(self._rejected)
 
     def __enter__(self) -> Self:
         self._thread.start()
@@ -85,7 +99,7 @@ class Vacancy:
             accepted.settimeout(STRANGER_SECONDS_MAX)
             connection = Connection(accepted, accept_encryption(accepted))
             try:
-                _check_caller(connection)
+                self._check_caller(connection, accepted.getpeername()[0])
                 answer_calls(connection, partial(self._answer, next(self._numbers)))
             finally:
                 connection.release()
@@ -97,17 +111,19 @@ class Vacancy:
             return "returned", []
         if method == "vacant_address":
             self._callers[caller] = str(arguments[0]) if arguments else ""
-            return "returned", self._own_answer
+            return "returned", self.answer
         return "died", None
 
-
-def _check_caller(connection: Connection) -> None:
-    """Raise ``HandshakeError`` unless the caller is a bridge that knows the token."""
-    greeting = Greeting.decode(connection.receive_exactly(GREETING_BYTES, STRANGER_SECONDS_MAX))
-    if greeting.caller is not CallerKind.BRIDGE:
-        raise HandshakeError("no server runs here yet")
-    secret = greeting.choose(bridge_secrets())
-    answer = greeting.answer(secret)
-    connection.send(answer)
-    confirmation = connection.receive_exactly(CONFIRMATION_BYTES, STRANGER_SECONDS_MAX)
-    greeting.check(secret, answer, confirmation)
+    def _check_caller(self, connection: Connection, address: str) -> None:
+        """Raise ``HandshakeError`` unless the caller is a bridge that knows the token."""
+        greeting = Greeting.decode(connection.receive_exactly(GREETING_BYTES, STRANGER_SECONDS_MAX))
+        if greeting.caller is not CallerKind.BRIDGE:
+            raise HandshakeError("no server runs here yet")
+        secret = greeting.choose(bridge_secrets())
+        if not greeting.hints_at(secret):
+            with self._lock:
+                self._rejected[address] = None
+        answer = greeting.answer(secret)
+        connection.send(answer)
+        confirmation = connection.receive_exactly(CONFIRMATION_BYTES, STRANGER_SECONDS_MAX)
+        greeting.check(secret, answer, confirmation)

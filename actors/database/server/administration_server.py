@@ -39,7 +39,12 @@ from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Administer
 from rayft.actors.database.server.administration_table import PeerRecord, refusal_text, server_rows
 from rayft.actors.database.server.health_monitor import HealthMonitor, MonitorPorts, MonitorSettings
-from rayft.actors.database.server.succession import Offers, Successor, next_change
+from rayft.actors.database.server.succession import (
+    Offers,
+    Successor,
+    displaced_successor,
+    next_change,
+)
 from rayft.actors.database.state_machine.events import FIRST_TOKEN
 from rayft.actors.database.statements.administration import parse_server_action
 from rayft.actors.raft.core import RaftCore
@@ -214,9 +219,9 @@ class Administrator:
                 self.met[event.peer].alive = False
         elif isinstance(event, GatewayGone):
             for known in self.met.values():
-                known.gateways.discard(event.key)
-                if not known.gateways:
-                    known.bolt_address = ""
+                known.gateways.pop(event.key, None)
+                last = next(reversed(known.gateways.values()), ("", known.open))
+                known.bolt_address, known.open = last
         else:
             known = self.met.setdefault(event.server_id, PeerRecord())
             if isinstance(event, PeerMet):
@@ -229,7 +234,7 @@ class Administrator:
                 self._note_at = 0.0
             elif isinstance(event, GatewayMet):
                 known.bolt_address, known.open = event.address, event.open
-                known.gateways.add(event.key)
+                known.gateways[event.key] = event.address, event.open
             else:
                 # A server was refused. Only note why: the real member with this id may still run.
                 known.note = event.note
@@ -477,17 +482,19 @@ class Administrator:
             # is refused when it connects.
             if recorded == place or recorded.directory not in ("", place.directory):
                 continue
-            token = self._new_token()
-            self._notes = {token}
             text = place.text()
             log.info("noting a member's place", member=member.server_id, place=text)
-            self._core.step(ChangeMembership(token, SetAddress(member.server_id, text)))
+            self._propose_own(SetAddress(member.server_id, text))
             return
         self._admit_successor()
 
     def _admit_successor(self) -> None:
-        """Propose the next change for the first successor that is not a member yet."""
+        """Remove a displaced successor, or propose the next change for one that waits."""
         membership = self._core.membership
+        if removal := displaced_successor(membership, self.unheard):
+            log.warning("removing a successor whose predecessor is back", server=removal.server_id)
+            self._propose_own(removal)
+            return
         for server_id, known in sorted(self.met.items()):
             is_waiting = known.alive and server_id > membership.last_used_id
             if not (is_waiting and known.cluster_size) or self.refusal:
@@ -499,11 +506,15 @@ class Administrator:
                 continue
             known.note = ""
             if ready := self._addition(change) if isinstance(change, AddMember) else change:
-                token = self._new_token()
-                self._notes = {token}
                 log.warning("admitting an empty server", server=server_id, change=str(ready))
-                self._core.step(ChangeMembership(token, ready))
+                self._propose_own(ready)
             return
+
+    def _propose_own(self, change: MembershipChange) -> None:
+        """Propose a change that no client has asked for."""
+        token = self._new_token()
+        self._notes = {token}
+        self._core.step(ChangeMembership(token, change))
 
     @any_thread
     def offer_id(self, asker: Successor, taken: Sequence[int]) -> int | str:

@@ -34,8 +34,8 @@ class PeerRecord(Struct):
     place: ServerLocation = field(default_factory=ServerLocation)
     alive: bool = False  # whether the peer's process is running, as far as is known
     bolt_address: str = ""
-    # The keys of the gateways that run at ``bolt_address``.
-    gateways: set[int] = field(default_factory=set)
+    # The address of each running gateway, and whether it is open, by its key. The last one counts.
+    gateways: dict[int, tuple[str, bool]] = field(default_factory=dict)
     open: bool = False  # whether the peer treats all clients as administrators, without a login
     note: str = ""  # why a server with this id is refused
     incarnation: int = 0  # how often it has been started

@@ -10,7 +10,6 @@ from rayft.actors.database.rpc.peer_messages import (
     Connected,
     History,
     Note,
-    Sighting,
     Sightings,
 )
 from rayft.actors.database.server.administration_server import (
@@ -22,6 +21,7 @@ from rayft.actors.database.server.environment import (
 )
 from rayft.actors.database.server.health_monitor import HealthMonitor
 from rayft.actors.database.server.rollbacks import RollbackGuard, committed_terms
+from rayft.actors.database.storage.starts_file import Sighting
 from rayft.actors.raft.core import RaftCore
 from rayft.actors.raft.ready import Role
 
@@ -53,6 +53,7 @@ class Announcer:
         # The arguments last passed to each announcing function.
         self._told: dict[Callable[..., None], tuple[Any, ...]] = {}
         self._unheard_due = False  # set once per sweep, because finding silent members takes time
+        self._membership = core.membership  # as of the last sightings that it has sent as leader
 
     @confined_to(LOOP)
     def announce(self) -> None:
@@ -67,8 +68,11 @@ class Announcer:
         if core.role is Role.LEADER:
             self._tell(self._around.tell_readers, core.term, self._administrator.readers)
             self._tell(self._around.tell_health, self._health.announcement)
-            if self._unheard_due:
+            # A new member must know at once how much this server has stored, since a snapshot of
+            # it from before the change would be a majority by itself.
+            if self._unheard_due or core.membership is not self._membership:
                 self._unheard_due = False
+                self._membership = core.membership
                 self._tell(self._around.tell_unheard, core.term, self._administrator.unheard)
                 self._observe_members()
         elif core.removed:

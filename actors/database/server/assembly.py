@@ -51,7 +51,7 @@ from rayft.actors.database.server.mailbox import Finish, Lane, Mailbox, RunStep
 from rayft.actors.database.server.opening import OpenedState, other_members
 from rayft.actors.database.server.reclaimer import Reclaimer, servers_on_host
 from rayft.actors.database.server.repair.upkeep import Upkeep
-from rayft.actors.database.server.rollbacks import RollbackGuard, Start
+from rayft.actors.database.server.rollbacks import RollbackGuard
 from rayft.actors.database.server.scrubber import Scrubber
 from rayft.actors.database.server.server_host import ServerHost
 from rayft.actors.database.server.server_settings import ServerSettings
@@ -68,6 +68,7 @@ from rayft.actors.database.state_machine.without_graph.waiting import WaitingMac
 from rayft.actors.database.state_machine.without_graph.witness import WitnessMachine
 from rayft.actors.database.storage.data_directory import rolled_back_text
 from rayft.actors.database.storage.disk_probe import DiskProbe
+from rayft.actors.database.storage.starts_file import Start
 from rayft.actors.raft.log import RaftLog
 
 
@@ -379,7 +380,14 @@ class Assembly:
         if isinstance(note, History):
             self.rollbacks.hear_history(note, core.log, core.leader)
         else:
-            self.rollbacks.hear(note.servers, core.last_index, core.leader)
+            # The only voter of an old log elects itself, which shows no majority of today's.
+            leader = 0 if self.is_only_voter else core.leader
+            self.rollbacks.hear(note.servers, core.last_index, leader)
+
+    @property
+    def is_only_voter(self) -> bool:
+        """Whether this server is a majority by itself. Any thread may ask."""
+        return self.core.membership.voters == (self.settings.server_id,)
 
     @property
     def is_in_majority(self) -> bool:

@@ -26,6 +26,7 @@ from rayft.actors.database.state_machine.without_graph.quarantine import (
 from rayft.actors.database.state_machine.without_graph.witness import WitnessReplica
 from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.snapshots import SnapshotMeta
+from rayft.actors.database.storage.starts_file import Sighting
 from rayft.actors.database.storage.wal import WriteAheadLog
 from rayft.actors.database.storage.wal_reader import Recovered, StoredLog
 from rayft.actors.raft.config import CoreConfig
@@ -99,11 +100,7 @@ class OpenedState:
         floor = recovered.floor.index, recovered.floor.term
         # The index and term of the newest entry that this server is known to have stored.
         self.found_in_log = max([(mark.index, mark.term), floor, *ends])
-        if other_members(self.core) or not self.core.membership.voters:
-            is_whole = (self.core.log.last_term, self.core.last_index) >= recovered.floor
-            rollbacks.record_start(
-                surroundings.new_cluster_id()[:16], self.core.last_index if is_whole else None
-            )
+        self._record_start(rollbacks, recovered)
         log.info(
             "opened",
             directory=self.settings.directory,
@@ -139,6 +136,17 @@ class OpenedState:
             outcome = "The lost entries will be replicated again from the other servers"
         log.error("the log was damaged", reason=recovered.damage, outcome=outcome)
         return f"{recovered.damage}. {outcome}; test that disk"
+
+    def _record_start(self, rollbacks: RollbackGuard, recovered: Recovered) -> None:
+        """List this start. Raises ``RolledBack`` if a peer has seen a later state."""
+        last_index = self.core.last_index
+        # A server that is alone lists its starts, too: it may be a snapshot of a grown cluster.
+        if not self._around.is_in_process:
+            is_whole = (self.core.log.last_term, last_index) >= recovered.floor
+            start_id = self._around.new_cluster_id()[:16]
+            rollbacks.record_start(start_id, last_index if is_whole else None)
+        if self.settings.sightings:
+            rollbacks.hear([Sighting(*one) for one in self.settings.sightings], last_index, 0)
 
     def _load_state(self) -> tuple[SnapshotMark, Membership | None]:
         """Load the newest snapshot, and return the mark and membership at which the log begins."""

@@ -18,28 +18,28 @@ the suspect the sighting. One of two things follows:
 * It has *gone on* with a majority, which may have acknowledged writes. Then it stays, and the
   histories have forked. A leader sends its ``History`` to the members that do not follow it. One
   that ignores this leader, or has committed other entries, is in the minority, and retires. So
-  does a suspect that has gone on, once it has no leader but the one that sends the sighting.
+  does a suspect that has gone on, once it has no leader but the one that sends the sighting, or
+  is the only voter of its own log.
+
+A starting host collects its peers' sightings, and its server hears them before it can elect itself.
 """
 
 import threading
-import zlib
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import NoReturn
 
-from msgspec import DecodeError, Struct, msgpack
-
 from rayft.actors.base.errors import DiskFailure, RolledBack
 from rayft.actors.base.logs import log
-from rayft.actors.database.rpc.peer_messages import History, Sighting
+from rayft.actors.database.rpc.peer_messages import History
 from rayft.actors.database.storage.data_directory import (
     ROLLED_BACK_FILE,
-    STARTS_FILE,
     ServerIdentity,
     forked_text,
     rolled_back_text,
 )
 from rayft.actors.database.storage.disk import Disk
+from rayft.actors.database.storage.starts_file import STARTS_FILE, Sighting, Start, StoredStarts
 from rayft.actors.raft.log import UNKNOWN_TERM, RaftLog
 
 # The starts that a directory lists. All of them travel in each introduction.
@@ -52,16 +52,6 @@ PEER_STARTS_MAX = 32
 TERMS_MAX = 32
 # Growing indexes are saved at this interval, and a new start of a peer with the next sweep.
 SAVE_SECONDS = 2.0
-
-# An incarnation, its random id, and the last index that it found; None if entries were damaged.
-Start = tuple[int, str, int | None]
-
-
-class _Stored(Struct):
-    directory: str  # the file is void in a directory with another id
-    starts: list[Start] = []
-    sightings: list[Sighting] = []
-    peer_starts: dict[int, Sequence[Start]] = {}
 
 
 def _contradicts(seen: Sighting, incarnation: int, starts: Sequence[Start]) -> bool:
@@ -125,6 +115,7 @@ class RollbackGuard:
         # The incarnation and start id of each ignored peer, unless that start is a past one.
         self._ignored: dict[int, tuple[int, str]] = {}
         self._suspects: dict[int, int] = {}  # the incarnation that was refused last, by server id
+        self.is_contradicted = False  # a peer has seen another state, but this server has gone on
         self._lock = threading.Lock()
         self._writing = threading.Lock()
 
@@ -196,6 +187,11 @@ class RollbackGuard:
             sightings = [self._sightings[peer] for peer in peers]
         return *sightings, self.own_sighting(durable[self._identity.server_id])
 
+    def sightings(self) -> list[Sighting]:
+        """The newest accepted start of each peer."""
+        with self._lock:
+            return list(self._sightings.values())
+
     def own_sighting(self, stored_index: int = 0) -> Sighting:
         own = self._identity
         start_id = _start_id(self.starts, own.incarnation)
@@ -226,6 +222,7 @@ class RollbackGuard:
         is_outvoted = speaker != own.server_id and leader in (0, speaker)
         if has_gone_on and not is_outvoted:
             log.warning("a peer has seen another state of this directory", seen=against)
+            self.is_contradicted = True
             return
         log.error("the directory was rolled back", seen=against, start=self.starts[-1:])
         self._retire(rolled_back_text(own.server_id))
@@ -295,24 +292,19 @@ class RollbackGuard:
             with self._lock:
                 sightings = dict(self._sightings)
                 peer_starts = dict(self._peer_starts)
-            stored = _Stored(
+            stored = StoredStarts(
                 self._identity.directory, list(self.starts), list(sightings.values()), peer_starts
             )
-            data = msgpack.encode(stored)
-            self._disk.replace(STARTS_FILE, _checksum(data) + data)
+            self._disk.replace(STARTS_FILE, stored.encode())
             self._saved = sightings
 
 
-def _checksum(data: bytes) -> bytes:
-    return zlib.crc32(data).to_bytes(4, "little")
-
-
-def _read(disk: Disk, directory: str) -> _Stored:
+def _read(disk: Disk, directory: str) -> StoredStarts:
     """Read the file. A damaged one counts as empty, because it must not accuse anybody."""
-    with suppress(FileNotFoundError, DecodeError):
-        data = disk.read(STARTS_FILE)
-        if data[:4] != _checksum(data[4:]):
+    with suppress(FileNotFoundError):
+        stored = StoredStarts.decode(disk.read(STARTS_FILE))
+        if stored is None:
             log.warning("the list of starts is damaged, and begins anew")
-        elif (stored := msgpack.decode(data[4:], type=_Stored)).directory == directory:
+        elif stored.directory == directory:
             return stored
-    return _Stored(directory)
+    return StoredStarts(directory)

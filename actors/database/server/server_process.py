@@ -44,10 +44,11 @@ from rayft.actors.base.formats import (
     outdated_text,
     skipped_text,
 )
-from rayft.actors.base.group_places import first_directory
+from rayft.actors.base.group_places import first_directory, group_directories
 from rayft.actors.base.host_report import (
     APPLIED_INDEX,
     BUILDING_INDEX,
+    CLUSTER_NAME,
     FOREIGN_SERVERS,
     QUARANTINES,
     START_PROBLEM,
@@ -65,7 +66,7 @@ from rayft.actors.database.rpc.bridge import Switchboard, bridge_secrets
 from rayft.actors.database.rpc.channels import Channels
 from rayft.actors.database.rpc.cluster_name import NO_NAME, ClusterName, speaks_for
 from rayft.actors.database.rpc.envelope import lost_directory_text
-from rayft.actors.database.rpc.gatekeeper import Gatekeeper, foreign_text
+from rayft.actors.database.rpc.gatekeeper import SILENT_SWEEPS_MAX, Gatekeeper, foreign_text
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.poller import Poller
 from rayft.actors.database.rpc.pulse import Pulse
@@ -73,6 +74,7 @@ from rayft.actors.database.rpc.ray_registry import uses_tls
 from rayft.actors.database.rpc.replies import Reply
 from rayft.actors.database.rpc.requests import Request
 from rayft.actors.database.rpc.transport import LOST, OUTDATED, REMOVED, Transport
+from rayft.actors.database.rpc.verdicts import Verdicts
 from rayft.actors.database.server.administration_server import (
     GatewayMet,
     PeerMet,
@@ -101,6 +103,13 @@ from rayft.actors.database.state_machine.events import NOBODYS_TOKEN
 from rayft.actors.database.state_machine.without_graph.quarantine import repetition_text
 from rayft.actors.database.storage.catalog_file import CatalogFile, stored_catalog
 from rayft.actors.database.storage.data_directory import DataDirectory, removed_text
+from rayft.actors.database.storage.start_records import (
+    given_up_text,
+    store_name,
+    store_refusal,
+    stored_name,
+)
+from rayft.actors.database.storage.starts_file import stored_sightings
 from rayft.actors.platform.oom_score import take_oom_score_of_parent
 from rayft.actors.platform.process_memory import RealMemory, machine_bytes
 from rayft.actors.raft.messages import PeerDown, TransferLeadership
@@ -113,8 +122,14 @@ EXIT_STATUS_RESTART = 75  # sysexits.h: temporary, try again
 HANDOVER_POLL_SECONDS = 0.005
 HANDOVER_TRIES = 4
 SWEEP_SECONDS = 0.5
+# The sweeps without a leader that outlast an election, and the report of a peer that has stopped.
+GIVEN_UP_SWEEPS = 2 * SILENT_SWEEPS_MAX
 # The timeout of the snapshot at shutdown. The supervisor waits somewhat longer (``supervisor.py``).
 LAST_SNAPSHOT_SECONDS_MAX = 20.0
+_OUTGROWN = (
+    "the cluster has forked: another server has seen a later state of this one's directory, from "
+    "when the cluster had grown. Back up both sides, and stop the one that you give up"
+)
 
 
 class ServerProcess:
@@ -144,8 +159,12 @@ class ServerProcess:
         self._secrets = SecretsReport(0.0)  # replaced at each sweep
         self._beside: dict[int, Introduction] = {}  # this host's servers of other groups, by group
         self._meetings = ThreadPoolExecutor(1, "meet")  # the gatekeeper's thread
-        self._gatekeeper = Gatekeeper(self._name_in, self._admit, self._expel, self._in_meetings)
+        self._gatekeeper = Gatekeeper(
+            self._name_in, self._admit, self._expel, self._in_meetings, lambda: self._cluster_name
+        )
         self._announced_cluster = NO_NAME
+        self._accused_term = 0  # the last term in which this leader has sent suspects its evidence
+        self._given_up_sweeps = 0  # for how long it has had no leader beside a recovered cluster
 
     # --- start and stop ---------------------------------------------------
 
@@ -164,7 +183,11 @@ class ServerProcess:
             self._open()
         except (DirectoryRefused, CorruptionError) as error:
             log.error("refused to start", reason=str(error))
-            return {"refused": str(error), "removed": isinstance(error, ServerRemoved)}
+            return {
+                "refused": str(error),
+                "removed": isinstance(error, ServerRemoved),
+                "rolled_back": isinstance(error, RolledBack),
+            }
         self._begin()
         return {**self._description(), "warning": self._assembly.log_damage}
 
@@ -178,6 +201,9 @@ class ServerProcess:
         # Only the first group's server stores a catalog in this file.
         self._catalog_file = CatalogFile(self._directory)
         first = first_directory(Path(settings.directory), settings.group)
+        if settings.cluster_name and not settings.group:
+            store_name(first, settings.cluster_name)
+        self._cluster_name = settings.cluster_name or stored_name(first)
         self._first_ids = stored_catalog(first).cluster_ids
         self._ids_set_aside = self._directory.ids_before_recoveries()
 
@@ -253,6 +279,8 @@ class ServerProcess:
         self._secrets_watch = SecretsWatch(self._settings.bolt_files)
         self._secrets = self._secrets_watch.report(time.time())
         self._query_threads.start()
+        judge = self._assembly.rollbacks.own_sighting()[:4]
+        self._transport.verdicts = Verdicts(judge, self._settings.command)
         self._transport.start()
         self._actor = ray.get_runtime_context().current_actor
         # The turn is not an actor method, because Ray would trace each call.
@@ -394,6 +422,16 @@ class ServerProcess:
 
     def _expel(self, foreigner: Introduction) -> None:
         self._transport.forget(foreigner)
+        if (foreigner.kind, foreigner.group) == ("server", self._settings.group):
+            self._tell_verdict(foreigner, is_accepted=False)
+
+    def _tell_verdict(self, server: Introduction, *, is_accepted: bool) -> None:
+        """Tell the gateways whether they may use a server. Runs in the gatekeeper's thread."""
+        before = self._transport.verdicts
+        verdicts = before.accepting(server.start) if is_accepted else before.refusing(server.start)
+        if verdicts != before:
+            self._transport.verdicts = verdicts
+            self._announce_again()
 
     def _review_cluster(self) -> None:
         """Judge the others again, and spread the news if this server has got its cluster."""
@@ -411,7 +449,31 @@ class ServerProcess:
     def _foreign_servers(self) -> list[str]:
         group = self._settings.group
         ours = self._name_in(group)
-        return sorted({foreign_text(ours, one) for one in self._gatekeeper.foreign_servers(group)})
+        texts = {foreign_text(ours, one) for one in self._gatekeeper.foreign_servers(group)}
+        if self._assembly.rollbacks.is_contradicted and self._assembly.is_only_voter:
+            texts.add(_OUTGROWN)
+        return sorted(texts)
+
+    def _end_if_given_up(self) -> None:
+        """End a server that has no leader, while a former member runs the recovered cluster.
+
+        With the next old directory that boots, it could be a majority of the cluster that was given
+        up. One that has a leader stays, since the recovery may be the mistake.
+        """
+        core = self._assembly.core
+        cluster_id = self._directory.identity.cluster_id
+        places = {ServerLocation.of(one.address).address for one in core.membership.members}
+        foreigners = [] if core.leader else self._gatekeeper.foreign_servers(self._settings.group)
+        heirs = [
+            one.address
+            for one in foreigners
+            if cluster_id in one.recovered_from and one.address in places - {""}
+        ]
+        self._given_up_sweeps = self._given_up_sweeps + 1 if heirs else 0
+        if self._given_up_sweeps > GIVEN_UP_SWEEPS:
+            reason = given_up_text(self._settings.server_id, self._directory.path, heirs[0])
+            store_refusal(self._directory.path, cluster_id, reason)
+            self._end(LOST, reason)
 
     def _announce_again(self) -> None:
         """Announce the leader again, for a gateway that may have missed it."""
@@ -419,30 +481,37 @@ class ServerProcess:
         self._send_tick()
 
     def _meet_server(self, newcomer: Introduction) -> None:
-        server_id, sender = newcomer.server_id, self._assembly.sender
+        server_id = newcomer.server_id
         if newcomer.group != self._settings.group:
             if server_id == self._settings.server_id:
                 self._beside[newcomer.group] = newcomer
             return
         # A server that has been kept waiting may have turned out foreign meanwhile.
-        if server_id == self._settings.server_id or not self._gatekeeper.accepts(newcomer):
-            return
+        if server_id != self._settings.server_id and self._gatekeeper.accepts(newcomer):
+            self._tell_verdict(newcomer, is_accepted=self._judge(newcomer))
+
+    def _judge(self, newcomer: Introduction) -> bool:
+        """Meet or refuse a server of this group; return whether gateways may use it."""
+        server_id = newcomer.server_id
+        sender = self._assembly.sender
         if self._assembly.server.was_removed(server_id) and self._is_retired(server_id):
             self._turned_away[server_id] = newcomer
             self._transport.refuse(newcomer, REMOVED, _left_text(server_id))
-            return
+            # A host outside this group only looks removed. Gateways bring it the catalog.
+            return not newcomer.cluster_id or self._is_only_in_further_groups(server_id)
         if max(newcomer.format, sender.format_in_force) < OLDEST_PEER:
             # The cluster's release is too old for this server, so it stops and the others go on.
             self._end(OUTDATED, skipped_text(server_id))
-            return
+            return False
         if sender.is_outdated(newcomer.format):
             text = outdated_text(newcomer.format, sender.format_in_force)
             # The first group does not refuse a host that is a member of other groups only. That
             # would stop all servers of the host, although their groups may still use the older
             # format.
-            if self._settings.group or not self._is_only_in_further_groups(server_id):
-                self._refuse(newcomer, OUTDATED, text)
-            return
+            if not self._settings.group and self._is_only_in_further_groups(server_id):
+                return True
+            self._refuse(newcomer, OUTDATED, text)
+            return False
         incarnation, directory = newcomer.incarnation, newcomer.directory
         if evidence := self._assembly.check_start(
             server_id, directory, incarnation, newcomer.starts
@@ -450,7 +519,7 @@ class ServerProcess:
             self._suspects[server_id] = newcomer
             with suppress(RayError):
                 newcomer.handle.deliver.remote(sender.label(evidence))
-            return
+            return False
         self._suspects.pop(server_id, None)
         objection = sender.objection(server_id, incarnation, directory, newcomer.cluster_id)
         if not objection:
@@ -471,12 +540,19 @@ class ServerProcess:
                 self._mailbox.post(met)
         elif sender.is_stranger(server_id, directory):
             self._refuse(newcomer, LOST, lost_directory_text(server_id))
+        return not objection
 
     def _review_suspects(self) -> None:
-        """Meet the suspects again that are pardoned."""
+        """Meet the suspects again that are pardoned, and all of them as a new leader.
+
+        Only a leader's evidence retires a suspect that has gone on.
+        """
+        term = self._assembly.replica.leading_term
+        is_new_leader = term > self._accused_term
+        self._accused_term = max(term, self._accused_term)
         for suspect in list(self._suspects.values()):
             start = suspect.server_id, suspect.directory, suspect.incarnation
-            if self._assembly.rollbacks.admits(*start):
+            if is_new_leader or self._assembly.rollbacks.admits(*start):
                 self._suspects.pop(suspect.server_id, None)
                 self._meet_server(suspect)
 
@@ -509,6 +585,8 @@ class ServerProcess:
             return
         log.error("refused", by=by, kind=kind, reason=reason)
         self._refused_by[by] = reason
+        if kind == LOST and not self._settings.group:  # a further group may add this id again
+            store_refusal(self._directory.path, self._directory.identity.cluster_id, reason)
         if kind in (REMOVED, LOST, OUTDATED):
             self._end(kind, reason)
 
@@ -537,6 +615,8 @@ class ServerProcess:
             "starts": self._assembly.rollbacks.starts,
             "installation": installation(),
             "cluster_size": self._settings.cluster_size,
+            "command": self._settings.command,
+            "cluster_name": self._cluster_name,
         }
 
     def offer_id(self, listed_id: int, address: str, cluster_size: int, highest: int) -> int | str:
@@ -578,11 +658,18 @@ class ServerProcess:
         is_due = self._secrets.needs_restart and not self._start_problem()
         status["needs_restart"] = is_due or bool(self._host_report.get("wants_restart"))
         status[FOREIGN_SERVERS] = self._foreign_servers()
+        status[CLUSTER_NAME] = self._cluster_name
+        status["sightings"] += self._sightings_in_further_groups()
         status["is_witness"] = self._assembly.is_witness
         status[BUILDING_INDEX] = BUILDING_INDEX in dict(self._progress_items())
         if self._host_report:
             status["host"] = self._host_report
         return status | {"catalog": catalog.encode()} if catalog.version else status
+
+    def _sightings_in_further_groups(self) -> list[tuple[Any, ...]]:
+        """What this host's other servers have seen, since a starting host asks only this one."""
+        further = {} if self._settings.group else group_directories(self._directory.path)
+        return [tuple(seen) for one in further.values() for seen in stored_sightings(one)]
 
     def _start_problem(self) -> str:
         return self._secrets.start_problem or self._host_report.get(START_PROBLEM, "")
@@ -600,7 +687,8 @@ class ServerProcess:
             self._assembly.sweep()
             self._channels.sweep()
             self._review_cluster()
-            self._review_suspects()
+            self._in_meetings(self._review_suspects)
+            self._end_if_given_up()
             self._transport.forget_replaced(self._is_replaced)
             self._secrets = self._secrets_watch.report(time.time())
             if self._index_builds.is_starting:
@@ -666,7 +754,7 @@ class ServerProcess:
         self._catalog_file.remove_dropped()
         self._end_if_removed()
         for server_id in [one for one in list(self._turned_away) if not self._is_retired(one)]:
-            self._meet_server(self._turned_away.pop(server_id))
+            self._in_meetings(partial(self._meet_server, self._turned_away.pop(server_id)))
 
     def _inform(self, request: Request) -> Reply:
         if isinstance(request, requests.RaftInfo):
@@ -681,7 +769,11 @@ class ServerProcess:
             log.info("an operator wants a restart")
             self._restart_wanted.set()
             return restarting(request, server_id)
-        findings = {FOREIGN_SERVERS: self._foreign_servers(), QUARANTINES: self._repetition}
+        findings = {
+            CLUSTER_NAME: self._cluster_name,
+            FOREIGN_SERVERS: self._foreign_servers(),
+            QUARANTINES: self._repetition,
+        }
         return storage_info(
             request,
             machine,

@@ -40,3 +40,7 @@ class ServerSettings:
     zone: str = ""  # see ``base/zones.py``
     bolt_files: tuple[str, str] = ("", "")  # the gateway's certificate and key, for their expiry
     cluster_size: int = 0  # unless 0, the server is a successor (``succession.py``)
+    cluster_name: str = ""  # see ``--cluster_name``
+    # What the peers that answered this host's start have seen of this server (``rollbacks.py``).
+    sightings: tuple[tuple[int, str, int, str, int], ...] = ()
+    command: str = ""  # see ``Introduction.command``

@@ -77,6 +77,26 @@ def next_change(
     return AddMember(successor.server_id, MemberRole.JOINING, successor.address)
 
 
+def displaced_successor(membership: Membership, silent: Collection[int]) -> RemoveMember | None:
+    """The removal of a silent successor whose predecessor answers at their common address again.
+
+    That happens if the old volume returns while the successor copies. It would stay joining.
+    """
+    for member in membership.members:
+        former = membership.get(member.replaces) if member.replaces else None
+        address = ServerLocation.of(member.address).address
+        is_gone = member.role is MemberRole.JOINING and member.server_id in silent
+        if (
+            is_gone
+            and address
+            and former
+            and former.server_id not in silent
+            and _is_at(former, address)
+        ):
+            return RemoveMember(member.server_id)
+    return None
+
+
 def _is_at(member: MemberEntry, address: str) -> bool:
     recorded = ServerLocation.of(member.address).address
     return bool(recorded) and _place(recorded) == _place(address)

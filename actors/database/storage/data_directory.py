@@ -56,9 +56,7 @@ CLUSTER_DIGITS = 32
 COPY_MARK = "-copy"  # in the name of a folder ``before-recovery-*`` that ``--copy`` has made
 
 _IDENTITY = "identity.json"
-# The files of ``server/rollbacks.py``.
-STARTS_FILE = "starts"
-ROLLED_BACK_FILE = "rolled-back"
+ROLLED_BACK_FILE = "rolled-back"  # see ``server/rollbacks.py``
 _LOCK = "lock"
 _PID = "server.pid"
 _RESTART = "restart"

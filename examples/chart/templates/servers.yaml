@@ -102,6 +102,7 @@ spec:
             - --coordination_config_file=/config/coordination.json
             - --raft_config_file=/config/raft.json
             - --replace_if_empty
+            - --cluster_name={{ .Values.clusterName | default (printf "%s.$(NAMESPACE)" $name) }}
             - --log_format=json
             - --cores=$(CORES)
             - --zone=$(ZONE)

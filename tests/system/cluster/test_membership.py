@@ -368,7 +368,7 @@ def test_a_server_that_lost_its_directory_is_replaced(own: OwnCommands) -> None:
         own.place.wait_until_empty("host_2")
         shutil.rmtree(own.place.data / "server_2")
         emptied = own.start(2)
-        assert emptied.wait() == 1, emptied.output
+        assert emptied.wait() == 2, emptied.output
         assert "REPLACE SERVER 2 BY N" in emptied.output
         own.running.pop(2)
         advance(writers)

@@ -1,7 +1,8 @@
 """A database on the hosts of a rig: ``memgraph_ha --server_id N`` on each, as on real machines.
 
 Each host starts its command when it is switched on, and again if that ends with an error, as the
-service manager of a real host does (``Restart=on-failure``). Nobody else helps a host to come back.
+service manager of a real host does (``Restart=on-failure``, ``RestartPreventExitStatus=2``). Nobody
+else helps a host to come back.
 """
 
 import json
@@ -41,7 +42,7 @@ openssl x509 -req -in new.csr -CA ca.crt -CAkey ca.key -CAcreateserial -days 365
 """
 # What a host gets, and under which name it was made.
 _CERTIFICATES = {"ca.crt": "ca.crt", "host.key": "new.key", "host.crt": "new.crt"}
-_SERVICE = 'while ! python3 -m rayft "$@"; do sleep 1; done'
+_SERVICE = 'until python3 -m rayft "$@"; do [ $? != 2 ] || exit 2; sleep 1; done'
 
 
 def channel_port(host: int) -> int:

@@ -38,6 +38,7 @@ class Allegiance:
         self._own: dict[int, ClusterName] = {}  # as the directories say, by group
         self._served: dict[int, ClusterName] = {}  # the own ones, and the followed ones
         self._family: tuple[str, ...] = ()
+        self.own_groups = {0}  # those in which this host has a server
 
     @property
     def own(self) -> ClusterName:
@@ -58,6 +59,7 @@ class Allegiance:
         self._catalog = catalog
         groups = {0, *(one.number for one in catalog.further if self._home in one.servers)}
         groups.difference_update(self._withheld)
+        self.own_groups = groups
         self._own = {group: name for group, name in self._own.items() if group in groups}
         for group in groups - self._own.keys():
             with suppress(DirectoryRefused):  # the server reports what is wrong

@@ -1,24 +1,52 @@
-"""Passes the announcements of the gateway's own cluster on to its routers, and drops the others."""
+"""Passes on the announcements of the servers in the gateway's roster, and holds back the others."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
+from dataclasses import dataclass
+from functools import partial
 
+from cachetools import FIFOCache
 from msgspec import msgpack
 
 from rayft.actors.database.gateway.cluster.allegiance import Allegiance
+from rayft.actors.database.gateway.cluster.roster import Roster
 from rayft.actors.database.gateway.cluster.router import Router
 from rayft.actors.database.health.announcement import GroupHealth
 from rayft.actors.database.rpc.cluster_name import NO_NAME, ClusterName, speaks_for
+from rayft.actors.database.rpc.verdicts import Verdicts
+
+# The announcements that are kept for a group. Those of ended and refused servers are never due.
+KEPT_MAX = 256
+
+
+@dataclass(slots=True)
+class _Announcement:
+    """One sender's last announcement about one subject."""
+
+    name: ClusterName
+    verdicts: Verdicts | None
+    is_due: Callable[[], bool]  # decides for release 0.12.0, which sends no verdicts
+    pass_on: Callable[[], None]
+    is_recorded: bool = False
 
 
 class Announcements:
-    """Takes servers' announcements. ``on_change`` is called when one changes the allegiance."""
+    """Takes servers' announcements. ``on_change`` is called when one has changed the roster.
+
+    A server announces only changes, and may do so before it is accepted. So its last word is kept.
+    """
 
     def __init__(
-        self, router: Router, allegiance: Allegiance, on_change: Callable[[], None]
+        self,
+        in_group: Callable[[int], Router],
+        allegiance: Allegiance,
+        roster: Roster,
+        on_change: Callable[[], None],
     ) -> None:
-        self._router = router
+        self._in_group = in_group
         self._allegiance = allegiance
+        self._roster = roster
         self._on_change = on_change
+        self._kept: dict[int, FIFOCache[Hashable, _Announcement]] = {}  # by group
 
     def of_leader(
         self,
@@ -29,31 +57,84 @@ class Announcements:
         role: int,
         group: int = 0,
         sender: ClusterName = NO_NAME,
+        verdicts: Verdicts | None = None,
     ) -> None:
         """Record which leader a server has announced."""
-        if self._is_ours(group, sender):
-            self._router.in_group(group).on_announcement(server_id, term, leader, role, incarnation)
+        router = self._in_group(group)
+        is_due = partial(self._roster.is_chosen, group, server_id, incarnation)
+        record = partial(router.on_announcement, server_id, term, leader, role, incarnation)
+        self._take(group, (server_id, incarnation), _Announcement(sender, verdicts, is_due, record))
 
     def of_readers(
-        self, term: int, readers: tuple[int, ...], group: int, sender: ClusterName
+        self,
+        term: int,
+        readers: tuple[int, ...],
+        group: int,
+        sender: ClusterName,
+        verdicts: Verdicts | None = None,
     ) -> None:
         """Record the members that may answer reads, as the leader has announced them."""
-        if self._is_ours(group, sender):
-            self._router.in_group(group).view.on_readers(term, readers)
+        record = partial(self._in_group(group).view.on_readers, term, readers)
+        is_due = partial(self._is_term, group, term)
+        self._take(group, ("readers", term), _Announcement(sender, verdicts, is_due, record))
 
     def of_unheard(
-        self, term: int, members: tuple[int, ...], group: int, sender: ClusterName
+        self,
+        term: int,
+        members: tuple[int, ...],
+        group: int,
+        sender: ClusterName,
+        verdicts: Verdicts | None = None,
     ) -> None:
         """Record the members that do not answer the leader, as it has announced them."""
-        if self._is_ours(group, sender):
-            self._router.in_group(group).view.on_unheard(term, members)
+        record = partial(self._in_group(group).view.on_unheard, term, members)
+        is_due = partial(self._is_term, group, term)
+        self._take(group, ("unheard", term), _Announcement(sender, verdicts, is_due, record))
 
-    def of_health(self, data: bytes, group: int, sender: ClusterName) -> None:
+    def of_health(
+        self, data: bytes, group: int, sender: ClusterName, verdicts: Verdicts | None = None
+    ) -> None:
         """Record the leader's verdict on the members."""
-        if self._is_ours(group, sender):
-            self._router.in_group(group).view.on_health(msgpack.decode(data, type=GroupHealth))
+        health = msgpack.decode(data, type=GroupHealth)
+        record = partial(self._in_group(group).view.on_health, health)
+        is_due = partial(self._is_term, group, health.term)
+        self._take(group, ("health", health.term), _Announcement(sender, verdicts, is_due, record))
 
-    def _is_ours(self, group: int, theirs: ClusterName) -> bool:
-        if self._allegiance.hear(group, theirs):
+    def review(self) -> None:
+        """Follow a change of the roster: undo the word of refused servers, and take what is due."""
+        for group, kept in self._kept.items():
+            senders = (one.verdicts for one in kept.values() if one.is_recorded)
+            if any(one and self._roster.is_refused(group, one.judge) for one in senders):
+                self.start_over(group)
+            self._record_due(group)
+
+    def start_over(self, group: int) -> None:
+        """Forget a group's terms, since no leader of the gateway's cluster may ever reach them."""
+        self._in_group(group).view.forget_terms()
+        for one in self._kept.get(group, {}).values():
+            one.is_recorded = False
+
+    def _take(self, group: int, subject: Hashable, news: _Announcement) -> None:
+        kept = self._kept.setdefault(group, FIFOCache(KEPT_MAX))
+        kept[subject, news.verdicts.judge if news.verdicts else news.name.cluster_id] = news
+        if news.verdicts and self._roster.hear(group, news.name, news.verdicts):
             self._on_change()
-        return speaks_for(self._allegiance.name(group), theirs)
+        self._record_due(group)
+
+    def _record_due(self, group: int) -> None:
+        kept = self._kept[group]
+        while due := [one for one in kept.values() if self._is_due(group, one)]:
+            for one in due:
+                one.is_recorded = True
+                one.pass_on()
+
+    def _is_due(self, group: int, news: _Announcement) -> bool:
+        if news.is_recorded:
+            return False
+        if not (self._roster.believes(group, news.verdicts) if news.verdicts else news.is_due()):
+            return False
+        self._allegiance.hear(group, news.name)
+        return speaks_for(self._allegiance.name(group), news.name)
+
+    def _is_term(self, group: int, term: int) -> bool:
+        return self._in_group(group).view.term == term

@@ -91,7 +91,7 @@ class ClusterView:
     # --- incoming events
 
     def meet(self, newcomer: Introduction) -> bool:
-        """Record a server or gateway that has introduced itself, and return whether it is new."""
+        """Record a server or gateway that ``roster.py`` has chosen; return whether it is new."""
         if self.is_dropped:
             return False
         if newcomer.kind == "gateway":
@@ -104,7 +104,7 @@ class ClusterView:
             return before is None or before.key != newcomer.key
         known = self.servers.get(newcomer.server_id)
         if known is not None:
-            if known.introduction.incarnation >= newcomer.incarnation:
+            if known.introduction.life == newcomer.life:
                 return False
             self.lose(known.introduction)
         self.servers[newcomer.server_id] = Server(newcomer)
@@ -121,7 +121,7 @@ class ClusterView:
         return True
 
     def forget_terms(self) -> None:
-        """Forget all announcements, because the gateway serves another cluster from now on."""
+        """Forget all announcements, because some came from a server that no longer counts."""
         self.forget_leader()
         self.term = self.vacant_term = self._term_leader = 0
         self._readers_term = self._unheard_term = self._blocked_term = 0

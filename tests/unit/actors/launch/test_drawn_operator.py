@@ -1,11 +1,13 @@
-"""Draws what operators do to hosts and volumes, and checks three promises after each step.
+"""Draws what operators do to hosts and volumes, and checks four promises after each step.
 
 1. No host serves without a write that it or its cluster has acknowledged, apart from what a
    recovery has declared lost.
-2. A healthy majority takes writes, and with ``--replace_if_empty`` gets its lost members back.
+2. A healthy majority takes writes, through the gateway of each of its hosts, and
+   with ``--replace_if_empty`` gets its lost members back.
 3. ``status`` succeeds only if all is well, which includes that a power cut would do no harm.
+4. A host of a cluster with another name never becomes a member.
 
-Each rule of the start is also taken out in turn, and some sequence must then break a promise. A
+Each rule is also taken out in turn, and some sequence must then break a promise. A
 failure names its seed and its steps; ``play(seed)`` repeats it.
 """
 
@@ -14,10 +16,12 @@ from copy import deepcopy
 from dataclasses import replace
 
 import pytest
-from hosts_model import Log, Machine, World, listing
+from gateway_model import Gateway
+from hosts_model import STAGING, Log, Machine, Volume, World, listing
 from msgspec import structs
 
 from rayft.actors.base.config import Coordination, Member
+from rayft.actors.database.gateway.cluster.roster import Roster
 from rayft.actors.launch import group_plans, start_decision
 from rayft.actors.launch.start_decision import Refuse, Start, decide
 
@@ -25,6 +29,7 @@ pytestmark = pytest.mark.extended(needs="generated cases")
 
 SEEDS = 400
 STEPS = 14
+SPARE = 4  # the number of a host that is no member's at first
 
 
 class Broken(AssertionError):
@@ -43,15 +48,23 @@ class Operator:
             machines += [Machine(one, listing(1, one), replaces, joins=True) for one in (2, 3)]
         else:
             machines = [Machine(one, listing(1, 2, 3), replaces) for one in (1, 2, 3)]
-        self.world = World(machines)
+        self.name = rng.choice(["", "production"])
+        self.hosts = machines
+        self.spare = Machine(SPARE, listing(SPARE), replaces)
+        self.world = World([*machines, self.spare])
+        for machine in self.world:
+            machine.cluster_name = self.name
         self.world.interrupts_founding = not self.begins_alone and rng.random() < 0.1
-        self.shelf = {one.number: [] for one in machines}  # the volumes that were taken out
-        self.snapshots = {}
-        self.story = [f"replaces={replaces} begins_alone={self.begins_alone}"]
+        self.shelf = {one.number: [] for one in self.world}  # the volumes that were taken out
+        self.snapshots = {one.number: [] for one in self.world}
+        self.lent = {}  # what each host of the second cluster has had before
+        self.gateways = {}  # by the command that has started each
+        self.excused = 0  # how often writes were missing after a blind start
+        self.story = [f"replaces={replaces} begins_alone={self.begins_alone} name={self.name}"]
 
     def some(self):
         """One host, or often two, or all."""
-        return self.rng.sample(list(self.world), self.rng.choice([1, 1, 1, 2, 2, 3]))
+        return self.rng.sample(self.hosts, self.rng.choice([1, 1, 1, 2, 2, 3]))
 
     def boot(self, machines):
         for machine in machines:
@@ -62,8 +75,15 @@ class Operator:
         steps = [self.reboot, self.lose_volumes, self.return_volumes, self.recover, self.mend] * 2
         steps += [self.switch_off, self.delay_volumes, self.mount, self.swap_volumes]
         steps += [self.partition, self.partition, self.start_copy, self.restore_snapshots]
+        steps += [self.take_snapshots, self.restore_snapshots, self.cut_power, self.change_files]
+        steps += [self.change_tokens, self.lend_host, self.start_impostor, self.move]
+        steps += [self.lose_volumes_in_turn, self.recover_by_mistake]
         step = self.rng.choice(steps)
         machines = self.some()
+        if step not in (self.reboot, self.switch_off, self.partition):
+            self.take_back(machines)
+        if self.world.is_forked and self.world.quorums and self.rng.random() < 0.3:
+            step = self.choose_side
         self.story.append(f"{step.__name__} {[one.number for one in machines]}")
         step(machines)
 
@@ -76,28 +96,153 @@ class Operator:
             machine.switch_off()
 
     def lose_volumes(self, machines):
+        """Seldom all are lost, since nobody can know better then."""
+        machines = machines if self.rng.random() < 0.2 else machines[:2]
         for machine in machines:
             self.shelf[machine.number].append(machine.volume)
-            machine.volume = []
+            machine.volume = Volume()
         is_power_cut = self.rng.random() < 0.3
-        self.reboot(list(self.world) if is_power_cut else machines)
+        self.reboot(self.hosts if is_power_cut else machines)
+
+    def lose_volumes_in_turn(self, machines):
+        """Let each host be replaced before the next one fails. Often the past returns then."""
+        for machine in machines:
+            self.lose_volumes([machine])
+            self.check()
+        if self.rng.random() < 0.5:
+            self.return_volumes(machines)
+        elif len(machines) == len(self.hosts):  # nobody has seen the first servers any more
+            for machine in (one for one in machines[:2] if self.snapshots[one.number]):
+                machine.volume = deepcopy(self.snapshots[machine.number][0])
+                self.world.folders += machine.volume
+            self.reboot(machines[:2])
+
+    def recover_by_mistake(self, machines):
+        """Recover a host that is only cut off, and heal the network. Another may lose its disk."""
+        self.partition(machines[:1])
+        self.recover(machines)
+        self.check()
+        self.partition([])
+        self.lose_volumes(machines[1:2])
+
+    def cut_power(self, machines):
+        """All hosts go down, and these boot first."""
+        self.switch_off(self.world)
+        self.reboot(machines)
+
+    def change_tokens(self, machines):
+        """Set empty hosts up from a machine that has another token."""
+        for machine in machines[:2]:
+            machine.token = 1
+        self.lose_volumes(machines[:2])
+
+    def change_files(self, machines):
+        """List all hosts, or on the first one only itself."""
+        for machine in machines:
+            places = {f"at_{one.entry.server_id}": one.number for one in self.hosts}
+            is_alone = machine.entry.server_id == 1 and self.rng.random() < 0.5
+            if not self.lent:
+                machine.listed = listing(*((1,) if is_alone else (1, 2, 3)), **places)
+        self.reboot(machines)
+
+    def lend_host(self, machines):
+        """Give a member's address to a second cluster, with the same token."""
+        host = machines[0]
+        self.lent[host.number] = host.volume, host.below, host.listed, host.joins
+        host.volume = Volume()
+        host.below = Volume()
+        host.listed = listing(1, at_1=host.number)
+        host.joins = False
+        host.cluster_name = STAGING
+        self.reboot([host])
+        members = [one for one in self.hosts if one is not host]
+        is_heard = all(one.folder and one.network == host.network for one in members)
+        self.world.settle(self.check_gateways)
+        is_named = all(one.folder and one.folder.cluster_name == "production" for one in members)
+        if is_heard and is_named and not self.world.quorum_of(host, 0):
+            raise Broken("2: a named cluster does not begin beside another")
+
+    def take_back(self, machines):
+        for host in (one for one in machines if one.number in self.lent):
+            host.switch_off()
+            host.volume, host.below, host.listed, host.joins = self.lent.pop(host.number)
+            host.cluster_name = self.name
+            self.world.quorums = [one for one in self.world.quorums if host not in one.machines]
+
+    def place_spare(self, host):
+        """Give the spare host a member's flags and file, with its own address for that entry."""
+        spare = self.spare
+        places = {f"at_{one.server_id}": one.host[3:] for one in host.listed.members}
+        places[f"at_{host.entry.server_id}"] = spare.number
+        spare.listed = listing(*(one.server_id for one in host.listed.members), **places)
+        spare.joins = host.joins
+        spare.side = host.side
+        spare.token = 0
+        spare.below = Volume()
+        spare.owed = set()
+
+    def start_impostor(self, machines):
+        """Start an empty host under a working server's id a few times, and switch it off."""
+        original = machines[0]
+        if len(original.listed.members) < 2 or not self.world.quorum_of(original, 0):
+            return
+        self.place_spare(original)
+        self.spare.volume = Volume()
+        self.spare.replaces = False
+        for _ in range(min(original.folder.incarnation + 1, 4)):
+            for folder in self.spare.volume:
+                folder.refusals.clear()
+            self.reboot([self.spare])
+            self.world.settle(self.check_gateways)
+        self.spare.switch_off()
+
+    def move(self, machines):
+        """Move a server of a whole cluster to another address, and correct all files."""
+        host = machines[0]
+        spare = self.spare
+        if (
+            self.lent
+            or not self.status_succeeds()
+            or not host.folder
+            or len(self.world.true_ids) > 1
+        ):
+            return
+        self.place_spare(host)
+        spare.volume = host.volume
+        spare.replaces = host.replaces
+        spare.owed = host.owed
+        spare.token = host.token
+        host.volume = Volume()
+        host.switch_off()
+        self.hosts[self.hosts.index(host)] = spare
+        self.spare = host
+        self.shelf[spare.number] = []
+        self.snapshots[spare.number] = []
+        places = {f"at_{one.entry.server_id}": one.number for one in self.hosts}
+        for machine in self.hosts:
+            machine.listed = listing(1, 2, 3, **places)
+        self.reboot([spare])
 
     def return_volumes(self, machines):
         for machine in machines:
             if shelf := self.shelf[machine.number]:
                 machine.volume, shelf[-1] = shelf[-1], machine.volume
+                machine.token = 0
         self.reboot(machines)
 
-    def restore_snapshots(self, _):
-        """Restore the first volumes of replaced servers. ``rollbacks.py`` stops those of others."""
-        world = self.world
-        for machine in world:
-            snapshot = deepcopy(self.snapshots[machine.number])
-            members = {one for group in world.true_ids for one in self.members_of(group)}
-            if machine.replaces and snapshot[-1].server_id not in members and not world.is_forked:
-                machine.volume = snapshot
-                world.folders += snapshot
-                self.reboot([machine])
+    def take_snapshots(self, machines):
+        for machine in machines:
+            self.snapshots[machine.number].append(deepcopy(machine.volume))
+
+    def restore_snapshots(self, machines):
+        """Put one host back to a snapshot of any moment, or seldom several."""
+        machines = machines if self.rng.random() < 0.3 else machines[:1]
+        for machine in machines:
+            if snapshots := self.snapshots[machine.number]:
+                machine.volume = deepcopy(self.rng.choice(snapshots))
+                machine.token = 0
+                self.world.folders += machine.volume
+        self.reboot(machines)
 
     def delay_volumes(self, machines):
         for machine in machines:
@@ -122,13 +267,20 @@ class Operator:
         """Heal the network, switch all hosts on, and add those that wait for that."""
         world = self.world
         self.partition([])
+        self.take_back(self.hosts)
         self.mount(world)
-        self.boot([one for one in world if not one.is_on or one.has_ended])
-        world.settle()
+        self.boot([one for one in self.hosts if not one.is_on or one.has_ended or one.token])
+        for machine in self.hosts:
+            machine.token = 0
+        world.settle(self.check_gateways)
+        if self.begins_alone and not self.snapshots[1]:
+            self.take_snapshots(self.hosts[:1])
         for quorum in (one for one in world.quorums if one.log.cluster_id == world.true_ids[0]):
             for machine in (one for one in world if one.folder and one.joins):
-                is_new = machine.folder.server_id == machine.number > quorum.log.last_used_id
-                if is_new and not machine.folder.logs[0].index and not world.silent(quorum):
+                own = machine.folder
+                is_new = own.server_id == machine.entry.server_id > quorum.log.last_used_id
+                is_met = quorum.leader.accepts(machine) and not world.silent(quorum)
+                if is_new and is_met and not own.logs[0].index:
                     world.add(quorum, machine)
 
     def recover(self, machines):
@@ -138,7 +290,7 @@ class Operator:
         machine.switch_off()
         world.elect()
         folder = machine.current
-        working = {one.group for one in world.quorums if one.machines[0].side == machine.side}
+        working = {one.group for one in world.quorums if one.leader.side == machine.side}
         for group, log in folder.logs.items() if folder else ():
             if log.cluster_id and group not in working and self.rng.random() < 0.8:
                 world.is_forked |= log.cluster_id != world.true_ids[group]
@@ -150,9 +302,43 @@ class Operator:
                     recovered_from=(*log.recovered_from, log.cluster_id),
                     members={folder.server_id: (machine.address, folder.name)},
                 )
+                if not group:
+                    folder.files.clear()
+                    folder.sightings = ()
+                    folder.is_removed = False
+                    for one in world.folders:
+                        one.witnessed.pop(folder.name, None)
                 for one in world:
                     one.owed -= self.of_group(one.owed, group) - log.writes
         self.boot([machine])
+
+    def choose_side(self, _):
+        """End a fork: keep one working cluster, and delete all other data. All checks resume."""
+        world = self.world
+        self.take_back(self.hosts)
+        world.elect()
+        kept = next((one for one in world.quorums if not one.group), None)
+        if kept is None or any(len(one.visible) > 1 for one in kept.machines):
+            return
+        logs = kept.leader.folder.logs
+        ids = {group: log.cluster_id for group, log in logs.items()}
+        groups = {group for one in kept.machines for group in one.folder.logs}
+        quorums = (world.quorum_of(one, group) for one in kept.machines for group in groups)
+        if not all(one and one.log.cluster_id == ids.get(one.group) for one in quorums):
+            return
+        for machine in world:
+            is_kept = machine in kept.machines
+            machine.owed = {one for log in logs.values() for one in log.writes}
+            machine.volume = machine.visible if is_kept else Volume()
+            machine.below = Volume()
+            machine.is_mounted = True
+            self.shelf[machine.number] = []
+            self.snapshots[machine.number] = []
+            if not is_kept:
+                machine.switch_off()
+        world.folders = [one.folder for one in kept.machines]
+        world.true_ids = ids
+        world.is_forked = False
 
     def start_copy(self, machines):
         """Start a copy of a working server at a further address, and list the others."""
@@ -178,40 +364,70 @@ class Operator:
     # ----------------------------------------------------------------- the promises
 
     def check(self):
-        self.world.settle()
+        self.world.settle(self.check_gateways)
+        self.check_gateways()
+        self.check_names()
         self.check_writes()
         self.check_majorities()
         self.check_status()
         for quorum in self.world.quorums:
             self.world.write(quorum)
 
+    def check_gateways(self):
+        """Each host of a majority sends writes to that majority's leader, also after a fork."""
+        world = self.world
+        for machine in (one for one in world if one.folder):
+            command = machine.process.command
+            gateway = self.gateways[command] = self.gateways.get(command) or Gateway(machine)
+            gateway.observe(world)
+            quorum = world.quorum_of(machine, 0)
+            leader = gateway.leader_in(world)
+            if quorum is None or leader is quorum.leader or machine.is_ending:
+                continue
+            if leader is None:
+                raise Broken(f"2: the gateway of host {machine.number} takes no writes")
+            if quorum.log.writes - leader.folder.logs[0].writes:
+                raise Broken(f"1: the gateway of host {machine.number} follows {leader.number}")
+
+    def check_names(self):
+        for quorum in self.world.quorums:
+            if len({one.cluster_name for one in quorum.machines}) > 1:
+                raise Broken("4: a host has joined a cluster with another name")
+
     def check_writes(self):
         world = self.world
-        for quorum in world.quorums:
+        for quorum in (one for one in world.quorums if one.leader.cluster_name != STAGING):
             is_true = quorum.log.cluster_id == world.true_ids[quorum.group]
-            blind = [one for one in quorum.machines if one.is_blind]
+            is_blind = any(one.is_blind for one in quorum.machines)
+            is_blind &= not any(one.knows_better for one in quorum.machines)
             world.is_forked |= not is_true
             for machine in quorum.machines:
                 lacking = self.of_group(machine.owed, quorum.group) - quorum.log.writes
-                has_chosen = machine.was_empty and machine.folder.server_id != machine.number
-                if lacking and not (machine.is_blind if has_chosen else blind):
+                is_successor = machine.folder.server_id != machine.entry.server_id
+                has_chosen = machine.was_empty and is_successor
+                if lacking and not (machine.is_blind if has_chosen else is_blind):
                     raise Broken(f"1: host {machine.number} serves without the writes {lacking}")
+                self.excused += bool(lacking)
                 world.is_forked |= bool(lacking)
                 machine.owed -= lacking
         for machine in world:
-            machine.is_blind &= not all(world.quorum_of(machine, one) for one in machine.plans())
+            if all(world.quorum_of(machine, one) for one in machine.plans()):
+                machine.is_blind = False
+                machine.knows_better = False
 
     def check_majorities(self):
         world = self.world
         for group in () if world.is_forked else world.true_ids:
             members = self.members_of(group)
-            for side in (0, 1):
-                hosts = [one for one in world if one.side == side and self.is_healthy(one, members)]
+            for network in {one.network for one in world}:
+                hosts = [
+                    one for one in world if one.network == network and self.is_healthy(one, members)
+                ]
                 has_leader = any(world.quorum_of(one, group) for one in hosts)
                 if 2 * len(hosts) > len(members) and not has_leader:
                     raise Broken(f"2: a healthy majority of group {group} takes no writes")
         for quorum in () if world.is_forked else world.quorums:
-            for machine in world.reached_by(quorum.machines[0]):
+            for machine in world.reached_by(quorum.leader):
                 if machine not in quorum.machines and self.should_heal(machine, quorum):
                     raise Broken(f"2: host {machine.number} stays out of group {quorum.group}")
 
@@ -222,22 +438,29 @@ class Operator:
         is_member = any(
             members.get(one.server_id) == (machine.address, one.name)
             and not world.outdates(world.folders, one, 0)
+            and not self.is_snapshot(one)
             and (not self.forgets_volumes or machine.folder in (None, one))
             for one in folders
         )
         is_alone = len(machine.volume) <= 1
         return machine.is_on and machine.is_mounted and is_member and is_alone
 
+    def is_snapshot(self, folder):
+        """Whether a folder was restored, or its original has been."""
+        return sum(one.name == folder.name for one in self.world.folders) > 1
+
     def should_heal(self, machine, quorum):
         world = self.world
         if not machine.replaces or machine.address not in quorum.log.places.values():
+            return False
+        if machine.cluster_name != quorum.leader.cluster_name:
             return False
         if quorum.group:
             is_new = machine.folder and not machine.folder.logs.get(1, Log()).index
             return bool(
                 is_new
                 and world.quorum_of(machine, 0)
-                and machine.number != machine.folder.server_id
+                and machine.entry.server_id != machine.folder.server_id
             )
         answers = [one for one in world.survey(machine) if one.cluster_id]
         is_clear = {one.cluster_id for one in answers} == {quorum.log.cluster_id}
@@ -281,12 +504,13 @@ def play(seed):
             raise Broken("2: a new cluster does not begin")
         if operator.wants_groups:
             world.create_group(world.quorums[0])
-        operator.snapshots = {one.number: deepcopy(one.volume) for one in world}
+        operator.take_snapshots(operator.hosts)
         for _ in range(STEPS):
             operator.step()
             operator.check()
     except Broken as error:
         raise Broken(f"{error} (seed {seed}: {'; '.join(operator.story)})") from None
+    return operator
 
 
 def test_no_sequence_breaks_a_promise():
@@ -298,31 +522,51 @@ def nothing(*_):
     return ()
 
 
-# Each is a name in the product, a value that takes its rule out, and the promise that then breaks.
-AS_IN_0_11_0 = {
-    "a host that lists only itself founds at once": ("LISTEN_ALONE_SECONDS", 0, 1),
-    "a host without the flag founds at once": ("LISTEN_SECONDS", 0, 1),
-    "a host founds beside a member's directory": ("_member_directories", nothing, 1),
-    "a directory starts beside its recovered cluster": ("_is_recovered", nothing, 1),
-    "an empty host follows the highest term of any cluster": ("_is_forked", nothing, 1),
-    "an unmounted volume counts as lost": ("_awaits_volume", lambda _: False, 2),
-    "the rehearsal checks another directory": ("_is_hidden", nothing, 3),
-    "only the first group replaces a member": ("_size_for_successor", lambda *_: 0, 2),
+def always(*_):
+    return True
+
+
+# Each has names in the product with values that take a rule out, and the promise that then breaks.
+AS_IN_0_12_0 = {
+    "a gateway judges for itself": ({"_is_accepted": always, "is_refused": nothing}, 2),
+    "a server that is alone starts at once": ({"_listens_first": nothing}, 1),
+    "a server hears sightings only when it runs": ({"_sightings_of": nothing}, 1),
+    "a refusal is forgotten": ({"_recorded_refusals": lambda _: {}}, 1),
+    "an empty host forgets who has had data": ({"holders_after": nothing}, 1),
+    "a host with another token is absent": ({"_closed": nothing, "holders_after": nothing}, 1),
+    "names are ignored": ({"_name_mismatch": nothing, "_namesakes": lambda _, peers: peers}, 4),
 }
 OTHERS = {
-    "a host founds beside a peer with data": ("_holders", nothing, 1),
-    "a silent host counts as empty": ("_silent", nothing, 1),
-    "a replaced directory starts": ("_is_succeeded", nothing, 1),
-    "a copy starts beside its original": ("_is_copy", nothing, 2),
-    "an admitted directory counts as empty": ("_admitted_id", nothing, 2),
+    "a host that lists only itself founds at once": ({"LISTEN_ALONE_SECONDS": 0}, 1),
+    "a host without the flag founds at once": ({"LISTEN_SECONDS": 0}, 1),
+    "a host founds beside a member's directory": ({"_member_directories": nothing}, 1),
+    "a directory starts beside its recovered cluster": ({"_is_recovered": nothing}, 1),
+    "an empty host follows the highest term of any cluster": ({"_is_forked": nothing}, 1),
+    "an unmounted volume counts as lost": ({"_awaits_volume": lambda _: False}, 2),
+    "the rehearsal checks another directory": ({"_is_hidden": nothing}, 3),
+    "only the first group replaces a member": ({"_size_for_successor": lambda *_: 0}, 2),
+    "a host founds beside a peer with data": ({"_holders": nothing}, 1),
+    "a silent host counts as empty": ({"_silent": nothing}, 1),
+    "a replaced directory starts": ({"_is_succeeded": nothing}, 1),
+    "a copy starts beside its original": ({"_is_copy": nothing}, 2),
+    "an admitted directory counts as empty": ({"_admitted_id": nothing}, 2),
 }
-MUTATIONS = AS_IN_0_11_0 | OTHERS
+MUTATIONS = AS_IN_0_12_0 | OTHERS
+# These are tried first, only to save time.
+RARE_SEEDS = {
+    "an empty host forgets who has had data": [101],
+    "a host founds beside a member's directory": [236],
+    "the rehearsal checks another directory": [109],
+    "an admitted directory counts as empty": [106],
+}
 
 
 @pytest.mark.parametrize("mutation", MUTATIONS)
 def test_each_rule_is_needed(monkeypatch, mutation):
-    name, value, promise = MUTATIONS[mutation]
-    monkeypatch.setattr(group_plans if hasattr(group_plans, name) else start_decision, name, value)
+    values, promise = MUTATIONS[mutation]
+    for name, value in values.items():
+        owners = (one for one in (group_plans, start_decision, Roster) if hasattr(one, name))
+        monkeypatch.setattr(next(owners), name, value)
 
     def breaks_promise(seed):
         try:
@@ -331,4 +575,4 @@ def test_each_rule_is_needed(monkeypatch, mutation):
             return str(error).startswith(f"{promise}:")
         return False
 
-    assert any(map(breaks_promise, range(SEEDS)))
+    assert any(map(breaks_promise, [*RARE_SEEDS.get(mutation, ()), *range(SEEDS)]))

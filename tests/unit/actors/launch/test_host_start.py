@@ -1,24 +1,30 @@
 """Starting hosts ask one another over real sockets, on loopback addresses."""
 
 import json
+import os
 import shutil
 import socket
 import threading
 from contextlib import ExitStack
 from dataclasses import replace
+from math import inf
 from types import SimpleNamespace
 
 import pytest
+from click.testing import CliRunner
 from msgspec import structs
 
 from rayft.actors.base.errors import DirectoryRefused
+from rayft.actors.database.rpc import vacancy
 from rayft.actors.database.rpc.bridge import RemoteActor
 from rayft.actors.database.storage.data_directory import DataDirectory
+from rayft.actors.database.storage.start_records import store_name
 from rayft.actors.launch import host_start, ray_node, start_decision, volumes
 from rayft.actors.launch.host_start import HostStart
 from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, plan_launch, read_options
-from rayft.actors.launch.start_decision import Peer, Refuse, Start, Wait, decide
+from rayft.actors.launch.start_decision import AskLeader, Peer, Refuse, Start, Wait, as_peer, decide
 from rayft.cli.launch_command import NextStart, Shutdown, _decide_start
+from rayft.cli.refusal_command import forget_refusal
 
 OLD = "a" * 32
 NEW = "b" * 32
@@ -124,6 +130,101 @@ def test_a_directory_is_refused_for_good_beside_its_recovered_cluster(hosts, cap
     assert "has its outdated data" in capsys.readouterr().err
 
 
+def forget(directory):
+    return CliRunner().invoke(forget_refusal, [str(directory)])
+
+
+def test_a_refusal_stays_until_it_is_taken_back(hosts):
+    hosts.give_data(1, OLD)
+    hosts.give_data(3, NEW, (OLD,))
+    recovered = hosts.start(3)
+    recovered.wait()
+    first = hosts.start(1)
+    with pytest.raises(DirectoryRefused):
+        first.rehearse()
+    assert "has no record" in forget(hosts.root / "1").output, "a rehearsal changes nothing"
+    with pytest.raises(DirectoryRefused):
+        first.wait()
+    first.close()
+    recovered.close()
+    assert "An earlier start was refused" in decide(hosts.plan(1).read_host(), (), 0).reason
+
+    lock = DataDirectory.lock(hosts.root / "1/server_1")
+    assert "is in use" in forget(hosts.root / "1").output
+    os.close(lock)
+    assert forget(hosts.root / "1/server_1").exit_code == 0
+    assert hosts.start(1).wait().server_id == 1
+
+
+def decision_of(start):
+    """What a listening host would do now."""
+    host = start._plan.read_host()
+    return decide(host, start._survey(host, 30), inf)
+
+
+def test_an_empty_host_remembers_and_tells_where_there_was_data(hosts):
+    hosts.give_data(3, OLD)
+    holder = hosts.start(3)
+    holder.wait()
+    first = hosts.start(1)
+    assert not first.wait().bootstraps
+    holder.close()
+    second = hosts.start(2)
+    second._listen()
+    for start in (first, second):
+        assert f":{hosts.ports[3]}, where there has been data" in decision_of(start).reason
+
+    shutil.rmtree(hosts.root / "3")
+    emptied = hosts.start(3)
+    emptied._listen()
+    assert all(decision_of(start).bootstraps for start in (first, second, emptied))
+    emptied.close()
+    assert forget(hosts.root / "1").exit_code == 0
+    first.close()
+    assert decision_of(second).bootstraps
+
+
+@pytest.mark.parametrize("listed", [(1, 2, 3), (1,)])
+def test_a_host_with_another_token_is_not_absent(hosts, monkeypatch, listed):
+    hosts.give_data(3, OLD)
+    empty = hosts.start(1, listed)
+    empty._listen()
+    monkeypatch.setattr(vacancy, "bridge_secrets", lambda: [b"another"])
+    hosts.start(3).wait()
+    assert "has another token" in decision_of(empty).reason
+
+
+@pytest.mark.parametrize(
+    ("own", "theirs", "is_listed", "flags", "expected"),
+    [
+        ("a", "a", True, ["--replace_if_empty"], AskLeader),
+        ("", "", True, ["--replace_if_empty"], AskLeader),
+        ("a", "b", True, ["--replace_if_empty"], Wait),
+        ("a", "", False, ["--replace_if_empty"], Wait),
+        ("", "b", False, ["--replace_if_empty"], Wait),
+        ("a", "b", False, ["--replace_if_empty"], Start),
+        ("a", "b", True, ["--join"], Wait),
+        ("a", "", True, ["--join"], Start),
+        ("", "b", True, ["--join"], Start),
+    ],
+)
+def test_an_empty_host_joins_by_name(hosts, own, theirs, is_listed, flags, expected):
+    flags = [*flags, *[f"--cluster_name={own}"] * bool(own)]
+    host = hosts.plan(1, (1, 2), *flags).read_host()
+    member = Peer("db-2:7001", has_data=True, is_listed=is_listed, cluster_id=OLD, leader=2)
+    member = structs.replace(member, cluster_name=theirs, members={2: "db-2:7001"})
+    assert isinstance(decide(host, [member], inf), expected)
+
+
+@pytest.mark.parametrize(("flag", "expected"), [("a", Start), ("", Start), ("b", Refuse)])
+def test_a_directory_keeps_its_name(hosts, flag, expected):
+    hosts.give_data(1, OLD)
+    store_name(hosts.root / "1/server_1", "a")
+    host = hosts.plan(1, (1, 2, 3), *[f"--cluster_name={flag}"] * bool(flag)).read_host()
+    assert isinstance(decide(host, (), inf), expected)
+    assert as_peer(host).cluster_name == (flag or "a")
+
+
 def test_a_recovered_group_withholds_only_its_own_directory(hosts):
     for number in (1, 3):
         hosts.give_data(number, "c" * 32)
@@ -131,6 +232,7 @@ def test_a_recovered_group_withholds_only_its_own_directory(hosts):
     hosts.give_data(3, NEW, (OLD,), group="group_1")
     hosts.start(3).wait()
     assert hosts.start(1).wait().withheld == (1,)
+    assert decide(hosts.plan(1).read_host(), (), inf).withheld == (1,)
 
 
 @pytest.mark.parametrize(

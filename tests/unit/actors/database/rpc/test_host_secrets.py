@@ -318,6 +318,7 @@ def test_a_starting_host_asks_the_others_by_their_names(data, monkeypatch):
     own = Member(1, "db-1.db", 7001)
     host = Host(Coordination((own,)), own)
     plan = Mock(servers=[Mock(member=own, channel_port=0)], read_host=lambda: host)
+    plan.durability_directory = data
     assert host_start.HostStart(plan, threading.Event(), print).wait()
     assert by_name == [True]
 

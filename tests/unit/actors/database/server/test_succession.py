@@ -4,8 +4,9 @@ import pytest
 
 from rayft.actors.base.addresses import ServerLocation
 from rayft.actors.database.server.administration_server import PeerMet
-from rayft.actors.database.server.succession import OFFER_SECONDS, Successor
-from rayft.actors.raft.membership import MemberRole
+from rayft.actors.database.server.succession import OFFER_SECONDS, Successor, displaced_successor
+from rayft.actors.raft.membership import MemberEntry, MemberRole, Membership
+from rayft.actors.raft.messages import RemoveMember
 from tests.unit.actors.database.server.test_administrator import Cluster, Node, directory, place
 
 
@@ -39,6 +40,15 @@ def members(cluster):
 
 def voters(*ids):
     return dict.fromkeys(ids, MemberRole.VOTER)
+
+
+@pytest.mark.parametrize("silent", [{4}, {2}, {2, 4}, set()])
+@pytest.mark.parametrize("host", [2, 9])
+def test_a_successor_is_removed_only_if_its_predecessor_is_back_at_its_address(silent, host):
+    entries = [MemberEntry(one, MemberRole.VOTER, place(one).text()) for one in (1, 2, 3)]
+    entries.append(MemberEntry(4, MemberRole.JOINING, place(host).address, replaces=2))
+    expected = RemoveMember(4) if (silent, host) == ({4}, 2) else None
+    assert displaced_successor(Membership(tuple(entries), 4), silent) == expected
 
 
 def test_an_empty_server_replaces_the_member_at_its_address():

@@ -1,12 +1,11 @@
 """A gateway serves the cluster of its host's directory, whatever other clusters say."""
 
 import asyncio
-from dataclasses import asdict, replace
+from dataclasses import replace
 from functools import wraps
 from types import SimpleNamespace
 
 import pytest
-from ray.exceptions import ActorDiedError
 
 from rayft.actors.base import formats
 from rayft.actors.base.group_places import group_directory
@@ -15,8 +14,7 @@ from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES
 from rayft.actors.database.gateway.bolt_settings import DEFAULT_BOLT
 from rayft.actors.database.gateway.cluster.routing_table import routing_table
 from rayft.actors.database.gateway.gateway import Gateway
-from rayft.actors.database.rpc import gatekeeper
-from rayft.actors.database.rpc.cluster_name import NO_NAME, ClusterName, split_named
+from rayft.actors.database.rpc.cluster_name import ClusterName, split_named
 from rayft.actors.database.rpc.envelope import EnvelopeSealer
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.transport import Transport
@@ -37,8 +35,9 @@ class Host:
         self.directory.mkdir()
         loop = asyncio.get_running_loop()
         settings = 0, 1000, DEFAULT_QUERIES, DEFAULT_BOLT
-        self.gateway = Gateway(1, str(self.directory), *settings, loop, withheld=withheld)
-        self.keeper = self.gateway._gatekeeper
+        self.gateway = Gateway(
+            1, str(self.directory), *settings, loop, withheld=withheld, command="1"
+        )
 
     def view(self, group=0):
         return self.gateway._router.in_group(group).view
@@ -62,6 +61,7 @@ class Host:
         handle = Handle()
         handle.watch = Method(asyncio.Future)
         fields = {"format": formats.NEWEST, "address": f"h{server_id}:1", "key": server_id} | fields
+        fields.setdefault("command", str(server_id))
         other = Introduction(kind, server_id, 1, handle, **fields).with_cluster(name)
         await self.gateway.introduce([other])
         return other
@@ -73,13 +73,6 @@ class Host:
     def serves(self, group=0):
         view = self.view(group)
         return view.serving_leader, view.term, sorted(view.servers)
-
-
-async def answer(other, name):
-    description = asdict(replace(other.with_cluster(name), handle=None))
-    del description["handle"]
-    other.handle.looks.pop().set_result(description)
-    await asyncio.sleep(0)
 
 
 def on_host(test):
@@ -107,25 +100,11 @@ async def test_a_foreign_leader_gets_neither_requests_nor_clients(host, theirs):
     for server_id, name in ((2, OLD), (3, theirs)):
         await host.meet("gateway", server_id, name)
         await host.meet("server", server_id, name)
-    host.keeper.sweep()
+    host.gateway._review()
     assert host.serves() == (2, 3, [2])
     assert host.view().readers == {2}
     assert host.view().addresses == {2: "h2:1"}
     assert "h3:1" not in str(routing_table(host.view(), "neo4j"))
-
-
-@on_host
-async def test_a_server_that_founds_another_cluster_is_dropped(host):
-    host.join(OLD)
-    founder = await host.meet("server", 3, NO_NAME)
-    assert host.serves() == (0, 0, []), "its introduction may be outdated"
-    await answer(founder, NO_NAME)
-    host.announce(3, 1, NO_NAME)
-    assert host.serves() == (0, 0, [3]), "it may be waiting to be added"
-    host.keeper.sweep()
-    await answer(founder, UNRELATED)
-    await host.gateway.introduce([founder])
-    assert host.serves() == (0, 0, [])
 
 
 @on_host
@@ -147,9 +126,8 @@ async def test_a_host_without_a_log_keeps_to_one_cluster_until_it_has_one(host):
     host.announce(3, 9, UNRELATED)
     assert host.serves() == (2, 5, [2])
     host.join(UNRELATED)
-    host.keeper.sweep()
-    host.announce(3, 2, UNRELATED)
-    assert host.serves() == (3, 2, [3])
+    host.gateway._review()
+    assert host.serves() == (3, 9, [3])
 
 
 @pytest.mark.parametrize("group", [0, 1])
@@ -178,31 +156,6 @@ def test_a_directory_that_was_not_started_does_not_hide_its_recovered_group(tmp_
         return host.serves(1)
 
     assert asyncio.run(served()) == (3, 4, [3])
-
-
-@pytest.mark.parametrize("end", ["dies", "is silent"])
-@on_host
-async def test_a_foreign_server_is_reported_while_it_answers(host, end):
-    host.join(OLD)
-    foreigner = await host.meet("server", 3, RECOVERED)
-    assert host.keeper.foreign_servers(0) == []
-    await answer(foreigner, RECOVERED)
-    (found,) = host.keeper.foreign_servers(0)
-    assert "has forked: server 3 at h3:1" in gatekeeper.foreign_text(OLD, found)
-    for _ in range(1 if end == "dies" else gatekeeper.SILENT_SWEEPS_MAX + 1):
-        host.keeper.sweep()
-    if end == "dies":
-        foreigner.handle.looks.pop().set_exception(ActorDiedError())
-        await asyncio.sleep(0)
-    assert host.keeper.foreign_servers(0) == []
-
-
-@on_host
-async def test_peers_tell_from_which_clusters_theirs_was_recovered(host):
-    host.join(ClusterName(RECOVERED.cluster_id))
-    await host.meet("server", 2, UNRELATED._replace(recovered_from=("dd" * 16, "ee" * 16)))
-    await host.meet("server", 3, RECOVERED)
-    assert host.keeper.recovered_from(0) == (OLD.cluster_id,)
 
 
 def test_a_name_fits_the_handles_that_an_older_command_has_made():

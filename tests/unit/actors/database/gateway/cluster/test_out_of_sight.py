@@ -217,13 +217,28 @@ def test_a_gateway_finds_a_server_again(monkeypatch: pytest.MonkeyPatch) -> None
         assert router.view.leader == 0
         handle.looks[0].set_exception(unavailable())
         await settle(lambda: len(handle.looks) == 2)
-        handle.looks[1].set_result({"kind": "server"})
+        handle.looks[1].set_result({"kind": "server", "server_id": 2, "incarnation": 1})
         await settle(lambda: len(handle.watches) == 2)
         assert 2 in router.view.servers
         assert (router.view.leader, router.view.term) == (2, 5)
         handle.watches[1].set_exception(ActorDiedError())
         await settle(lambda: 2 not in router.view.servers)
         assert len(handle.looks) == 2
+
+    in_gateway(monkeypatch, test)
+
+
+def test_a_restored_snapshot_at_the_same_port_is_not_the_lost_server(monkeypatch) -> None:
+    async def test(gateway: Gateway) -> None:
+        handle = Handle(asyncio.Future)
+        await gateway.introduce([Introduction("server", 2, 1, handle, starts=((1, "a", 0),))])
+        await settle(lambda: len(handle.watches) == 1)
+        handle.watches[0].set_exception(unavailable())
+        await settle(lambda: len(handle.looks) == 1)
+        described = {"kind": "server", "server_id": 2, "incarnation": 1, "starts": ((1, "b", 0),)}
+        handle.looks[0].set_result(described)
+        await settle(lambda: not gateway._tasks)
+        assert not gateway._router.view.servers
 
     in_gateway(monkeypatch, test)
 
@@ -236,7 +251,7 @@ def test_a_gateway_forgets_a_life_that_was_replaced(monkeypatch: pytest.MonkeyPa
         old.watches[0].set_exception(unavailable())
         await settle(lambda: len(old.looks) == 1)
         await gateway.introduce([Introduction("server", 2, 2, new)])
-        old.looks[0].set_result({"kind": "server"})
+        old.looks[0].set_result({"kind": "server", "server_id": 2, "incarnation": 1})
         await settle(lambda: len(gateway._tasks) == 1)
         assert gateway._router.view.servers[2].introduction.incarnation == 2
         assert len(old.watches) == 1

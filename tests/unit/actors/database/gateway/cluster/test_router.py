@@ -763,7 +763,7 @@ def test_a_new_life_takes_the_place_of_the_old() -> None:
         servers.start(3, 2)
         with pytest.raises(ServerLost):
             await task
-        assert not servers.router.meet(old)
+        assert not servers.router.meet(servers.lives[3])
         servers.router.lose(old)  # its watch ends late
         assert servers.router.view.servers.keys() == {1, 2, 3}
 

@@ -1,0 +1,218 @@
+"""Which of the introduced servers and gateways a gateway works with.
+
+A gateway judges no directory, rollback or membership. It works with the starts of servers that its
+own server has accepted, and with the gateways that the same commands have started.
+
+It keeps that list while its server is down or hangs. A server that restarts meanwhile counts once
+another one has accepted it. In a group in which the host has no server, and for an id that the list
+lacks, it is enough that nobody has refused it.
+"""
+
+from collections import defaultdict
+from collections.abc import Callable, Collection, Iterable
+from dataclasses import dataclass, field
+
+from rayft.actors.base import formats
+from rayft.actors.database.gateway.cluster.allegiance import Allegiance
+from rayft.actors.database.rpc.cluster_name import ClusterName, is_foreign
+from rayft.actors.database.rpc.introduction import Introduction, Life
+from rayft.actors.database.rpc.verdicts import StartName, Verdicts
+
+# The introductions that are kept for one server id or gateway process. Nobody watches those that
+# are not accepted, so their ends go unnoticed.
+CANDIDATES_MAX = 8
+
+
+@dataclass(slots=True)
+class _Group:
+    """What the servers of one group have said."""
+
+    own: Verdicts | None = None  # the last word of the gateway's own server
+    # By server id: what that server has accepted in any of its starts, and what the gateway has
+    # taken on the word of others since.
+    accepted: dict[int, StartName] = field(default_factory=dict)
+    borrowed: dict[int, StartName] = field(default_factory=dict)
+    # The last words of the others, by server id and directory.
+    others: dict[tuple[int, str], tuple[ClusterName, Verdicts]] = field(default_factory=dict)
+    chosen: dict[int, Introduction] = field(default_factory=dict)  # the last choice for each id
+
+
+class Roster:
+    """The processes that the gateway of server ``home`` may use. Only ``allegiance`` does I/O.
+
+    Args:
+        command: the gateway's ``Introduction.command``, by which it knows its own server.
+        is_answering: whether the gateway's own server in a group is alive, and answers.
+    """
+
+    def __init__(
+        self, home: int, command: str, allegiance: Allegiance, is_answering: Callable[[int], bool]
+    ) -> None:
+        self._home = home
+        self._command = command
+        self._allegiance = allegiance
+        self._is_answering = is_answering
+        self._candidates: dict[Life, Introduction] = {}
+        self._groups: defaultdict[int, _Group] = defaultdict(_Group)
+        self._own_groups: Collection[int] = (0,)
+
+    # --- incoming events
+
+    def set_own_groups(
+        self, groups: Collection[int], stored: Callable[[int], Iterable[StartName]]
+    ) -> None:
+        """Take the groups in which the host has a server.
+
+        ``stored`` reads what a group's directory has accepted. That counts until its server speaks.
+        """
+        self._own_groups = groups
+        for group in groups:
+            if (known := self._groups[group]).own is None:
+                known.accepted = {start[0]: start for start in stored(group)}
+
+    def introduce(self, newcomer: Introduction) -> None:
+        if newcomer.format < formats.OLDEST_PEER:
+            return
+        self._candidates[newcomer.life] = newcomer
+        rivals = [life for life in self._candidates if life[:4] == newcomer.life[:4]]
+        idle = [life for life in rivals if not self._is_in_use(self._candidates[life])]
+        for life in idle[:-CANDIDATES_MAX]:
+            del self._candidates[life]
+
+    def forget(self, ended: Introduction) -> None:
+        """Record that a process has ended."""
+        self._candidates.pop(ended.life, None)
+        if ended.kind == "server":
+            others = self._groups[ended.group].others
+            if (word := others.get(ended.start[:2])) and word[1].judge == ended.start:
+                del others[ended.start[:2]]
+
+    def hear(self, group: int, name: ClusterName, verdicts: Verdicts) -> bool:
+        """Take a server's verdicts and its cluster; return whether they are new."""
+        known = self._groups[group]
+        if not self._is_own(verdicts.judge[0], verdicts.command):
+            before = known.others.get(verdicts.judge[:2])
+            known.others[verdicts.judge[:2]] = name, verdicts
+            return before != (name, verdicts)
+        if verdicts == known.own:
+            return False
+        known.own = verdicts
+        for start in verdicts.accepted:
+            if known.accepted.get(start[0]) != start:
+                known.accepted[start[0]] = start
+                known.borrowed.pop(start[0], None)
+        known.borrowed = {
+            server: one for server, one in known.borrowed.items() if one not in verdicts.refused
+        }
+        return True
+
+    # --- decisions
+
+    def choose(self) -> dict[Life, Introduction]:
+        """Decide which processes to use: one server for each group and id, and their gateways."""
+        servers = [one for one in self._candidates.values() if one.kind == "server"]
+        accepted = list(filter(self._is_accepted, servers))
+        for one in accepted:
+            self._allegiance.hear(one.group, self._name_of(one))
+        ours = sorted((one for one in accepted if not self._is_foreign(one)), key=self._rank)
+        best = {(one.group, one.server_id): one for one in ours}
+        for group, known in self._groups.items():
+            known.chosen = {
+                server: one
+                for server, one in known.chosen.items()
+                if not self.is_refused(group, one.start) and not self._is_foreign(one)
+            }
+        for (group, server_id), one in best.items():
+            known = self._groups[group]
+            known.chosen[server_id] = one
+            if one.start != known.accepted.get(server_id):
+                known.borrowed[server_id] = one.start
+        gateways = (one for one in self._candidates.values() if one.kind == "gateway")
+        return {one.life: one for one in (*best.values(), *filter(self._is_in_use, gateways))}
+
+    def believes(self, group: int, verdicts: Verdicts) -> bool:
+        """Whether to take an announcement that has come with these verdicts."""
+        server_id = verdicts.judge[0]
+        chosen = self._groups[group].chosen.get(server_id)
+        is_chosen = chosen is not None and chosen.start == verdicts.judge
+        return is_chosen or self._is_own(server_id, verdicts.command)
+
+    def is_chosen(self, group: int, server_id: int, incarnation: int) -> bool:
+        """Whether to take an announcement of release 0.12.0, which says no more of its sender."""
+        chosen = self._groups[group].chosen.get(server_id)
+        return chosen is not None and chosen.incarnation == incarnation
+
+    def is_refused(self, group: int, start: StartName) -> bool:
+        """Whether the gateway's own server refuses a start, or else the others agree on that."""
+        known = self._groups[group]
+        if known.own is not None and start in known.own.refused:
+            return True
+        if self._has_judge(group) or start[0] == self._home or self._is_vouched(group, start):
+            return False
+        is_listed = start == self._own_list(group).get(start[0])
+        return not is_listed and any(start in one.refused for one in self._words(group))
+
+    def _is_accepted(self, server: Introduction) -> bool:
+        group = server.group
+        start = server.start
+        if server.server_id == self._home:
+            return server.command == self._command
+        if self.is_refused(group, start):
+            return False
+        known = self._groups[group]
+        if start in (known.accepted.get(start[0]), known.borrowed.get(start[0])):
+            return True
+        if self._has_judge(group):
+            return False
+        return start[0] not in self._own_list(group) or self._is_vouched(group, start)
+
+    def _rank(self, server: Introduction) -> tuple[bool, int]:
+        """Of several accepted starts of one id, the others have ended, if not yet visibly."""
+        known = self._groups[server.group]
+        if server.server_id == self._home:
+            return True, server.incarnation
+        if self._has_judge(server.group):
+            return server.start == known.borrowed.get(server.server_id), server.incarnation
+        return self._is_vouched(server.group, server.start), server.incarnation
+
+    def _is_in_use(self, other: Introduction) -> bool:
+        """Whether a server was chosen, or a gateway's command has a chosen server."""
+        if other.kind == "server":
+            return self._groups[other.group].chosen.get(other.server_id) is other
+        if other.command == self._command:
+            return not self._is_foreign(other)
+        servers = (known.chosen.get(other.server_id) for known in self._groups.values())
+        return any(one is not None and one.command == other.command for one in servers)
+
+    def _has_judge(self, group: int) -> bool:
+        return self._groups[group].own is not None and self._is_answering(group)
+
+    def _own_list(self, group: int) -> dict[int, StartName]:
+        return self._groups[group].accepted if group in self._own_groups else {}
+
+    def _is_vouched(self, group: int, start: StartName) -> bool:
+        return any(start in one.accepted for one in self._words(group))
+
+    def _words(self, group: int) -> list[Verdicts]:
+        """The verdicts of other servers, except for directories that the own one would not take."""
+        known = self._groups[group]
+        listed = self._own_list(group)
+        refused = known.own.refused if known.own else ()
+        return [
+            word
+            for (server_id, directory), (name, word) in known.others.items()
+            if server_id != self._home and word.judge not in refused
+            if directory == listed.get(server_id, word.judge)[1]
+            if not is_foreign(self._allegiance.name(group), name)
+        ]
+
+    def _is_own(self, server_id: int, command: str) -> bool:
+        return server_id == self._home and command == self._command
+
+    def _is_foreign(self, other: Introduction) -> bool:
+        return is_foreign(self._allegiance.name(other.group), self._name_of(other))
+
+    def _name_of(self, other: Introduction) -> ClusterName:
+        """A process's cluster, which it may have got since it was introduced."""
+        word = self._groups[other.group].others.get(other.start[:2])
+        return word[0] if word and word[1].judge == other.start else other.cluster

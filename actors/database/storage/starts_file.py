@@ -1,0 +1,63 @@
+"""The file in which a server lists its own starts, and those of its peers that it has accepted.
+
+The server writes it (``server/rollbacks.py``). The host's gateway and its next start read it, too.
+"""
+
+import zlib
+from collections.abc import Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+from msgspec import DecodeError, Struct, msgpack
+
+STARTS_FILE = "starts"
+_CHECKSUM_BYTES = 4
+
+# An incarnation, its random id, and the last index that it found; None if entries were damaged.
+Start = tuple[int, str, int | None]
+
+
+class Sighting(NamedTuple):
+    """A start of a data directory, and a committed index that was durable there by then."""
+
+    server_id: int
+    directory: str
+    incarnation: int
+    start_id: str
+    stored_index: int
+
+
+class StoredStarts(Struct):
+    """The contents of the file."""
+
+    directory: str  # the file is void in a directory with another id
+    starts: list[Start] = []
+    sightings: list[Sighting] = []
+    peer_starts: dict[int, Sequence[Start]] = {}
+
+    def encode(self) -> bytes:
+        data = msgpack.encode(self)
+        return _checksum(data) + data
+
+    @staticmethod
+    def decode(data: bytes) -> StoredStarts | None:
+        """The contents of a file; None if it is damaged."""
+        if data[:_CHECKSUM_BYTES] != _checksum(data[_CHECKSUM_BYTES:]):
+            return None
+        try:
+            return msgpack.decode(data[_CHECKSUM_BYTES:], type=StoredStarts)
+        except DecodeError:
+            return None
+
+
+def stored_sightings(directory: Path) -> tuple[Sighting, ...]:
+    """The sightings in a data directory; none if its file is missing or damaged."""
+    try:
+        stored = StoredStarts.decode((directory / STARTS_FILE).read_bytes())
+    except OSError:
+        return ()
+    return tuple(stored.sightings) if stored else ()
+
+
+def _checksum(data: bytes) -> bytes:
+    return zlib.crc32(data).to_bytes(_CHECKSUM_BYTES, "little")

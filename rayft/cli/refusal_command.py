@@ -1,0 +1,53 @@
+"""``rayft forget-refusal``: takes back what keeps a stopped host from starting by itself.
+
+Exit status: 0 done; 1 not done; 2 called wrongly.
+"""
+
+import os
+from contextlib import ExitStack
+from pathlib import Path
+
+import click
+
+from rayft.actors.base.errors import DirectoryRefused
+from rayft.actors.base.group_places import group_directories
+from rayft.actors.database.storage.data_directory import DataDirectory
+from rayft.actors.database.storage.disk import sync_directory
+from rayft.actors.database.storage.start_records import NAME_FILE, REFUSAL_FILE
+from rayft.actors.launch.hint_files import HOLDERS_FILE
+from rayft.actors.launch.successor import ids_of_directories
+from rayft.cli.subcommand import Subcommand
+
+_SUBJECTS = {
+    REFUSAL_FILE: "a refusal",
+    NAME_FILE: "the cluster's name",
+    HOLDERS_FILE: "which hosts have had data",
+}
+
+
+@click.command(cls=Subcommand)
+@click.argument("directory", type=click.Path(path_type=Path, exists=True, file_okay=False))
+def forget_refusal(directory: Path) -> None:
+    """Make a stopped host forget its refusals, its cluster's name, and which hosts had data.
+
+    DIRECTORY is its durability directory, or one server's. A majority of such hosts may then serve
+    outdated data. A removed or rolled-back directory stays refused.
+    """
+    is_server = DataDirectory.holds_identity(directory)
+    firsts = [directory / f"server_{one}" for one in ids_of_directories(directory)]
+    firsts += [directory] * is_server
+    servers = [one for first in firsts for one in (first, *group_directories(first).values())]
+    files = [one / name for one in servers for name in (REFUSAL_FILE, NAME_FILE)]
+    files = [one for one in (*files, directory / HOLDERS_FILE) if one.exists()]
+    if not files:
+        raise click.ClickException(f"{directory} has no record of a refusal. Nothing was changed.")
+    try:
+        with ExitStack() as locks:
+            for server in servers:
+                locks.callback(os.close, DataDirectory.lock(server))
+            for file in files:
+                file.unlink()
+                sync_directory(file.parent)
+                click.echo(f"{file.parent} has forgotten {_SUBJECTS[file.name]}.")
+    except (DirectoryRefused, OSError) as error:
+        raise click.ClickException(str(error)) from error
