@@ -36,7 +36,7 @@ from rayft.transfer.tables.csv_tables import CsvTable
 from rayft.transfer.tables.csv_writer import HEADER_END, SCHEMA_FILE
 from rayft.transfer.tables.json_tables import first_object, json_tables
 from rayft.transfer.tables.lake_folders import lake_format, refuse_lake_files
-from rayft.transfer.tables.part_names import is_numbered, is_part, table_name
+from rayft.transfer.tables.part_names import is_numbered, is_part, partition_of, table_name
 from rayft.transfer.tables.sqlite_tables import sqlite_tables
 from rayft.transfer.tables.table import ParsedFiles, Table
 from rayft.transfer.tables.workbook_tables import workbook_tables
@@ -61,7 +61,12 @@ _BEGINNINGS: Final = {
     b'{"': "JSON",
     b"[{": "JSON",
 }
-_NO_DATA: Final = ("readme", "license", "licence")
+# The files in a folder that have no cells: documents, pictures, programs, mappings and markers.
+_NO_DATA: Final = re.compile(
+    r"(readme|licen[cs]e)(\.txt)?|_SUCCESS|_(started|committed)_.*|(\.|~\$).*|.*manifest|"
+    r".*\.(md|rst|pdf|docx?|png|jpe?g|gif|svg|py|sh|ipynb|ya?ml|yaml\.bak|toml|log|crc|args)",
+    re.IGNORECASE,
+)
 _DIGEST_BYTES: Final = 1 << 20
 # Matches ``[NAMES=]URL``, where NAMES are labels or a type. The URL's query string may itself
 # contain equals signs and commas.
@@ -80,6 +85,9 @@ class Files:
     scripts: list[Path] = field(default_factory=list)
     paths: list[Path] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
+    # What was not opened or mapped, as ``Table.omissions`` has it.
+    omissions: dict[str, str] = field(default_factory=dict)
+    unchosen: list[str] = field(default_factory=list)  # the tables that ``--table`` leaves out
     nested: bool = False  # whether the database stores maps and nested lists
     # CSV delimiters and dialects from a mapping file, keyed by file name or table name.
     layouts: dict[str, MappingOptions] = field(default_factory=dict)
@@ -131,13 +139,23 @@ class Files:
         paths = list(map(self.local_path, group))
         if len(paths) == 1 and not kind and paths[0].is_dir() and not lake_format(paths[0]):
             exported = [[file] for file in self._export(paths[0])]
-            for files in exported or _groups_in(paths[0], self.notes):
+            for files in exported or self._groups_in(paths[0]):
                 self._add_files(files, options)
         else:
             self._add_files([file for one in paths for file in _parts(one)], options, kind, names)
         if self.external:
             for named in self.tables[count:]:
                 self.external.show_addresses(named.table)
+
+    def _groups_in(self, folder: Path) -> list[list[Path]]:
+        others: list[Path] = []
+        groups = _groups_in(folder, others)
+        for path in others:
+            what = "a folder within the folder" if path.is_dir() else "of no known format"
+            self.omissions[path.name] = f"{path} is {what}"
+        if not groups:
+            raise FileProblem(f"{folder} has no files that can be imported")
+        return sorted(groups, key=lambda group: group[0].name == SCHEMA_FILE)
 
     def _needs(self, options: MappingOptions, relation: Relation, column: str) -> bool:
         """Whether a column of a SQL table must be read. An ignored one may still be a key."""
@@ -221,10 +239,19 @@ class Files:
             self.tables.append(NamedTable(ParquetTable(group, self.nested), kind, tuple(names)))
             return
         for path in group:
-            tables = _chosen(self._open(path, form, options), path, options, is_named=bool(kind))
+            opened = self._open(path, form, options)
+            tables = _chosen(opened, path, options, is_named=bool(kind))
+            for table in (one for one in opened if one not in tables):
+                if options.table:
+                    self.unchosen.append(table.name)
+                else:
+                    self.omissions[table.name] = f"{table.origin} is not the table of --{kind}"
             if kind and not tables:
                 raise FileProblem(f"{path} is a whole graph, not a table: name it without --{kind}")
-            self.tables += [NamedTable(table, kind, tuple(names)) for table in tables]
+            self.tables += [
+                NamedTable(table) if table.is_aside else NamedTable(table, kind, tuple(names))
+                for table in tables
+            ]
 
     def _export(self, folder: Path) -> dict[Path, DeclaredTable]:
         """Return the tables of a Kuzu export folder, keyed by the path of their data file.
@@ -308,13 +335,14 @@ def _chosen(
     if not tables or not tables[0].part:
         return tables
     wanted = {name.lower() for name in options.table}
-    chosen = [table for table in tables if not wanted or table.part.lower() in wanted]
+    asides = [table for table in tables if table.is_aside and not wanted]
+    chosen = [t for t in tables if (t.part.lower() in wanted if wanted else t not in asides)]
     if is_named and len(chosen) > 1 and not wanted:
         chosen = [table for table in chosen if table.part.lower() == table_name(path).lower()]
-    if not chosen or (is_named and len(chosen) > 1):
-        parts = ", ".join(table.part for table in tables)
+    if (is_named and len(chosen) != 1) or not (chosen or asides):
+        parts = ", ".join(table.part for table in tables if table.part)
         raise FileProblem(f"{path} has the tables {parts}: choose with --table NAME")
-    return chosen
+    return chosen + asides
 
 
 def _format(path: Path, *, is_named: bool) -> str:
@@ -372,8 +400,8 @@ def _matching(pattern: Path) -> list[str]:
         return []
 
 
-def _groups_in(path: Path, notes: list[str]) -> list[list[Path]]:
-    """Group a folder's files by the input that they form.
+def _groups_in(path: Path, others: list[Path]) -> list[list[Path]]:
+    """Group a folder's files by the input that they form, and add the rest to ``others``.
 
     A header file comes first in its group.
     """
@@ -381,30 +409,29 @@ def _groups_in(path: Path, notes: list[str]) -> list[list[Path]]:
         return [parts]
     groups: list[list[Path]] = []
     for file in own_paths(path):
-        if file.name.endswith((HEADER_END, ".args")) or file.name.startswith((".", "~$")):
+        if file.name.endswith(HEADER_END) or _NO_DATA.fullmatch(file.name):
             continue
-        if file.is_dir() and (parts := [file] if lake_format(file) else parts_in(file)):
+        if not file.is_dir():
+            header = file.with_name(file.name.removesuffix(".gz").removesuffix(".csv") + HEADER_END)
+            if _form(file) in _FORMATS or (is_numbered(file) and not file.suffix):
+                groups.append([header, file] if header.exists() else [file])
+            else:
+                others.append(file)
+        elif file.is_symlink() and path.resolve().is_relative_to(file.resolve()):
+            continue
+        elif "=" in file.name:
+            groups += _groups_in(file, others)
+        elif parts := [file] if lake_format(file) else parts_in(file):
             groups.append(parts)
-            continue
-        if file.is_dir() and (parts := _numbered_in(file)):
-            groups += ([part] for part in parts)
-            continue
-        is_known = _form(file) in _FORMATS or (is_numbered(file) and not file.suffix)
-        if file.is_dir() or not is_known or file.stem.lower() in _NO_DATA:
-            notes.append(f"{file} is not a data file, and was left out")
-            continue
-        header = file.with_name(file.name.removesuffix(".gz").removesuffix(".csv") + HEADER_END)
-        groups.append([header, file] if header.exists() else [file])
-    if not groups:
-        raise FileProblem(f"{path} has no files that can be imported")
-    return sorted(groups, key=lambda group: group[0].name == SCHEMA_FILE)
-
-
-def _numbered_in(folder: Path) -> list[Path]:
-    """A folder's data files, if all of them are named as parts of tables. Otherwise []."""
-    paths = (path for path in own_paths(folder) if not path.name.startswith((".", "_")))
-    files = [path for path in paths if _form(path) in _FORMATS or is_numbered(path)]
-    return files if all(is_numbered(file) and file.is_file() for file in files) else []
+        else:
+            rest: list[Path] = []
+            inner = _groups_in(file, rest)
+            if inner and all(is_numbered(one[-1]) or partition_of(one[-1]) for one in inner):
+                groups += inner
+                others += rest
+            elif inner or rest:
+                others.append(file)
+    return groups
 
 
 def name_of(paths: Sequence[Path], flags: str, interrupted: Container[str] = ()) -> str:

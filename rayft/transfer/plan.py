@@ -51,22 +51,43 @@ def propose_for(
     files: Files, options: MappingOptions, database: ImportTarget | None, *, refreshes: bool = False
 ) -> Proposal:
     files.reshape(options)
-    return propose(
+    proposal = propose(
         files.tables, options, database, has_graph_files=bool(files.graphs), refreshes=refreshes
     )
+    proposal.questions += _about_omissions(files, options)
+    return proposal
+
+
+def _about_omissions(files: Files, options: MappingOptions) -> list[Question]:
+    """Ask for each part of the input that would not be stored, unless the user has named it.
+
+    No reader or mapping may drop a cell in any other way than by listing it as an omission.
+    """
+    omissions = dict(files.omissions)
+    for table in (named.table for named in files.tables if options.kind_of(named.table) != "skip"):
+        omissions |= {name: f"{table.origin}: {text}" for name, text in table.omissions.items()}
+    named = options.of_files(files.saved_options).leave_out
+    return [
+        Question(files.shown(text), (Choice("leave that out", (("leave-out", name),)),))
+        for name, text in omissions.items()
+        if name not in named and "*" not in named
+    ]
 
 
 def saved_proposal(files: Files, saved: MappingFile, *, screens_rows: bool = False) -> Proposal:
-    """Build a proposal from a mapping file, with a note for each table that it does not list.
+    """Build a proposal from a mapping file.
 
-    It refuses to round decimals, unless the caller ``screens_rows`` and sets those aside.
+    It refuses to round decimals, unless the caller ``screens_rows`` and sets those aside. Such a
+    caller must not stop, so it only gets notes on what the file does not list.
     """
     tables = [named.table for named in files.tables]
     proposal = Proposal(saved.mappings(tables), is_saved=True)
     for table, mapping in () if screens_rows else proposal.tables:
         refuse_rounding(table, mapping, saved.rounding[table])
-    used = [table for table, _ in proposal.tables]
-    proposal.notes = [f"{t.origin} is not in the mapping" for t in tables if t not in used]
+    if screens_rows:
+        saved.notes += saved.unlisted.values()
+    else:
+        files.omissions |= saved.unlisted
     proposal.notes += saved.notes
     return proposal
 
@@ -99,9 +120,9 @@ class ImportPlan:
 
         If the proposal has open questions, raises ``FileProblem`` with the flag for each answer.
         """
-        if proposal.questions:
+        if questions := dict.fromkeys([*proposal.questions, *_about_omissions(files, options)]):
             lines = ["nothing was imported, because the files are ambiguous:"]
-            for question in proposal.questions:
+            for question in questions:
                 lines += [
                     question.text,
                     *(f"  {c.meaning}: add {spelling(c)}" for c in question.choices),
@@ -178,7 +199,8 @@ class ImportPlan:
         named = {one.table: one for one in self.files.tables}
         proposed = [(named[one.table], one.mapping) for one in self.tables]
         replaced = [] if earlier else keep_invalid_mapping(path)
-        save_mapping(path, proposed, self.options, earlier, original)
+        options = replace(self.options, leave_out=(*self.options.leave_out, *self.files.unchosen))
+        save_mapping(path, proposed, options, earlier, original)
         if earlier is None:
             return replace(self, notes=[*self.notes, *replaced])
         pairs = MappingFile(path).mappings([t.table for t in self.tables], allows_missing=True)

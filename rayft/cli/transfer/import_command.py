@@ -111,6 +111,11 @@ def _repeated_option(flag: str, metavar: str, text: str, *name: str) -> Callable
 )
 @_repeated_option("--kind", "TABLE=KIND", "What a table's rows are: nodes, relationships or skip.")
 @_repeated_option("--table", "NAME", "A sheet or table to take from a file or database.")
+@_repeated_option(
+    "--leave-out",
+    "NAME",
+    "A part of the input that cannot be stored, as a question names it, or '*'.",
+)
 @_repeated_option("--null", "TEXT", "Text that means a missing value. Detected by default.")
 @click.option("--create-nodes", is_flag=True, help="Create nodes that are referred to but missing.")
 @click.option(

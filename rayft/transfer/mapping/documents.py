@@ -308,11 +308,10 @@ class Documents:
         yield from self._nested_lists(draft)
 
     def _nested_lists(self, draft: MappingDraft) -> Iterator[Choice]:
-        """Offer the lists of objects that are left out, or stored within a property, as tables."""
+        """Offer the lists of objects that are stored within a property as tables."""
         table = draft.profile.table
         if isinstance(table, JsonTable):
             ignored = draft.profile.with_role("IGNORE")
             inner = [flag_value(table, name) for name in table.object_lists if name not in ignored]
-            longest = sorted(table.beside, key=lambda path: -len(table.beside[path]))
-            for value in (*longest[:_OFFERS_MAX], *inner[:_OFFERS_MAX]):
+            for value in inner[:_OFFERS_MAX]:
                 yield Choice(f"import the objects in {value} as a table", (("unnest", value),))

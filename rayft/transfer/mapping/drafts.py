@@ -66,13 +66,6 @@ class MappingDraft:
         return table.nesting.column if isinstance(table, JsonTable) and table.nesting else ""
 
     @property
-    def unused_row_numbers(self) -> list[str]:
-        """The columns that are not imported, because they only hold row numbers."""
-        profile = self.profile
-        used = {*self.key, *(n for r in (*self.ends, *self.references.values()) for n in r.columns)}
-        return [n for n in profile.row_numbers if n not in used and profile.counts_from_zero(n)]
-
-    @property
     def id_columns(self) -> list[str]:
         """The columns whose type is suitable for a key or a foreign key."""
         columns = self.profile.columns
@@ -196,9 +189,8 @@ class MappingDraft:
                 stays = not is_relationship and (name in self.key or not self.key or reference.many)
                 columns[name] = column if stays or name in self.kept else replace(column, name="")
         for name, column in columns.items():
-            is_empty = name in profile.unnamed and not profile.samples[name]
-            is_unused = is_empty or name in self.unused_row_numbers
-            if column.role not in ("", "ID") or name == self.type_column or is_unused:
+            is_empty = name in profile.unnamed and profile.is_whole and not profile.samples[name]
+            if column.role not in ("", "ID") or name == self.type_column or is_empty:
                 columns[name] = replace(column, name="")
         common = TableMapping(key=self.key, columns=columns, skip_footer=profile.has_footer)
         if not is_relationship:

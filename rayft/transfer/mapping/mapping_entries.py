@@ -99,5 +99,6 @@ class MappingDocument(_Strict, kw_only=True):
     ignore_extra_columns: bool = False
     unnest: tuple[str, ...] = ()
     split: tuple[str, ...] = ()
+    leave_out: tuple[str, ...] = ()
     # The source's tables when the file was saved. One that has no entry is left out on purpose.
     seen_tables: tuple[str, ...] = ()

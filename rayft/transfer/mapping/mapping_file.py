@@ -69,6 +69,7 @@ class MappingFile:
             raise FileProblem(f"{path} is not a valid mapping file: {error}") from None
         self.document, self._entries = document, document.tables
         self.notes: list[str] = []  # what ``mappings`` and ``updated`` have to report
+        self.unlisted: dict[str, str] = {}  # what ``mappings`` leaves out, as omissions
         self.rounding: dict[Table, set[str]] = {}  # the columns of ``mappings`` that may round
         for entry in self._entries:
             entry.files = entry.files or tuple(filter(None, [document.source]))
@@ -81,6 +82,7 @@ class MappingFile:
             document.ignore_extra_columns,
             unnest=document.unnest,
             split=document.split,
+            leave_out=document.leave_out,
         )
 
     def replace_entries(self, entries: list[TableEntry]) -> None:
@@ -158,7 +160,7 @@ class MappingFile:
     ) -> list[tuple[Table, TableMapping]]:
         """Pair each mapping with its table.
 
-        Tables and columns that the file does not list are left out, with a note. Raises
+        Tables and columns that the file does not list are added to ``unlisted``. Raises
         ``FileProblem`` for a missing table or column, unless ``allows_missing`` excuses the table.
         """
         found = []
@@ -178,7 +180,11 @@ class MappingFile:
                     f"{there}"
                 )
             found.append((named[0], self._mapping(entry, named[0])))
-        self._note_new_tables([table for table, _ in found])
+        mapped = [table for table, _ in found]
+        for table in tables:
+            if table not in mapped and table.name not in self.document.seen_tables:
+                self.unlisted[table.name] = f"{self._path} lacks {table.origin}. {_SAVE_AGAIN}"
+        self._note_new_tables(mapped)
         return [(table, self._with_keys_stored(table, mapping, found)) for table, mapping in found]
 
     def _note_new_tables(self, mapped: Sequence[Table]) -> None:
@@ -320,9 +326,8 @@ class MappingFile:
         for name in () if entry.query else (*table.header, *table.unread):
             if not (name in columns or name in entry.columns or name in entry.used_columns):
                 columns |= {name: ImportColumn("", type=NATIVE)} if name in table.header else {}
-                self.notes.append(
-                    f"{table.origin}: {self._path} lacks the column {name!r}, so it is left out. "
-                    f"{_SAVE_AGAIN}"
+                self.unlisted[f"{table.name}.{name}"] = (
+                    f"{table.origin}: {self._path} lacks the column {name!r}. {_SAVE_AGAIN}"
                 )
         mapping = TableMapping(**values)
         mapping.validate(table.origin, table.header)
@@ -394,6 +399,7 @@ def save_mapping(
         raise FileProblem(f"{path} exists already, and is not a mapping; choose another name")
     entries = _entries(path, [(named.table, mapping) for named, mapping in tables], options)
     seen = {named.table.name for named, _ in tables}
+    seen.update(text.removesuffix("=skip") for text in options.kind if text.endswith("=skip"))
     seen.update(n for t, _ in tables if isinstance(t.table, SqlTable) for n in t.table.neighbours())
     document = _document(entries, options, tuple(sorted(seen)) if len(seen) > 1 else ())
     if original:
@@ -457,6 +463,7 @@ def _document(
         ignore_extra_columns=options.ignore_extra_columns,
         unnest=options.unnest,
         split=options.split,
+        leave_out=options.leave_out,
         seen_tables=seen_tables,
     )
 

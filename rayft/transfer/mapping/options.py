@@ -79,6 +79,7 @@ class MappingOptions:
     unnest: tuple[str, ...] = ()  # COLUMN with lists of JSON objects, or the path of such a list
     split: tuple[str, ...] = ()  # COLUMN with the type of each JSON object
     type_column: tuple[str, ...] = ()  # COLUMN with the type of each relationship
+    leave_out: tuple[str, ...] = ()  # the name of an omission, or * for all
     convention: tuple[str, ...] = ()  # TABLE=VALUE: the ``decimal`` or ``dates`` of one table
 
     @property
@@ -106,6 +107,7 @@ class MappingOptions:
             self.ignore_extra_columns or other.ignore_extra_columns,
             unnest=tuple(dict.fromkeys((*other.unnest, *self.unnest))),
             split=tuple(dict.fromkeys((*other.split, *self.split))),
+            leave_out=tuple(dict.fromkeys((*other.leave_out, *self.leave_out))),
         )
 
     def checked(self) -> MappingOptions:

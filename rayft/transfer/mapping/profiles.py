@@ -37,7 +37,7 @@ from rayft.transfer.tables.gremlin_headers import (
     parse_gremlin_header,
 )
 from rayft.transfer.tables.type_guess import NULL_MARKS, Guessed, TypeGuess
-from rayft.transfer.typed_text import type_of
+from rayft.transfer.typed_text import TYPES, type_of
 
 # The most cells that are hashed, at eight bytes each. Only the first rows of a larger table are
 # hashed.
@@ -45,6 +45,13 @@ HASHED_CELLS_MAX: Final = 20_000_000
 _MEMBERS_MAX: Final = 200_000  # the most members of one column's lists that are hashed
 SAMPLE_VALUES: Final = 200
 _SAMPLE_ROWS: Final = 1_000
+_PANDAS_NAMES: Final = ("Unnamed: ", "__index_level_")
+_ROLE: Final = re.compile(
+    r":(ID|LABEL|TYPE|IGNORE)\b|(?i:^:(id|label|type|ignore)\b|:(start|end)_id\b|:id\()"
+)
+# The types that are hardly the second half of a name, and those that need --nodes to be taken so.
+_PLAIN_TYPE: Final = re.compile(r"(?i):(int|long|float|double|boolean|string|\w+\[])$")
+_NAMED_TYPE: Final = re.compile(rf"(?i):(id|{'|'.join(TYPES)})(\[])?(\{{.*}})?$")
 _MISFITS_SHOWN: Final = 3
 _VALUE_FORMS: Final = tuple(map(re.compile, (r"-?[\d.]+", r"\d{4}-\d\d-\d\d.*", r"\S+@\S+\.\w+")))
 _NUMBER_NAME: Final = re.compile(r"0|(19|20)\d\d")  # the default name of a pandas Series, or a year
@@ -126,7 +133,7 @@ class TableProfile:
         found = []
         for name in () if self.is_neo4j or self.table.is_declared else self.table.header[:3]:
             column, samples = self.columns[name], self.samples[name]
-            is_unnamed = name == column.name == "column 1" or column.name.startswith("Unnamed: ")
+            is_unnamed = name == column.name == "column 1" or column.name.startswith(_PANDAS_NAMES)
             is_index = column.name in ("index", "level_0") and self.counts_from_zero(name)
             if is_index or (is_unnamed and samples and all(map(str.isdigit, samples))):
                 found.append(name)
@@ -307,13 +314,12 @@ class TableProfile:
                 self._refuse_data_as_header(block)
             yield block
 
-    def _note_footer(self, line: int, is_footer: bool) -> None:
-        self.has_footer |= is_footer
-        self.notes.append(
-            f"line {line} has totals or a remark, and is left out"
-            if is_footer
-            else f"line {line} is a row like the others, since it has no sum of the rows above it"
-        )
+    def _note_footer(self, line: int, others: list[str]) -> None:
+        self.has_footer = True
+        self.notes.append(f"line {line} has totals, and is left out")
+        if others:
+            text = f"line {line} has totals, but {others[0]} is not the sum of its column"
+            self.table.omissions[f"{self.table.name}:totals"] = text
 
     def _refuse_missing_header(self) -> None:
         """Refuse a table whose first row looks like data, unless pandas numbered its columns."""
@@ -442,6 +448,16 @@ def _is_gremlin(named: NamedTable, options: MappingOptions) -> bool:
     return named.table.is_text and not is_described and is_gremlin_header(named.table.raw_header)
 
 
+def _is_for_neo4j_admin(named: NamedTable) -> bool:
+    """Whether colons in a header give roles and types. That of ``rdfs:label`` does not."""
+    table = named.table
+    names = [name for name in table.header if ":" in name]
+    if any(map(_ROLE.search, names)):
+        return True
+    has_types = any(map((_NAMED_TYPE if named.kind else _PLAIN_TYPE).search, names))
+    return has_types and (table.is_text or bool(named.kind and table.is_typed_in))
+
+
 def _header(named: NamedTable, options: MappingOptions) -> list[ImportColumn]:
     table = named.table
     if table.is_declared:
@@ -459,10 +475,13 @@ def _header(named: NamedTable, options: MappingOptions) -> list[ImportColumn]:
         return parse_gremlin_header(header, table.origin, options.reading)
     # A query's export lists such a name among its types, to show that it is one.
     listed = [name in table.exported_types and seems_typed(name) for name in table.header]
+    if not (table.exported_types or _is_for_neo4j_admin(named)):
+        listed = [":" in name for name in table.header]
     parsed = [None if is_listed else cell for cell, is_listed in zip(header, listed, strict=True)]
     columns = parse_header(parsed, table.origin, options.reading, exact=not table.is_typed_in)
+    exact = table.header if table.is_typed_in else [cell or "" for cell in header]
     for place in (n for n, cell in enumerate(header) if cell and listed[n]):
-        columns[place] = replace(columns[place], name=header[place] or "", role="")
+        columns[place] = replace(columns[place], name=exact[place], role="")
     if any(column.role not in ("", "IGNORE") for column in columns):
         return columns
     # Keep unnamed columns, which may still have values: pandas writes its index without a name.

@@ -223,10 +223,6 @@ class _Proposer:
             self._declared.set_types(draft, self._flagged(draft, self._options.column))
             self._declared.find_rounded(draft, self._flagged(draft, self._options.column))
             draft.profile.note_misfits()
-            draft.profile.notes += [
-                f"{name!r} only numbers the rows, and is left out; --id makes it the key"
-                for name in draft.unused_row_numbers
-            ]
             proposal.notes += [f"{draft.profile.table.origin}: {n}" for n in draft.profile.notes]
         later, proposal.questions = proposal.questions, []
         # Questions about columns come first, because their answers may settle the other questions.
@@ -287,7 +283,8 @@ class _Proposer:
         if self._flagged(draft, options.start) and self._flagged(draft, options.end):
             has_ends = ("",)
         has_nodes = profile.is_neo4j or self._flagged(draft, options.extract)
-        by_header = RELATIONSHIPS if has_ends else NODES if has_nodes else ""
+        are_nodes = has_nodes or profile.table.is_aside
+        by_header = RELATIONSHIPS if has_ends else NODES if are_nodes else ""
         draft.kind = draft.named.kind or options.kind_of(profile.table) or by_header
         if draft.kind == NODES and profile.with_role("START_ID"):
             raise FileProblem(
@@ -917,10 +914,15 @@ class _Proposer:
         ends: Sequence[str] = ()
         pair = names.edge_columns(draft.id_columns) or tuple(draft.plain_columns[:2])
         if len(pair) == 2 and set(pair) <= set(draft.id_columns):
-            overlap = np.isin(profile.values(pair[0]), profile.values(pair[1])).any()
+            starts, others = map(profile.values, pair)
+            # One word in both columns, such as Unknown, shows little among many values.
+            overlap = np.isin(starts, others).sum() > (len(starts) > 2)
+            numbered = {any(map(str.isdigit, profile.samples[name])) for name in pair}
+            overlap &= len(numbered) == 1
             is_bare = len(draft.plain_columns) == 2 and profile.distinct_share(pair[0]) < 1
             if overlap or is_bare or all(map(names.is_id_like, pair)):
                 ends = pair
-        siblings = sum(other.profile.table.paths == table.paths for other in self._drafts)
+        tables = (other.profile.table for other in self._drafts)
+        siblings = sum(one.paths == table.paths and not one.is_aside for one in tables)
         if (ends and not self._declared.is_complete(draft)) or (table.is_typed_in and siblings > 1):
             self._ask(draft, "what are its rows?", _kinds(table, ends))

@@ -51,7 +51,7 @@ def _list_in(named: NamedTable, text: str) -> str:
     table = named.table
     if not isinstance(table, JsonTable):
         return ""
-    return text if text in table.beside else column_among(table.name, table.object_lists, text)
+    return column_among(table.name, table.object_lists, text)
 
 
 def _free_name(name: str, parent: JsonTable, tables: Sequence[NamedTable]) -> str:
@@ -68,13 +68,7 @@ def _unnested(named: NamedTable, text: str, tables: Sequence[NamedTable]) -> Ite
         yield named
         return
     name = _free_name(column.rpartition(".")[2], parent, tables)
-    if column in parent.beside:
-        child = parent.derived(name, column, partial(enumerate, parent.beside[column], 1))
-        rest = parent.derived(parent.name, "", parent.rows)
-        rest.beside = {path: rows for path, rows in parent.beside.items() if path != column}
-        yield from (replace(named, table=rest), NamedTable(child))
-        return
-    if tree := _flattened_tree(parent, column):
+    if tree := not parent.is_aside and _flattened_tree(parent, column):
         yield replace(named, table=tree)
         return
     key = _parent_key(parent) if parent.row_count > 1 else ""
@@ -87,14 +81,17 @@ def _unnested(named: NamedTable, text: str, tables: Sequence[NamedTable]) -> Ite
         rest = parent.derived(parent.name, "", partial(_without, parent, column))
         rest.primary_key = (key,) if key else rest.primary_key
         yield replace(named, table=rest)
-    else:
-        child.beside = parent.beside
     yield NamedTable(child)
 
 
 def _is_tree(table: Table, column: str) -> bool:
     """Whether a column's lists hold objects of the table's own kind."""
-    if not isinstance(table, JsonTable) or table.nesting or column not in table.object_lists:
+    if (
+        not isinstance(table, JsonTable)
+        or table.nesting
+        or table.is_aside
+        or column not in table.object_lists
+    ):
         return False
     members = (row for _, row in _members(table, column, "") if isinstance(row, dict))
     is_named_alike = names.words(column) == names.words(table.name)
@@ -207,7 +204,6 @@ def _split(named: NamedTable, text: str, tables: Sequence[NamedTable]) -> Iterat
         if whole.nesting and whole.nesting.column in table.header:
             table.nesting = whole.nesting
         table.primary_key = tuple(name for name in whole.primary_key if name in table.header)
-        table.beside = whole.beside if place == 0 else {}
         table.notes = [*whole.notes] if place == 0 else []
         yield NamedTable(table, named.kind)
 

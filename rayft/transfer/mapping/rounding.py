@@ -25,7 +25,7 @@ def exact_columns(table: Table, mapping: TableMapping, chosen: Collection[str]) 
         decimals = {one.name for one in table.selected if one.type.name == DECIMAL}
         columns = (pair for pair in columns if pair[0] in decimals)
     # A SQL column without an entry has the type native, in which a decimal is a float, too.
-    kinds = ("double", "double[]", NATIVE) if isinstance(table, SpooledTable) else ("double",)
+    kinds = ("double", "double[]", *[NATIVE] * isinstance(table, SpooledTable))
     return [name for name, column in columns if column.name and column.type in kinds]
 
 

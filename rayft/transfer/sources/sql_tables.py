@@ -4,6 +4,7 @@
 catalog, from which ``mapping/declarations.py`` derives its mapping.
 """
 
+import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from decimal import Decimal
@@ -78,10 +79,8 @@ class SqlTable(SpooledTable):
 
     def keep_exact(self, names: Collection[str]) -> None:
         """From now on, give a ``Decimal`` for each decimal in these columns that a float rounds."""
-        scalars = (one for one in self.selected if not one.type.is_array)
-        self.exact_decimals = [
-            c.name for c in scalars if c.type.name == DECIMAL and c.name in names
-        ]
+        decimals = (one.name for one in self.selected if one.type.name == DECIMAL)
+        self.exact_decimals = [name for name in decimals if name in names]
 
     def _converted(self, table: Any, rows_before: int) -> TableBlock:
         block = super()._converted(table, rows_before)
@@ -104,6 +103,10 @@ class SqlTable(SpooledTable):
 
 
 def _unless_rounded(cell: str | int | None, value: Any) -> Any:
+    if type(value) is list:  # an array of decimals, whose first rounded member stands for it
+        numbers = re.findall(r"[\d.]+", str(cell)) if "." in str(cell) else ()
+        members = (_unless_rounded(text, float(text)) for text in numbers)
+        return next((one for one in members if type(one) is Decimal), value)
     if cell is None or type(value) is not float or not (exact := Decimal(cell)).is_finite():
         return value
     return value if exact == Decimal(repr(value)) else exact

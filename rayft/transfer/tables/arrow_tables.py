@@ -12,7 +12,6 @@ from decimal import Decimal
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
-from urllib.parse import unquote
 
 import numpy as np
 
@@ -34,11 +33,9 @@ from rayft.transfer.tables.parquet_values import (
     leaf_types,
 )
 from rayft.transfer.tables.parquet_variants import Variants
-from rayft.transfer.tables.part_names import is_part, table_name
+from rayft.transfer.tables.part_names import is_part, partition_of, table_name
 from rayft.transfer.tables.table import Table, block_rows
 
-# Matches the column in which pandas stores an unnamed index, which usually holds only row numbers.
-_PANDAS_INDEX: Final = re.compile(r"__index_level_\d+__")
 _PANDAS_PERIOD: Final = re.compile(r"period\[(.+)\]")
 _UNREADABLE: Final = (GraphError, MissingPackageError, ValueError, OverflowError)
 # Matches an INT64 schema element in a Parquet footer (Thrift compact protocol), and captures the
@@ -47,7 +44,6 @@ _INTEGER_COLUMN: Final = re.compile(rb"\x15\x04\x25[\x00\x02]\x18([\x01-\x7f])")
 _SERIAL, _INT_64 = b"\x25\x2c", b"\x25\x24"
 _FOOTER_BYTES_MAX: Final = 2**28
 _READ_BYTES: Final = 2**16  # at a time, for each column
-_NO_PARTITION: Final = ("__HIVE_DEFAULT_PARTITION__", "NULL")
 
 
 class ParquetTable(Table):
@@ -58,18 +54,14 @@ class ParquetTable(Table):
         # Gives date-times in named zones the offsets of the server, once that is known.
         self.adjust: Callable[[list[Any]], list[Any]] = list
         names: dict[str, None] = {}
-        count, numbers, schemas = 0, [], set()
+        count = 0
+        schemas = set()
         has_variants = False
         self._partitions = _partitions(paths)
         for path in paths:
             with self._opened(path) as file:
                 fields = self._columns([], Variants(file), file.schema_arrow).schema
                 count += file.metadata.num_rows
-                numbers += [
-                    one.name
-                    for one in fields
-                    if _PANDAS_INDEX.fullmatch(one.name) and arrow.types.is_integer(one.type)
-                ]
                 if len(set(fields.names)) < len(fields):
                     raise FileProblem(
                         f"{path}: several columns have the same name; rename all but one"
@@ -78,7 +70,7 @@ class ParquetTable(Table):
                 schemas.add(frozenset(fields.names))
                 has_variants |= any(map(Variants(file).are_in, fields.types))
             names |= dict.fromkeys(self._partitions[path])
-        self._names = [name for name in names if name not in numbers]
+        self._names = list(names)
         whole = _data_set(paths[0]) if is_part(paths[0]) else paths[0]
         super().__init__(table_name(paths[0]), str(whole), self._names, count, paths)
         if whole.is_dir() and parts_in(whole) == self.paths:
@@ -90,8 +82,6 @@ class ParquetTable(Table):
                 "the objects and the nested or mixed lists of a VARIANT are JSON text without the "
                 "option nestedProperties"
             )
-        if numbers:
-            self.notes.append("the row numbers of pandas were left out; name the index to keep it")
 
     @contextmanager
     def _opened(self, path: Path, int96_unit: str = "us") -> Iterator[Any]:
@@ -216,13 +206,7 @@ def _partitions(paths: Sequence[Path]) -> dict[Path, dict[str, Any]]:
 
     A column becomes integers if all of its values are integers.
     """
-    found: dict[Path, dict[str, Any]] = {}
-    for path in paths:
-        folders = path.relative_to(_data_set(path)).parts[:-1] if is_part(path) else ()
-        pairs = (folder.partition("=") for folder in folders)
-        found[path] = {
-            n: unquote(text) if text not in _NO_PARTITION else None for n, _, text in pairs
-        }
+    found: dict[Path, dict[str, Any]] = {path: partition_of(path) for path in paths}
     for name in {name for values in found.values() for name in values}:
         filled = [values for values in found.values() if values.get(name) is not None]
         if all(re.fullmatch(r"0|-?[1-9]\d{0,17}", values[name]) for values in filled):

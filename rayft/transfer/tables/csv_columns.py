@@ -260,7 +260,8 @@ class ImportColumn:
     def _native(self, cell: Any, nested: bool) -> Any:
         """Convert a cell that has a type already, as those of Parquet files do."""
         if isinstance(cell, list) and self.is_list:
-            if Decimal in map(type, cell):
+            kinds = set(map(type, cell))
+            if Decimal in kinds or (self.type in _OF_NUMBERS and kinds and kinds <= {int, float}):
                 cell = [float(one) if self.type == "double[]" else str(one) for one in cell]
             texts = [member if isinstance(member, str) else str(member) for member in cell]
             native = self.type in ("string[]", "long[]", "double[]", "boolean[]")
@@ -300,6 +301,7 @@ _DATED: Final = {
     "localdatetime": TemporalType.LOCAL_DATETIME,
     "datetime": TemporalType.ZONED_DATETIME,
 }
+_OF_NUMBERS: Final = ("double[]", "string[]")
 _ISO_DAY: Final = re.compile(r"\d{4}-\d\d-\d\d")
 _HEXADECIMAL: Final = re.compile(r"\d+[eE]\d+")
 _EXACT_FLOAT_MAX: Final = 2**53

@@ -3,9 +3,9 @@
 import re
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field
-from itertools import islice
-from typing import Final
+from dataclasses import dataclass
+from itertools import islice, pairwise
+from typing import Any, Final
 
 from rayft.actors.base.csv_reader import BadRecord, read_records
 from rayft.graph.library.procedures.csv_layout import DELIMITERS
@@ -14,6 +14,7 @@ from rayft.transfer.tables.csv_types import is_types_header
 Cells = list[str | None]
 
 _SAMPLE: Final = 50
+_TITLES: Final = 5  # more lines above a header are titles only if as many rows follow
 _SEPARATOR: Final = re.compile(r'"?sep=(.)"?')
 _GRAPH_COLUMN: Final = re.compile(r":(ID|LABEL|START_ID|END_ID|TYPE)\b|^\s*~(id|from)\s*$")
 
@@ -25,7 +26,7 @@ class CsvLayout:
     delimiter: str
     header: Sequence[str | None] = ()
     header_line: int = 0
-    notes: Sequence[str] = field(default=())
+    above: Sequence[Cells] = ()  # the records above the header
 
     @property
     def has_graph_header(self) -> bool:
@@ -34,10 +35,7 @@ class CsvLayout:
 
 
 def find_layout(lines: Iterable[str], delimiter: str = "") -> CsvLayout:
-    """Guess a CSV file's delimiter and header from its first lines.
-
-    A line above the header, such as a title, has fewer cells than the records below.
-    """
+    """Guess a CSV file's delimiter and header from its first lines."""
     sample = list(islice(lines, 4 * _SAMPLE))
     declared = _SEPARATOR.fullmatch(sample[0].strip()) if sample else None
     if declared:  # Excel's "sep=;" line names the delimiter
@@ -47,18 +45,45 @@ def find_layout(lines: Iterable[str], delimiter: str = "") -> CsvLayout:
     found = _sampled(sample, delimiter)
     if not found:
         return CsvLayout(delimiter)
-    usual = Counter(len(cells) for _, cells in found).most_common(1)[0][0]
-    for line, cells in found:
-        filled = sum(cell is not None for cell in cells)
-        # Pandas leaves the header of its index column empty.
-        has_index = usual == len(cells) == 2 and cells[0] is None
-        is_header = _names_graph(cells) or any(map(is_types_header, cells))
-        if filled >= max(usual - 1, 1 if usual == 1 else 2) or has_index or is_header:
-            notes = []
-            if line != found[0][0]:
-                notes.append(f"the header is in line {line}; the lines above it were left out")
-            return CsvLayout(delimiter, cells, line, notes)
-    return CsvLayout(delimiter, found[0][1], found[0][0])
+    rows = [cells for _, cells in found]
+    place = header_place(rows)
+    for number, cells in enumerate(rows[:place]):
+        if _names_graph(cells) or any(map(is_types_header, cells)):
+            place = min(place, number)
+    return CsvLayout(delimiter, rows[place], found[place][0], rows[:place])
+
+
+def header_place(rows: Sequence[Sequence[Any]]) -> int:
+    """Find the header among the first rows: the first one about as wide as those below it."""
+    rows = rows[:_SAMPLE]
+    filled = [[n for n, cell in enumerate(row) if cell is not None] for row in rows]
+    first = next((n for n, places in enumerate(filled) if len(places) > 1), 0)
+    # A remark beside a single column, or pandas' index without a name, makes no titles.
+    has_index = len(rows[0]) == 2 and filled[0] == [1]
+    if has_index or first > max(len(rows) - first, _TITLES):
+        return 0
+    span = _usual(places[-1] - places[0] + 1 for places in filled[first:])
+    if span == 1 and len(rows[0]) == len(rows[first]):
+        return 0
+    return next((n for n in range(first, len(rows)) if len(filled[n]) >= span - 1), first)
+
+
+def _usual(numbers: Iterable[int]) -> int:
+    return max(Counter(numbers).items(), key=lambda pair: pair[::-1])[0]
+
+
+def above_header(table: str, line: int, rows: Sequence[Sequence[Any]]) -> dict[str, str]:
+    """Describe the rows above a header as an omission, unless they are plain titles."""
+    for row in rows:
+        cells = [str(cell) for cell in row if cell is not None]
+        is_sentence = cells[0].startswith("#") or all(cell[:1] == " " for cell in cells[1:])
+        # The title of a group of columns has empty cells to its right.
+        has_gaps = all(None in pair for pair in pairwise(row))
+        is_groups = has_gaps and row is rows[-1] and not re.search(r"\d", "".join(cells))
+        if not (is_sentence or is_groups):
+            shown = ", ".join(cells)[:60]
+            return {f"{table}:titles": f"the header seems to be line {line}, below {shown!r}"}
+    return {}
 
 
 def _names_graph(cells: Sequence[str | None]) -> bool:

@@ -1,6 +1,6 @@
 """CSV files as a table.
 
-A group of files has one header: the first line of its first file, or a file of its own.
+A group of files has the header of its first file. A later file may repeat it, in any order.
 """
 
 import re
@@ -25,10 +25,10 @@ from rayft.transfer.tables.csv_dialects import (
     CsvDialect,
     find_dialect,
 )
-from rayft.transfer.tables.csv_layouts import find_layout
+from rayft.transfer.tables.csv_layouts import CsvLayout, above_header, find_layout
 from rayft.transfer.tables.csv_types import is_types_header, parse_types_header
 from rayft.transfer.tables.gremlin_headers import is_gremlin_header
-from rayft.transfer.tables.part_names import table_name
+from rayft.transfer.tables.part_names import partition_of, table_name
 from rayft.transfer.tables.table import ParsedFiles, Table
 from rayft.transfer.tables.type_guess import ZERO_DATES
 from rayft.transfer.text_files import TextFile
@@ -60,11 +60,8 @@ class CsvTable(Table):
         self._parsed = parsed or ParsedFiles()
         self._cuts = ignore_extra_columns
         self.files = [TextFile(path, encoding) for path in paths]
-        with self.files[0].open() as text:
-            sample = list(islice(text, _SAMPLE_LINES))
-        swapped = DIALECTS[dialect or "csv"].swapped
-        layout = find_layout(map(swapped, sample), delimiter)
-        self._layout = layout = replace(layout, header=[c and swapped(c) for c in layout.header])
+        layout, sample = _layout_of(self.files[0], delimiter, dialect)
+        self._layout = layout
         if not layout.header:
             raise FileProblem(f"{paths[0]} is empty: it has no header")
         if not delimiter and len(layout.header) == 1 and _has_blank_delimiter(sample):
@@ -72,6 +69,8 @@ class CsvTable(Table):
                 f"{paths[0]} seems to have blanks between its cells: add --delimiter ' ', or "
                 "--delimiter , if it has one column"
             )
+        later = (self._own_layout(file, delimiter, dialect) for file in self.files[1:])
+        self._layouts = dict(zip(self.files, [layout, *later], strict=True))
         types = next(filter(is_types_header, layout.header), None)
         self._types_place = None if types is None else layout.header.index(types)
         dialect = dialect or ("csv" if layout.has_graph_header or types else "")
@@ -82,19 +81,23 @@ class CsvTable(Table):
         self._protected = NULL_WORDS | {""} if has_empty_text else NULL_WORDS
         self._dialects = [
             DIALECTS.get(dialect)
-            or find_dialect(file, layout.delimiter, len(layout.header), is_quoted)
-            for file in self.files
+            or find_dialect(file, own.delimiter, len(layout.header), is_quoted)
+            for file, own in self._layouts.items()
         ]
         for file, found in zip(self.files, self._dialects, strict=True):
             if (file.quotes % 2 or found.swaps_quotes) and found.has_quotes:
-                _find_open_quote(file, found, layout.delimiter, len(layout.header))
+                _find_open_quote(file, found, self._layouts[file].delimiter, len(layout.header))
         lines = max(sum(file.lines - 1 for file in self.files) - self._layout.header_line, 0)
         header = [cell for cell in layout.header if not is_types_header(cell)]
         header = [cell and unguarded(cell) for cell in header] if types else header
+        names = (name for path in paths for name in partition_of(path) if name not in header)
+        self._partitions = list(dict.fromkeys(names))
+        header += self._partitions
         super().__init__(table_name(paths[0]), str(paths[0]), header, lines, paths)
         if types:
             self._declare(parse_types_header(types, self.origin))
-        self.notes += layout.notes
+        for own in self._layouts.values():
+            self.omissions |= above_header(self.name, own.header_line, own.above)
         self.truncated = [file.path for file in self.files if self._is_short(file.unended_line)]
         if not dialect:
             self.notes += filter(None, dict.fromkeys(found.note for found in self._dialects))
@@ -108,6 +111,23 @@ class CsvTable(Table):
         names = {found.name for found in self._dialects}
         is_decided = names != {"csv"} or any(file.has_backslashes for file in self.files)
         self.dialect = names.pop() if is_decided and len(names) == 1 else ""
+
+    def _own_layout(self, file: TextFile, delimiter: str, dialect: str) -> CsvLayout:
+        """The layout of a later file of the group. Without a header, it is that of the first."""
+        own, _ = _layout_of(file, delimiter, dialect)
+        names = _folded(self._layout.header)
+        found = _folded(own.header)
+        if sorted(found) == sorted(names) and (found == names or len({*names}) == len(names)):
+            return own
+        shared = len({*found} & {*names} - {""})
+        has_rows = self.files[0].lines > self._layout.header_line + 1
+        if 2 * shared > len(names) or (shared and has_rows):
+            raise FileProblem(
+                f"{file.path} has other columns than {self.files[0].path}: "
+                f"{', '.join(filter(None, own.header))}. Give it a --nodes or --relationships of "
+                "its own, or the same names"
+            )
+        return replace(self._layout, header_line=0, above=())
 
     def _declare(self, types: dict[str, str]) -> None:
         """Read the file as a query's export, in which nothing was typed by hand."""
@@ -140,30 +160,59 @@ class CsvTable(Table):
 
     def _blocks(self, file: TextFile, dialect: CsvDialect) -> Iterator[tuple[TableBlock, int]]:
         """Yield the records of one file below its header, in blocks with their sizes."""
-        header_line = self._layout.header_line if file is self.files[0] else 0
-        header = list(self._layout.header)
-        if trims := is_gremlin_header(header):  # Neptune's format ignores spaces outside quotes
-            header = [cell and cell.strip() for cell in header]
-        delimiter = self._layout.delimiter
+        own = self._layouts[file]
+        header_line = own.header_line
+        names = _folded(self._layout.header)
+        found = _folded(own.header)
+        order = range(len(names)) if found == names else list(map(found.index, names))
+        trims = is_gremlin_header(own.header)  # Neptune's format ignores spaces outside quotes
+        partition = partition_of(file.path)
         for block in dialect.blocks(
-            file, delimiter, len(header), self._cuts, trims, self._protected
+            file, own.delimiter, len(names), self._cuts, trims, self._protected
         ):
-            # Drop the header row, which each file of a group may repeat.
-            if header[0] in block.columns[0] or (block.lines[:1] <= header_line).any():
-                kept = block.lines > header_line
-                for row in (n for n, cell in enumerate(block.columns[0]) if cell == header[0]):
-                    kept[row] &= [cells[row] for cells in block.columns] != header
-                block = take_records(block, kept)
+            block = _below_header(block, own)
+            block.columns = [block.columns[place] for place in order]
             if self._types_place is not None:
                 others = (c for n, c in enumerate(block.columns) if n != self._types_place)
                 block.columns = list(map(_unguarded_cells, others))
             elif not self._layout.has_graph_header:
                 block = _without_frame(block, header_line, file.lines)
+            constant = ([partition.get(name)] * len(block.lines) for name in self._partitions)
+            block.columns = [*block.columns, *map(TextCells.picked, constant)]
             block.broken = [(line, why) for line, why in block.broken if line > header_line]
             block.file = str(file.path)
             if len(block.lines) or block.broken:
                 texts = map(in_utf8, block.columns)  # their parsed values take as much again
                 yield block, sum(2 * (bounds.nbytes + len(data)) for bounds, data in texts)
+
+
+def _layout_of(file: TextFile, delimiter: str, dialect: str) -> tuple[CsvLayout, list[str]]:
+    """A file's layout, and the lines from which it is guessed."""
+    with file.open() as text:
+        sample = list(islice(text, _SAMPLE_LINES))
+    swapped = DIALECTS[dialect or "csv"].swapped
+    layout = find_layout(map(swapped, sample), delimiter)
+    return replace(layout, header=[cell and swapped(cell) for cell in layout.header]), sample
+
+
+def _folded(header: Sequence[str | None]) -> list[str]:
+    return [(cell or "").strip("\ufeff \t").casefold() for cell in header]
+
+
+def _below_header(block: TableBlock, layout: CsvLayout) -> TableBlock:
+    """Drop the header, and its repetitions in files that were joined."""
+    kept = block.lines > layout.header_line
+    names = [cell and cell.strip() for cell in layout.header]
+    firsts = frozenset(mark + name for name in names if name for mark in ("", "\ufeff"))
+    suspects = (TextCells.of(block.columns[0]) or TextCells.picked(block.columns[0])).among(firsts)
+    for row in suspects.nonzero()[0].tolist() if len(names) > 1 else ():
+        found = [(cells[row] or "").strip("\ufeff \t") or None for cells in block.columns]
+        if found != names and {*found} == {*names}:
+            raise BadRecord(
+                block.lines.item(row), "this header has another order. Split the file here"
+            )
+        kept[row] &= found != names
+    return block if kept.all() else take_records(block, kept)
 
 
 def _unguarded_cells(cells: Sequence[Any]) -> Sequence[Any]:

@@ -1,14 +1,14 @@
-"""Recognizes the last row of a file as a footer: totals, or a remark below a column of numbers.
+"""Recognizes the last row of a file as totals.
 
-A word such as "Total" may also be a name. So it needs evidence: a number beside it that is the sum
-of its column, or its place below a column of ids.
+A word such as "Total" may also be a name. So a number beside it must be the sum of its column.
 """
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
+from decimal import Decimal
 from itertools import chain, pairwise
-from math import isclose
+from math import isfinite
 from typing import Any, Final
 
 from rayft.transfer.tables.csv_blocks import TableBlock, take_records
@@ -18,56 +18,48 @@ from rayft.transfer.typed_text import TextConventions, parse_scalar
 TOTAL: Final = re.compile(r"(grand )?totals?:?|sum:?|summe:?|gesamt(summe)?:?", re.IGNORECASE)
 _READINGS: Final = (TextConventions(decimal="."), TextConventions(decimal=","))
 _UNITS: Final = "$€£¥% "
-# A spreadsheet sums exact values, and may save rounded ones.
-_SUM_TOLERANCE: Final = 1e-3
+_FLOAT_ERROR: Final = 1e-12
 
 
 def without_footers(
-    table: Table, report: Callable[[int, bool], None] = lambda line, is_footer: None
+    table: Table, report: Callable[[int, list[str]], None] = lambda line, others: None
 ) -> Iterator[TableBlock]:
-    """Yield a table's blocks without the footer of each file.
+    """Yield a table's blocks without the totals of each file.
 
-    ``report`` gets the line of each last row that looks like a footer, and whether it is one.
+    ``report`` gets the line of each such row, and its cells that are no sums.
     """
     for block, following in pairwise(chain(table.blocks(), [None])):
         assert block is not None
         is_last = following is None or following.file != block.file
-        if is_last and len(block.lines) and (_is_remark(block) or _is_named_total(block)):
-            is_footer = _is_remark(block) or _is_below_ids(block) or _has_sum(table, block)
-            report(block.lines.item(-1), is_footer)
-            block = take_records(block, [True] * (len(block.lines) - 1) + [not is_footer])
+        if (
+            is_last
+            and len(block.lines)
+            and _is_named_total(block)
+            and (sums := _sums(table, block))
+        ):
+            others = [c[-1] for n, c in enumerate(block.columns) if n not in sums]
+            report(block.lines.item(-1), _texts(others)[1:])
+            block = take_records(block, [True] * (len(block.lines) - 1) + [False])
         yield block
 
 
-def _last_cells(block: TableBlock) -> list[str]:
-    return [str(column[-1]).strip() for column in block.columns if column[-1] is not None]
+def _texts(cells: Iterable[Any]) -> list[str]:
+    return [text for cell in cells if cell is not None and (text := str(cell).strip())]
 
 
 def _is_named_total(block: TableBlock) -> bool:
-    cells = _last_cells(block)
+    cells = _texts(column[-1] for column in block.columns)
     words = [cell for cell in cells if any(map(str.isalpha, cell))]
     return len(cells) > 1 and words == cells[:1] and bool(TOTAL.fullmatch(cells[0]))
 
 
-def _is_remark(block: TableBlock) -> bool:
-    last = str(block.columns[0][-1])
-    is_alone = len(block.columns) > 1 and _last_cells(block) == [last]
-    return is_alone and not re.fullmatch(r"[\w-]+", last) and _is_below_ids(block)
-
-
-def _is_below_ids(block: TableBlock) -> bool:
-    """Whether the first column has whole numbers in all rows but the last."""
-    *above, last = map(str, block.columns[0])
-    return bool(above) and not last.isdigit() and all(map(str.isdigit, above))
-
-
-def _has_sum(table: Table, last: TableBlock) -> bool:
-    """Whether a number in the last row of a file is the sum of at least two numbers above it."""
+def _sums(table: Table, last: TableBlock) -> set[int]:
+    """The columns whose cell in the last row of a file is the sum of the numbers above it."""
     totals = {
         (place, reading): total
         for place, column in enumerate(last.columns)
         for reading in _READINGS
-        if (total := _number(column[-1], reading))
+        if (total := _number(column[-1], reading)) is not None
     }
     sums = dict.fromkeys(totals, 0.0)
     counts = dict.fromkeys(totals, 0)
@@ -76,18 +68,25 @@ def _has_sum(table: Table, last: TableBlock) -> bool:
             numbers = [_number(cell, reading) for cell in block.columns[place]]
             sums[place, reading] += sum(filter(None, numbers))
             counts[place, reading] += len(numbers) - numbers.count(None)
-    # The sums and counts include the last row itself.
-    return any(
-        counts[key] > 2 and isclose(sums[key] - total, total, rel_tol=_SUM_TOLERANCE)
-        for key, total in totals.items()
+    found = set()
+    for key, total in totals.items():  # the sums and counts include the last row itself
+        # A spreadsheet sums exact values, and may save fractions rounded.
+        digits = -int(Decimal(repr(total)).as_tuple().exponent)
+        error = 0 if total.is_integer() else min(counts[key] * 0.5 / 10**digits, abs(total) / 1e3)
+        if counts[key] > 1 and abs(sums[key] - 2 * total) <= error + abs(total) * _FLOAT_ERROR:
+            found.add(key[0])
+    # A zero, or the copy of a single number, may be chance. Neither shows that the row has totals.
+    is_shown = any(
+        place in found and counts[place, r] > 2 and n for (place, r), n in totals.items()
     )
+    return found if is_shown else set()
 
 
 def _number(cell: Any, reading: TextConventions) -> float | None:
     if type(cell) in (int, float):
-        return float(cell)
+        return float(cell) if isfinite(cell) else None
     if isinstance(cell, str):
         with suppress(ValueError):
             number: float = parse_scalar(cell.strip(_UNITS), "double", reading)
-            return number if number == number else None
+            return number if isfinite(number) else None
     return None

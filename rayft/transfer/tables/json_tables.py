@@ -21,11 +21,11 @@ from rayft.frames.text_cells import TextCells
 from rayft.frames.typed_cells import TypedCells
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.entity_batches import id_text
-from rayft.transfer.tables.cell_forms import is_rounded
+from rayft.transfer.tables.cell_forms import PATTERNS, is_rounded
 from rayft.transfer.tables.csv_blocks import TableBlock
 from rayft.transfer.tables.json_blocks import Columns, JsonLines, NumberedRows
 from rayft.transfer.tables.native_values import PLAIN_TYPES
-from rayft.transfer.tables.part_names import table_name
+from rayft.transfer.tables.part_names import partition_of, table_name
 from rayft.transfer.tables.table import BLOCK_ROWS, ForeignKey, ParsedFiles, Table
 from rayft.transfer.text_files import TextFile
 
@@ -37,6 +37,8 @@ _WRAPPED_LISTS_MAX: Final = 20
 _OBJECTS_FACTOR: Final = 5  # Python's objects take about so many times the memory of columns
 
 _LINKS: Final = ("links", "edges")
+_NETWORKX: Final = ("directed", "multigraph")  # these describe the format of its graphs
+_EMPTY: Final[tuple[Any, ...]] = (None, [], {})
 _ENDS: Final = ("source", "target")
 _POSITION: Final = "(position)"
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
@@ -79,8 +81,6 @@ class JsonTable(Table):
         self.origin = origin
         self._parsed = parsed
         self.rows = rows
-        # The lists of objects elsewhere in the document that are no tables, by their paths.
-        self.beside: dict[str, list[Any]] = {}
         self._names: dict[str, None] = {}
         self._lists: dict[str, None] = {}
         count = sum(len(block.lines) + len(block.broken) for block, _ in self._parts())
@@ -88,7 +88,8 @@ class JsonTable(Table):
             raise FileProblem(f"{origin} is not a table: it needs an object for each row")
         # The paths within the rows, such as ``data.items``, that lead to lists of objects.
         self.object_lists = list(self._lists)
-        super().__init__(name, origin, list(self._names), count, [path])
+        self._partition = {n: v for n, v in partition_of(path).items() if n not in self._names}
+        super().__init__(name, origin, [*self._names, *self._partition], count, [path])
 
     def derived(self, name: str, path: str, rows: Rows) -> JsonTable:
         """Make a table of the file's rows at ``path``, or without one, in this table's place."""
@@ -102,7 +103,7 @@ class JsonTable(Table):
         table.part = name if path else self.part
         if not path:
             table.notes = [*self.notes]
-            table.beside = self.beside
+            table.is_aside = self.is_aside
             table.primary_key = self.primary_key
             table.is_numbered = self.is_numbered
             table.ends = self.ends
@@ -112,6 +113,7 @@ class JsonTable(Table):
     def blocks(self) -> Iterator[TableBlock]:
         for block, found in self._parts():
             columns = [found.get(name) or [None] * len(block.lines) for name in self._names]
+            columns += ([_number_or_text(v)] * len(block.lines) for v in self._partition.values())
             yield TableBlock(block.lines, columns, block.broken)
 
     def _parts(self) -> Iterator[_Part]:
@@ -162,9 +164,15 @@ class JsonTable(Table):
             cells = flat(row)
             if len(self._lists) < COLUMNS_MAX:
                 self._lists.update((name, None) for name, cell in cells.items() if is_rows(cell))
+            if len(cells) < _leaf_count(row) and not self.allows_nested:
+                return "a key with a dot has the same name as a member of an object in this row"
             return _whole(row) if self.allows_nested else cells
         except RecursionError:
             return "this row is nested too deeply"
+
+
+def _number_or_text(text: str | None) -> int | str | None:
+    return int(text) if text and PATTERNS["long", ""].fullmatch(text) and text.isdigit() else text
 
 
 def _is_flat(cells: Sequence[Any]) -> bool:
@@ -199,7 +207,12 @@ def json_tables(
     if by_position:
         nodes = enumerate(lists["nodes"])
         lists["nodes"] = [{**node, _POSITION: position} for position, node in nodes]
+    # A label keeps no digits, so a key such as BOARD01 is data, and not only a table's name.
+    are_values = any(map(str.isdigit, "".join(lists)))
     for key, rows in lists.items():
+        if are_values:
+            column = _free_key(rows, "list")
+            rows = [{**row, column: key} if isinstance(row, dict) else row for row in rows]
         is_wrapper = len(lists) == 1 and key in ("data", "rows", "records", "results", "items")
         numbered = partial(enumerate, rows, 1)
         tables.append(
@@ -213,19 +226,24 @@ def json_tables(
             )
         elif by_position and key == "nodes":
             tables[-1].primary_key, tables[-1].is_numbered = (_POSITION,), True
-    if others := [key for key in document if key not in lists]:
-        tables[0].notes.append(f"{', '.join(others)} beside it are not tables, and were left out")
-        tables[0].beside = _lists_in({key: document[key] for key in others})
+    syntax = _NETWORKX if "nodes" in lists else ()
+    rest = {k: v for k, v in document.items() if not (k in lists or k in syntax or v in _EMPTY)}
+    if rest:
+        tables.append(
+            JsonTable(f"{name}_file", str(path), path, partial(enumerate, [rest], 1), nested)
+        )
+        tables[-1].is_aside = True
     return [*tables]
 
 
-def _lists_in(members: dict[str, Any]) -> dict[str, list[Any]]:
-    return {path: rows for path, rows in flat(members).items() if is_rows(rows)}
+def _free_key(rows: list[Any], name: str) -> str:
+    is_taken = any(name in row for row in rows if isinstance(row, dict))
+    return _free_key(rows, f"{name}_name") if is_taken else name
 
 
 def _is_wrapper(document: dict[str, Any]) -> bool:
     """Whether a document holds a few lists of objects, rather than a row under each of its keys."""
-    return 0 < len(_lists_in(document)) <= _WRAPPED_LISTS_MAX
+    return 0 < sum(map(is_rows, flat(document).values())) <= _WRAPPED_LISTS_MAX
 
 
 def first_object(file: TextFile) -> dict[str, Any]:
@@ -239,7 +257,7 @@ def _from_split(document: Any) -> Any:
 
     Any other document is returned unchanged.
     """
-    if not isinstance(document, dict) or not {"columns", "data"} <= document.keys():
+    if not isinstance(document, dict) or document.keys() - {"index"} != {"columns", "data"}:
         return document
     names, rows, index = document["columns"], document["data"], document.get("index")
     if not (isinstance(names, list) and isinstance(rows, list)) or not all(
@@ -247,7 +265,7 @@ def _from_split(document: Any) -> Any:
     ):
         return document
     found = [dict(zip(map(str, names), row, strict=True)) for row in rows]
-    if isinstance(index, list) and index != list(range(len(rows))):
+    if isinstance(index, list) and len(index) == len(rows):
         found = [{"index": name, **row} for name, row in zip(index, found, strict=False)]
     return found
 
@@ -284,6 +302,11 @@ def flat(row: dict[str, Any], prefix: str = "") -> dict[str, Any]:
         else:
             found[prefix + name] = value
     return found
+
+
+def _leaf_count(value: Any) -> int:
+    is_object = isinstance(value, dict) and isinstance(_unwrapped(value), dict)
+    return sum(map(_leaf_count, value.values())) if is_object else 1
 
 
 def _whole(row: dict[str, Any]) -> dict[str, Any]:

@@ -20,12 +20,25 @@ def native_value(cell: Any, nested: bool = False) -> Any:
     """
     try:
         value = _converted(cell)
+        if rounded := rounded_member(value):
+            raise ValueError(
+                f"a list with floats would round {rounded}. Give the column the type string[] to "
+                "keep all digits, or double[] to round them"
+            )
         is_numbers = nested and type(value) is list and _NUMBERS.issuperset(map(type, value))
         return property_value(value, nested and not is_numbers)
     except GraphError as error:
         raise ValueError(str(error)) from None
     except RecursionError:
         raise ValueError("its maps or lists are nested too deeply") from None
+
+
+def rounded_member(cell: Any) -> str:
+    """The first integer of a list of integers and floats that no float equals, or ""."""
+    if type(cell) is not list or set(map(type, cell)) != _NUMBERS:
+        return ""
+    large = (one for one in cell if type(one) is int and abs(one) > 2**53)
+    return next((str(one) for one in large if abs(one) >= 2**63 or float(one) != one), "")
 
 
 def _converted(cell: Any) -> Any:

@@ -2,8 +2,10 @@
 
 import os
 import re
+from itertools import takewhile
 from pathlib import Path
 from typing import Final
+from urllib.parse import unquote
 
 _CODEC: Final = re.compile(r"\.(snappy|gz|gzip|zstd?|lz4|lz4raw|lz4_raw|lzo|br|brotli)$")
 _UUID: Final = r"[\da-f]{8}(?:-?[\da-f]{4}){3}-?[\da-f]{12}"
@@ -22,10 +24,19 @@ _UNNAMED: Final = re.compile(
     rf"{_OF_RAY}|part-(?:[mr]-)?\d{{5}}.*|0\d{{5}}_\d+|run-\d+-part-.*|(?:data_)?{_UUID}(?:-\d+)?"
     r"|\d{8}_\d{6}_\d{5}_\w{5}_.+"
 )
-# Short names, which mean a part only in Parquet: a CSV file ``data_1`` may well be a table.
+# Short names, which mean a part only in Parquet or a partition: ``data_1.csv`` may be a table.
 _SHORT: Final = re.compile(r"part[-.]\d.*|data_\d+|0+\d{0,4}")
 # Spark's users name a folder like a file. Any other dot belongs to the name, as in ``dbo.orders``.
 _FOLDER_END: Final = re.compile(r"\.(parquet|parq|pq|csv|tsv|txt|json|jsonl|ndjson)(\.gz)?$")
+_PARTITION: Final = re.compile(r"([^=]+)=(.*)")
+_NO_PARTITION: Final = ("__HIVE_DEFAULT_PARTITION__", "NULL")
+
+
+def partition_of(path: Path) -> dict[str, str | None]:
+    """The values that the folders directly above a file give its rows, as ``year=2024`` does."""
+    folders = takewhile(bool, map(_PARTITION.fullmatch, reversed(path.parent.parts)))
+    pairs = [found.groups() for found in folders if found][::-1]
+    return {unquote(n): None if text in _NO_PARTITION else unquote(text) for n, text in pairs}
 
 
 def _stem(path: Path) -> str:
@@ -35,7 +46,8 @@ def _stem(path: Path) -> str:
 def _own_name(path: Path) -> str:
     """A file's name without extensions and without the number of a part. It may be empty."""
     stem = _stem(path)
-    if _UNNAMED.fullmatch(stem) or (path.suffix == ".parquet" and _SHORT.fullmatch(stem)):
+    may_be_short = path.suffix == ".parquet" or "=" in path.parent.name
+    if _UNNAMED.fullmatch(stem) or (may_be_short and _SHORT.fullmatch(stem)):
         return ""
     if found := _NUMBERED.fullmatch(stem):
         return "" if found[1] in ("data", "part") else found[1]

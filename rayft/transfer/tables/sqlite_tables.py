@@ -20,6 +20,7 @@ ORDER BY name
 _SHADOW: Final = re.compile(
     "(.*)_(config|content|data|docsize|idx|segdir|segments|stat|node|parent|rowid)", re.DOTALL
 )
+_INDEX: Final = re.compile(r"\bcontent\s*=", re.IGNORECASE)
 _COLUMNS: Final = "SELECT name, type, pk FROM pragma_table_xinfo(?) ORDER BY cid"
 _HAS_COLLATION: Final = """
 SELECT 1 FROM sqlite_master WHERE name = ? COLLATE NOCASE AND sql LIKE '%COLLATE%'
@@ -127,11 +128,13 @@ def sqlite_tables(path: Path, encoding: str, queries: Mapping[str, str]) -> list
         virtual = [name for name, text in listed.items() if text.startswith("CREATE VIRTUAL")]
         shadows = [m[0] for m in map(_SHADOW.fullmatch, listed) if m and m[1] in virtual]
         names = [name for name in listed if name not in (*virtual, *shadows, *queries)]
+        # A full-text index of another table has no cells of its own.
+        filled = [n for n in virtual if not (n in queries or _INDEX.search(listed[n]))]
         if not (names or queries):
             raise FileProblem(f"{path} is empty: it has no tables")
         tables: list[Table] = [_SqliteTable(path, name, database, encoding) for name in names]
         tables += [_SqliteTable(path, n, database, encoding, sql) for n, sql in queries.items()]
-    tables[0].notes += [f"the virtual table {name!r} was left out" for name in virtual]
+    tables[0].omissions = {name: f"the virtual table {name!r} cannot be read" for name in filled}
     return tables
 
 

@@ -41,6 +41,7 @@ class Table:
     decimal_is_unknown = False  # whether 1.234 might mean 1234
     is_declared = False  # whether a schema says what each column is, so that nothing is guessed
     is_counted = True
+    is_aside = False  # whether it only describes the other tables of its file
     delimiter = dialect = ""  # for CSV files, as a mapping file saves them
     allows_nested = False  # whether the target database stores maps and nested lists
     # The format's own null markers, which replace the detected ones.
@@ -80,6 +81,8 @@ class Table:
         self.exported_types: dict[str, str] = {}  # the types that a query's CSV names
         self.read_as: dict[str, str] = {}  # the type that the mapping gives each column
         self.notes: list[str] = []
+        # What its file has, and its blocks lack: a description by the name for ``--leave-out``.
+        self.omissions: dict[str, str] = {}
         self.truncated: list[Path] = []  # the files that seem to end in the middle of a row
 
     def trims(self, *, keeps_blanks: bool) -> bool:

@@ -26,7 +26,7 @@ from rayft.graph.values.vector import IntArray, Kind
 from rayft.transfer.tables.cell_forms import PATTERNS, TEXT_NAMES, Form, is_rounded
 from rayft.transfer.tables.csv_blocks import NULL_WORDS
 from rayft.transfer.tables.csv_columns import NATIVE, ImportColumn
-from rayft.transfer.tables.native_values import PLAIN_TYPES, native_value
+from rayft.transfer.tables.native_values import PLAIN_TYPES, native_value, rounded_member
 from rayft.transfer.tables.table import Table
 
 ZERO_DATES: Final = frozenset({"0000-00-00", "0000-00-00 00:00:00"})  # MySQL's zero dates
@@ -55,7 +55,7 @@ NULL_MARKS: Final = DATABASE_NULLS | {
 }
 
 _AMOUNT: Final = re.compile(r"[$€£¥] ?-?[\d.,]+|-?[\d.,]+ ?(?:[$€£¥%]|[A-Z]{3}|[kcm]?[gml])")
-_DATE_NAME: Final = re.compile(r"date|born|birth|datum", re.IGNORECASE)
+_DATE_NAME: Final = re.compile(r"(?<![a-z])(?i:date|born)|Date|(?i:birth|datum)")
 _NUMBERS: Final = frozenset({int, float, Decimal})
 _SEPARATED: Final = re.compile(r"(?s:.*\d[.,/-]\d.*)", re.ASCII)
 _FLOAT_DIGITS: Final = 15  # a float keeps every number with so many digits
@@ -109,6 +109,7 @@ class TypeGuess:
         self._misfits: dict[Form, tuple[int, str]] = {}  # the first line and cell without a form
         # For each decimal separator, a number that a float would round; for "", a typed one.
         self._rounded: dict[str, str] = {}
+        self._rounded_member = ""  # an integer beside floats in a list, which a float would round
         self.unstorable = ""  # the error if a cell cannot be stored as a property
 
     def see(self, lines: IntArray, cells: Sequence[Any]) -> None:
@@ -170,11 +171,13 @@ class TypeGuess:
             numbers = (cell for cell in cells if type(cell) in (int, Decimal))
             if found := next((str(one) for one in numbers if _is_rounded_number(one)), ""):
                 self._rounded[""] = found
+        if list in kinds and not self._rounded_member:
+            self._rounded_member = next(filter(None, map(rounded_member, cells)), "")
         if self.unstorable or not kinds - PLAIN_TYPES & {list, dict, tuple}:
             return
         for line, cell in zip(lines.tolist(), cells, strict=True):
             try:
-                native_value(cell, self._table.allows_nested)
+                native_value([] if rounded_member(cell) else cell, self._table.allows_nested)
             except ValueError as error:
                 self.unstorable = f"in row {line}: {error}"
                 return
@@ -202,6 +205,8 @@ class TypeGuess:
         ``settled`` has the decimal separators and date orders that other columns show
         unambiguously.
         """
+        if self._rounded_member:
+            return Guessed(replace(column, type="double[]"), rounded=self._rounded_member)
         way = self._way(self.conventions, column, settled)
         if way is None:
             return self._open(column, self.conventions)

@@ -5,7 +5,6 @@ A cell of text is like a quoted cell of a CSV file: a column of text keeps it as
 
 import re
 import zipfile
-from collections import Counter
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -14,6 +13,7 @@ from typing import Any, Final
 from rayft.frames.text_cells import Quoted
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.tables.csv_blocks import TableBlock
+from rayft.transfer.tables.csv_layouts import above_header, header_place
 from rayft.transfer.tables.part_names import table_name
 from rayft.transfer.tables.table import Table, blocks_of
 
@@ -34,18 +34,16 @@ class _Sheet(Table):
     is_typed_in = decimal_is_unknown = True
 
     def __init__(self, name: str, origin: str, path: Path, rows: list[tuple[int, list[Any]]]):
-        widths = [sum(map(_is_filled, row)) for _, row in rows[:_SAMPLE_ROWS]]
-        usual = max(Counter(widths).most_common(), key=lambda pair: pair[::-1])[0]
-        least = max(usual - 1, min(max(widths), 2))
-        if len(rows[0][1]) == usual == 2 and not _is_filled(rows[0][1][0]):
-            least = 1  # pandas' index has no name
-        first = next(number for number, width in enumerate(widths) if width >= least)
+        sample = [[c if _is_filled(c) else None for c in row] for _, row in rows[:_SAMPLE_ROWS]]
+        if _REMARKS.fullmatch(name) and len(rows[0][1]) == 1:  # prose has no header
+            self.is_aside = True
+            rows = [(0, ["text"]), *rows]
+        first = header_place(sample)
         line, header = rows[first]
         self._rows = rows[first + 1 :]
         names = [str(cell).strip() if _is_filled(cell) else None for cell in header]
         super().__init__(name, origin, names, len(self._rows), [path])
-        if first:
-            self.notes.append(f"the header is in row {line}; the rows above it were left out")
+        self.omissions = above_header(name, line, sample[:first])
 
     def blocks(self) -> Iterator[TableBlock]:
         return blocks_of(self._rows, len(self.header))
@@ -68,18 +66,15 @@ def workbook_tables(path: Path) -> list[Table]:
     filled = {name: rows for name, rows in sheets.items() if rows}
     if not filled:
         raise FileProblem(f"{path} is empty: no sheet has cells")
-    remarks = [name for name in filled if _REMARKS.fullmatch(name)]
-    remarks = remarks if len(remarks) < len(filled) else []
-    filled = {name: rows for name, rows in filled.items() if name not in remarks}
+    count = sum(not _REMARKS.fullmatch(name) for name in filled)
     tables: list[Table] = []
     for name, rows in filled.items():
-        is_unnamed = len(filled) == 1 and _UNNAMED.fullmatch(name)
+        is_unnamed = count == 1 and _UNNAMED.fullmatch(name)
         table = _Sheet(table_name(path) if is_unnamed else name, f"{path}[{name}]", path, rows)
         table.part = name
         if name in hidden:
             table.notes.append(f"the sheet is hidden; --kind '{table.name}=skip' leaves it out")
         tables.append(table)
-    tables[0].notes += [f"the sheet {name!r} is not a table, and was left out" for name in remarks]
     tables[0].notes += _cells_without_values(path)
     return tables
 
