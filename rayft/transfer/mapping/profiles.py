@@ -316,10 +316,10 @@ class TableProfile:
 
     def _note_footer(self, line: int, others: list[str]) -> None:
         self.has_footer = True
-        self.notes.append(f"line {line} has totals, and is left out")
+        self.notes.append(f"line {line} is a footer, and is left out")
         if others:
-            text = f"line {line} has totals, but {others[0]} is not the sum of its column"
-            self.table.omissions[f"{self.table.name}:totals"] = text
+            text = f"line {line} seems to be a footer, but {others[0][:60]!r} is no column's sum"
+            self.table.omissions[f"{self.table.name}:footer"] = text
 
     def _refuse_missing_header(self) -> None:
         """Refuse a table whose first row looks like data, unless pandas numbered its columns."""

@@ -86,12 +86,7 @@ def _unnested(named: NamedTable, text: str, tables: Sequence[NamedTable]) -> Ite
 
 def _is_tree(table: Table, column: str) -> bool:
     """Whether a column's lists hold objects of the table's own kind."""
-    if (
-        not isinstance(table, JsonTable)
-        or table.nesting
-        or table.is_aside
-        or column not in table.object_lists
-    ):
+    if not isinstance(table, JsonTable) or table.nesting or column not in table.object_lists:
         return False
     members = (row for _, row in _members(table, column, "") if isinstance(row, dict))
     is_named_alike = names.words(column) == names.words(table.name)

@@ -1,4 +1,4 @@
-"""Recognizes the last row of a file as totals.
+"""Recognizes the last row of a file as a footer: totals, or a remark below a column of numbers.
 
 A word such as "Total" may also be a name. So a number beside it must be the sum of its column.
 """
@@ -7,7 +7,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from decimal import Decimal
-from itertools import chain, pairwise
+from itertools import chain, filterfalse, pairwise
 from math import isfinite
 from typing import Any, Final
 
@@ -24,21 +24,19 @@ _FLOAT_ERROR: Final = 1e-12
 def without_footers(
     table: Table, report: Callable[[int, list[str]], None] = lambda line, others: None
 ) -> Iterator[TableBlock]:
-    """Yield a table's blocks without the totals of each file.
+    """Yield a table's blocks without the footer of each file.
 
     ``report`` gets the line of each such row, and its cells that are no sums.
     """
     for block, following in pairwise(chain(table.blocks(), [None])):
         assert block is not None
         is_last = following is None or following.file != block.file
-        if (
-            is_last
-            and len(block.lines)
-            and _is_named_total(block)
-            and (sums := _sums(table, block))
-        ):
+        sums = None
+        if is_last and len(block.lines):
+            sums = _footer_sums(table, block)
+        if sums is not None:
             others = [c[-1] for n, c in enumerate(block.columns) if n not in sums]
-            report(block.lines.item(-1), _texts(others)[1:])
+            report(block.lines.item(-1), [*filterfalse(TOTAL.fullmatch, _texts(others))])
             block = take_records(block, [True] * (len(block.lines) - 1) + [False])
         yield block
 
@@ -47,10 +45,18 @@ def _texts(cells: Iterable[Any]) -> list[str]:
     return [text for cell in cells if cell is not None and (text := str(cell).strip())]
 
 
-def _is_named_total(block: TableBlock) -> bool:
+def _footer_sums(table: Table, block: TableBlock) -> set[int] | None:
+    """The columns with sums in the last row of a file. None: that is a row like the others."""
     cells = _texts(column[-1] for column in block.columns)
     words = [cell for cell in cells if any(map(str.isalpha, cell))]
-    return len(cells) > 1 and words == cells[:1] and bool(TOTAL.fullmatch(cells[0]))
+    if not words or words != cells[:1] or len(block.columns) == 1:
+        return None
+    is_total = len(cells) > 1 and TOTAL.fullmatch(cells[0])
+    if is_total and (sums := _sums(table, block)):
+        return sums
+    *above, last = map(str, block.columns[0])
+    is_odd = above and last.strip() == cells[0] and all(map(str.isdigit, above))
+    return set() if is_odd and (is_total or (len(cells) == 1 and " " in cells[0])) else None
 
 
 def _sums(table: Table, last: TableBlock) -> set[int]:

@@ -124,9 +124,9 @@ def test_sqlite_with_an_rtree_keys_without_case_and_latin_1(command: Command) ->
             INSERT INTO land VALUES ('AT', 'Österreich');
             INSERT INTO town VALUES (1, CAST(x'4df6646c696e67' AS TEXT), 'at');
         """)
-    command("map.db")
+    command("map.db --leave-out box")
     assert command.relationships() == ["Mödling HAS_LAND Österreich"] and len(command.nodes()) == 2
-    assert "virtual table 'box'" in command.said and "not UTF-8" in command.said
+    assert "not UTF-8" in command.said
 
 
 def test_sqlite_columns_that_differ_in_the_case_of_an_umlaut(command: Command) -> None:

@@ -134,7 +134,8 @@ def test_a_workbook_that_a_program_wrote(command: Command) -> None:
     book.save("people.xlsx")
     command("people.xlsx")
     assert command.nodes("Person") == [{"team": "red", "id": 1}, {"team": "red", "id": 2}]
-    assert "no spreadsheet has calculated" in command.said and "'Read me'" in command.said
+    assert "no spreadsheet has calculated" in command.said
+    assert command.nodes("ReadMe") == [{"text": "Who is in which team"}]
 
 
 def test_an_opendocument_spreadsheet(command: Command) -> None:
@@ -242,7 +243,7 @@ def test_schemas(command: Command, name: str, has_index: bool) -> None:
     for _ in range(2):
         command("d")
         assert command.shape() == shape
-    assert not any("column 1" in node for node in command.nodes())
+    assert has_index == any("column 1" in node for node in command.nodes())
 
 
 def test_an_edge_list_may_mean_row_numbers(command: Command) -> None:

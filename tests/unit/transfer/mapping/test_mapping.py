@@ -248,8 +248,11 @@ def test_saving_a_mapping_again_keeps_its_edits_but_obeys_flags(command: Command
     command("s --save-mapping m.yaml")
     assert file.read_text() == edited
     command.write({"s/teams.csv": "id,name,pin,city\n1,a,7,Ulm\n"})
-    command("--mapping m.yaml --save-mapping copy.yaml")
-    assert "lacks the column 'city'" in command.said and "city" not in Path("copy.yaml").read_text()
+    command("--mapping m.yaml", status=1)
+    assert "lacks the column 'city'" in command.said and not command.nodes()
+    command("--mapping m.yaml --save-mapping copy.yaml --leave-out teams.city")
+    assert "city:" not in Path("copy.yaml").read_text()
+    command("--mapping copy.yaml --check-only")
     file.chmod(0o600)
     command("s --save-mapping m.yaml --column name=title --keep-column team_id")
     assert Path("m.yaml.bak").read_text() == edited

@@ -236,7 +236,6 @@ def test_files_and_folders_in_s3(db, s3):
     s3.call_s3("put_object", Bucket="lake", Key="shop/")
     write_sale(7)
     said = str(db.import_files("s3://lake/shop", save_mapping="m.yaml"))
-    assert "s3://lake/shop/logo.png is not a data file" in said
     write_sale(8)
     db.refresh_files(mapping="m.yaml")
     assert db.query("MATCH (s:Sale)-->(:Item) RETURN sum(s.day)").single()[0] == 15

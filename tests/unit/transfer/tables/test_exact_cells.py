@@ -28,7 +28,7 @@ __all__ = ["command"]
         ("company,stations\nNorth,380\nHarbour,240\nTotal,620\n", 2),
         ('company,sales\nNorth,"1,380.50"\nHarbour,0.25\nTotal,"1,380.75"\n', 2),
         ("company;sales\nNorth;1,5\nHarbour;2,25\nSumme;3,75\n", 2),
-        ("id,mean\n1,4\n2,6\nTotal,5\n", 2),
+        ("company,stations\nNorth,3800\nHarbour,2400\nTotal,6201\n", 3),
     ],
 )
 def test_a_last_row_is_a_total_only_with_evidence(command: Command, text, count) -> None:

@@ -42,7 +42,7 @@ def test_a_column_flag_leaves_the_other_types(command: Command) -> None:
         ("h,x\n1,12345678901234567890123\n", "", ["12345678901234567890123"]),
         ("h,x\n1,1234567890123456789\n", "", [1234567890123456789]),
         ("h;x\n1;1\u00a0200\n", "", [1200]),
-        ("h,x\n1,2\n2,3\nSource: our books\n", "", [2, 3]),
+        ("h,x\n1,2\n2,3\nSource: our books\n", "--leave-out t:footer", [2, 3]),
         ("h,x\n1,2\n2,3\nTotal,5\n", "", [2, 3]),
     ],
 )
