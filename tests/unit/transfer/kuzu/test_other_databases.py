@@ -284,7 +284,7 @@ def test_a_mapping_need_not_list_the_positions(command: Command) -> None:
     graph = {"nodes": [{"name": "Ada"}], "links": [{"source": 0, "target": 0}]}
     mapping = "tables: [{table: nodes, labels: [A], columns: {name: string}}]"
     command.write({"g.json": json.dumps(graph), "g.yaml": mapping})
-    command("g.json --mapping g.yaml")
+    command("g.json --mapping g.yaml --leave-out links")
     assert command.nodes() == graph["nodes"]
 
 

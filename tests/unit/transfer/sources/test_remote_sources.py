@@ -235,7 +235,7 @@ def test_files_and_folders_in_s3(db, s3):
     s3.pipe({"lake/shop/items.csv": ITEMS, "lake/shop/logo.png": b"x", "lake/shop2/a.csv": ITEMS})
     s3.call_s3("put_object", Bucket="lake", Key="shop/")
     write_sale(7)
-    said = str(db.import_files("s3://lake/shop", save_mapping="m.yaml"))
+    db.import_files("s3://lake/shop", save_mapping="m.yaml")
     write_sale(8)
     db.refresh_files(mapping="m.yaml")
     assert db.query("MATCH (s:Sale)-->(:Item) RETURN sum(s.day)").single()[0] == 15
