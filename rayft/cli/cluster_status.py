@@ -9,6 +9,7 @@ from types import MappingProxyType
 from typing import Any
 
 from rayft.actors.base.host_report import (
+    CLUSTER_NAME,
     FOREIGN_SERVERS,
     QUARANTINES,
     REBUILDING_INDEX,
@@ -264,7 +265,7 @@ def _with_hosts(status: ClusterStatus, used: Mapping[tuple[int, str], Any]) -> C
         apart=hosts_apart(reports),
         unstartable=tuple(server for server in reports if START_PROBLEM in reports[server]),
         cluster_id=of_members("cluster_id"),
-        cluster_name=of_members("cluster_name"),
+        cluster_name=of_members(CLUSTER_NAME),
     )
 
 

@@ -41,6 +41,7 @@ from rayft.actors.launch.log_relay import as_text
 from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, check, parse
 from rayft.actors.launch.preflight import check_room
 from rayft.actors.launch.ray_token import put_token_back
+from rayft.actors.launch.start_decision import current_directory
 from rayft.actors.launch.successor import WAITS
 from rayft.actors.platform.prctl import end_with_parent, set_name
 from rayft.cli.deployment import at_boot, last_start
@@ -150,6 +151,16 @@ def start(always: bool, given: Sequence[str]) -> int:
         print(
             "rayft start: there is no server to start, and no earlier start to repeat. Give "
             "--coordination_config_file.",
+            file=sys.stderr,
+        )
+        return BAD_CONFIGURATION_STATUS
+    # Checked before the flags are saved, or a running server would not return from its next boot.
+    directory = current_directory(plan.read_host())
+    if plan.cluster_name and directory and directory.cluster_name not in ("", plan.cluster_name):
+        print(
+            f"rayft start: {directory.path} belongs to the cluster {directory.cluster_name}, but "
+            f"--cluster_name is {plan.cluster_name}. Nothing was changed. Correct the flag; for "
+            f"ray up, run rayft config --force --name {directory.cluster_name}.",
             file=sys.stderr,
         )
         return BAD_CONFIGURATION_STATUS

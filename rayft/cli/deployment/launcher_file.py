@@ -2,9 +2,15 @@
 
 The file is meant to be read, edited and kept, so it comes from a template with comments. A test
 checks that the repository's own ``cluster.yaml`` equals the output for three hosts.
+
+Each new cluster gets a name of its own, so that its hosts join no other. Its hosts store that name,
+so a file that is written anew keeps it.
 """
 
+import json
+import secrets
 import shlex
+from contextlib import suppress
 from pathlib import Path
 
 import click
@@ -12,14 +18,21 @@ import click
 from rayft.actors.base.config import (
     ConfigurationError,
     Coordination,
+    Member,
     is_loopback,
     load_coordination,
     load_raft,
 )
+from rayft.actors.base.errors import RayftError
 from rayft.actors.base.output_paths import check_no_database
+from rayft.actors.launch.options import parse
+from rayft.cli.deployment.host_check import start_flags
 from rayft.cli.deployment.host_environment import PYTHON_VERSION
-from rayft.cli.deployment.hosts import FILES, REPLACING_SOURCE, UPLOAD
+from rayft.cli.deployment.hosts import FILES, REPLACING_SOURCE, UPLOAD, Launch
 from rayft.cli.subcommand import Subcommand
+
+# The hosts of the repository's own cluster.yaml.
+SAMPLE = Coordination(tuple(Member(number, f"10.0.0.{number}", 7001) for number in (1, 2, 3)))
 
 _TEMPLATE = """\
 # {count} hosts of your own, one server of the database on each:
@@ -99,7 +112,7 @@ def cluster_yaml(
     file: str = "coordination.json",
     raft_file: str = "raft.json",
     *,
-    name: str = "rayft",
+    name: str = "",
     user: str = "ubuntu",
     key: str = "",
     installed: bool = False,
@@ -115,6 +128,8 @@ def cluster_yaml(
         "    --bolt_address=0.0.0.0\n"
         "    --auth_enabled --auth_administrator_file=~/rayft/files/administrator"
     )
+    if name:
+        start += f"\n    --cluster_name={name}"
     if coordination.is_changed:
         start += "\n    --join"  # so a host with an empty disk never founds a second cluster
     install = _INSTALL.format(
@@ -125,7 +140,7 @@ def cluster_yaml(
     return _TEMPLATE.format(
         count=len(hosts),
         coordination=file,
-        name=name,
+        name=json.dumps(name) if name else "rayft",
         head=hosts[0],
         workers=", ".join(hosts[1:]),
         user=user,
@@ -148,7 +163,9 @@ def cluster_yaml(
     help="File to write; - for standard output.",
 )
 @click.option("--force", is_flag=True, help="Replace the file if it exists.")
-@click.option("--name", default="rayft", show_default=True, help="Name of the cluster, for Ray.")
+@click.option(
+    "--name", default="", help="Name of the cluster. By default, it is kept, or drawn if new."
+)
 @click.option("--ssh-user", default="ubuntu", show_default=True, help="User name for ssh.")
 @click.option(
     "--ssh-private-key", default="", help="Private key for ssh. By default, ssh chooses one."
@@ -186,11 +203,14 @@ def config(
         load_raft(raft)
     except ConfigurationError as error:
         raise click.ClickException(str(error)) from None
+    if name:
+        server = "--server_id=1", f"--coordination_config_file={coordination}"
+        parse([*server, f"--cluster_name={name}"])  # it exits if the name is not valid
     text = cluster_yaml(
         found,
         coordination,
         raft,
-        name=name,
+        name=name or _default_name(found, Path("cluster.yaml" if output == "-" else output)),
         user=ssh_user,
         key=ssh_private_key,
         installed=installed,
@@ -212,6 +232,20 @@ def config(
             "These ids are those of an existing cluster, so a new server waits until it is added. "
             "For a new cluster, number the servers from 1 on."
         )
+
+
+def _default_name(coordination: Coordination, earlier: Path) -> str:
+    """The name that an earlier file gives to one of these hosts, or one for a new cluster.
+
+    An existing cluster may have no name. Hosts that are given none keep the one that they have.
+    """
+    with suppress(RayftError, ValueError):
+        launch = Launch.read(earlier)
+        is_sample = earlier.read_bytes().splitlines() == cluster_yaml(SAMPLE).encode().splitlines()
+        hosts = {member.host for member in coordination.members}
+        if not is_sample and hosts & {launch.head, *launch.workers}:
+            return start_flags(launch, str(earlier)).get("cluster_name", "")
+    return "" if coordination.is_changed else f"rayft-{secrets.token_hex(3)}"
 
 
 def _check_hosts(coordination: Coordination, file: str) -> None:

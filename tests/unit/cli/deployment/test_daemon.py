@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from rayft.actors.database.storage.data_directory import DataDirectory
+from rayft.actors.database.storage.start_records import store_name
 from rayft.cli.deployment import daemon
 from rayft.cli.deployment.daemon import DaemonFiles, is_ray_stop
 from rayft.cli.stop_command import stop
@@ -51,6 +53,26 @@ def test_help_is_that_of_the_command(
 def test_a_first_start_needs_a_file(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert daemon.start([f"--durability_directory={tmp_path}"]) == 2
     assert "--coordination_config_file" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(("name", "status"), [("staging", 2), ("shop", 0), ("", 0)])
+def test_another_name_is_not_saved_for_a_running_server(
+    name, status, tmp_path, monkeypatch, capsys
+):
+    monkeypatch.setenv("HOME", str(tmp_path))
+    (tmp_path / "c.json").write_text('[[1, "127.0.0.1", 7001]]')
+    data = tmp_path / "data"
+    DataDirectory.open(data / "server_1", 1, durable=False).close()
+    store_name(data / "server_1", "shop")
+    files = DaemonFiles.of(data, 1)
+    files.log.write_text("ready: 1 server")
+    flags = [f"--coordination_config_file={tmp_path}/c.json", f"--raft_config_file={RAFT}"]
+    flags += [f"--durability_directory={data}", *[f"--cluster_name={name}"] * bool(name)]
+    with open(files.lock(), "w") as record:
+        print('{"pid": 7}', file=record, flush=True)
+        assert daemon.start(flags) == status
+    assert ("--name shop" in capsys.readouterr().err) is bool(status)
+    assert (data / "last_start.sh").exists() is not bool(status)
 
 
 def test_a_joining_host_finds_its_id_among_any(tmp_path: Path) -> None:

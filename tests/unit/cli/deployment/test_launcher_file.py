@@ -8,9 +8,9 @@ import pytest
 import yaml
 from ray.autoscaler._private.util import prepare_config
 
-from rayft.actors.base.config import Coordination, Member, parse_coordination
+from rayft.actors.base.config import Coordination, Member
 from rayft.actors.base.errors import RayftError
-from rayft.cli.deployment.host_check import compare_files, schema_problem
+from rayft.cli.deployment.host_check import compare_files, schema_problem, start_flags
 from rayft.cli.deployment.hosts import Launch
 from rayft.cli.deployment.launcher_file import cluster_yaml, config
 
@@ -84,8 +84,31 @@ def test_a_file_is_not_overwritten_unasked(
     assert config([]) == 1
     assert "--force" in capsys.readouterr().err
     assert Path("cluster.yaml").read_text() == "mine"
-    assert config(["--force"]) == 0
-    assert Path("cluster.yaml").read_text() == cluster_yaml(parse_coordination(json.dumps(HOSTS)))
+    assert config(["--force", "--name=shop"]) == 0
+    assert Path("cluster.yaml").read_text() == cluster_yaml(THREE, name="shop")
+
+
+def test_a_new_cluster_gets_a_name_of_its_own_and_keeps_it(tmp_path, monkeypatch):
+    def name_after(members, *options):
+        Path("coordination.json").write_text(json.dumps(members))
+        assert config(["--force", *options]) == 0
+        assert schema_problem(Path("cluster.yaml")) == ""
+        return start_flags(Launch.read(Path("cluster.yaml")), "").get("cluster_name")
+
+    monkeypatch.chdir(tmp_path)
+    for file in ("raft.json", "cluster.yaml"):
+        shutil.copy(ROOT / file, file)
+    replaced = [*HOSTS[1:], [4, "10.0.0.4", 7001]]
+    first = name_after(HOSTS)
+    assert first
+    assert name_after(replaced) == first
+    assert name_after([[1, "10.0.1.1", 7001]]) not in (None, first)
+    assert name_after(replaced) is None, "an existing cluster, whose name is unknown"
+    assert name_after(HOSTS, "--ssh-user=ada") is None, "a cluster without a name stays so"
+    assert name_after(HOSTS, "--name=2027") == "2027"
+    assert name_after(HOSTS) == "2027"
+    with pytest.raises(SystemExit):
+        config(["--force", "--name=a; b"])
 
 
 @pytest.mark.parametrize(
