@@ -44,6 +44,8 @@ from rayft.client.bearer_tokens import RenewedToken, token_to_send
 
 RECEIVED_BYTES_MAX = 256 * 1024
 GREETING_SECONDS_MAX = 10.0
+# A gateway may wait 13 s for a server that knows the users, and then says why nobody can log on.
+LOGIN_SECONDS_MAX = 20.0
 # How long to wait for an answer from a server that does not announce keep-alive messages.
 ANSWER_SECONDS_MAX = 1_300.0
 # If a server is still silent ``GRACE_SECONDS`` after a request's timeout, it is probed with a
@@ -198,7 +200,7 @@ class BoltConnection:
             raise NotBolt("no Bolt server answers there", sent=False)
         self.dialect: Dialect = protocol.dialect
         if token.get("scheme") == "basic":  # a busy server can take seconds to hash a password
-            self._socket.settimeout(max(seconds, GREETING_SECONDS_MAX))
+            self._socket.settimeout(max(seconds, LOGIN_SECONDS_MAX))
         hello = self.succeeded()
         if expected_proof:
             proof = hello.get(PROOF_FIELD)

@@ -7,9 +7,13 @@ from bolt_cluster import BoltCluster
 
 from rayft.actors.database.auth import passwords
 from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
+from rayft.actors.database.gateway.security.authentication import (
+    CONFIRM_SECONDS,
+    FIRST_USER_SECONDS,
+)
 from rayft.client import discovery
 from rayft.client.bolt_connection import (
-    GREETING_SECONDS_MAX,
+    LOGIN_SECONDS_MAX,
     BoltConnection,
     ConnectionLost,
 )
@@ -60,4 +64,5 @@ def test_the_check_of_a_password_may_outlast_the_search(monkeypatch):
     with BoltCluster(1, settings) as cluster:
         cluster.leader()
         discovery.find(cluster.address(), ("ada", "her password"))[1].close()
-    assert set(timeouts) == {GREETING_SECONDS_MAX}
+    assert set(timeouts) == {LOGIN_SECONDS_MAX}
+    assert FIRST_USER_SECONDS + CONFIRM_SECONDS < LOGIN_SECONDS_MAX, "a refusal would be missed"

@@ -16,6 +16,7 @@ from rayft.actors.database.rpc.requests import ChangeDatabases
 from rayft.actors.database.state_machine import replica
 from rayft.actors.database.state_machine.without_graph.waiting import WaitingMachine
 from rayft.actors.database.storage.disk import FileDisk
+from rayft.cli.administration_commands import status
 from rayft.cli.backup_commands import restore
 from rayft.cli.recovery_command import recover
 from rayft.graph.errors import CorruptionError, GraphError
@@ -189,7 +190,7 @@ def test_the_archived_log_is_restored_up_to_the_entry(tmp_path, monkeypatch):
         assert host.db.query("MATCH (n) RETURN labels(n)").single()[0] == ["Before"]
 
 
-def test_a_login_is_told_about_the_entry_but_not_about_its_cause(monkeypatch):
+def test_a_login_is_told_about_the_entry_but_not_about_its_cause(monkeypatch, capsys):
     logins = AuthenticationSettings(True, ("ada", hash_password("secret")))
     with BoltCluster(authentication=logins) as running:
         with running.driver(auth=("ada", "secret")) as driver:
@@ -209,3 +210,8 @@ def test_a_login_is_told_about_the_entry_but_not_about_its_cause(monkeypatch):
         ):
             driver.verify_connectivity()
         assert "AssertionError" not in found.value.message
+        monkeypatch.setenv("NEO4J_PASSWORD", "secret")
+        assert status(["--username=ada", f"--address={running.address()}"]) == 1
+    said = capsys.readouterr().err
+    assert "cannot apply log entry" in said
+    assert "no answer" not in said
