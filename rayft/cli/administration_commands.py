@@ -147,7 +147,8 @@ def status(as_json: bool, watch: float | None, target: str | None, address: str)
             raise Failed(str(error)) from None
         # A directory is open only for one report, so that --watch keeps no other program out.
         with connected(address) as db:
-            groups, jobs = _statuses_by(db), _jobs_by(db)
+            groups = _statuses_by(db)
+            jobs = _jobs_by(db)
         if watch and not as_json:
             click.clear()
         _print_status(groups, jobs, as_json, directory)

@@ -257,7 +257,8 @@ def _validated[T: (BackupOptions, RestoreOptions)](kind: type[T], flags: dict[st
 
 
 def _check_flags(flags: dict[str, Any]) -> None:
-    every, no_log = flags["every"], flags["no_log"]
+    every = flags["every"]
+    no_log = flags["no_log"]
     if (flags["metrics_address"] or no_log) and not every:
         raise click.UsageError(f"{'--no_log' if no_log else '--metrics_address'} needs --every")
     if flags["expect_every"] and every:
@@ -289,7 +290,8 @@ def _verify(target: str, output: Terminal) -> None:
     if name:
         _verify_file(location, name, output)
         return
-    outlines, damage = backup_outlines(location).readable, list[str]()
+    outlines = backup_outlines(location).readable
+    damage = list[str]()
     for names in choosing.backups_by_cluster(location, None).values():
         try:
             _verify_file(location, newest(location, names, output), output)

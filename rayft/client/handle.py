@@ -676,9 +676,9 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
 
         The backup holds the database that this handle names, with its branches. If it names none,
         it holds all databases, the users and the functions; a caller who may not read those must
-        leave them out. The databases stay online. The backup is a consistent snapshot of each group
-        of servers, and includes all that this handle has seen or written. An existing file is
-        replaced only when the new one is complete. Raises ``QueryError`` or ``BackupRefused``.
+        leave them out. It is a consistent snapshot of each group of servers, with all that this
+        handle has seen or written. An existing file is replaced only when the new one is complete.
+        Raises ``QueryError`` or ``BackupRefused``.
 
         Args:
             path: a file, a folder or a URL.
@@ -724,8 +724,8 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
         and each one changes atomically on all servers. DENY privileges are restored with the data;
         if some cannot be, a ``UserWarning`` says who can now read the data.
 
-        Branches are restored with their databases. The backup's users and functions are restored
-        unless one database is chosen; a caller who may not restore them must leave them out.
+        Branches come with their databases. So do users and functions, unless one database is
+        chosen; a caller who may not restore them must leave them out.
 
         Args:
             path: a file, a folder or a URL.

@@ -13,6 +13,7 @@ _FLAG: Final = re.compile(
     r"(?:rayft import )?(?<![^\s(])--(?P<no>no_)?(?P<flag>[a-z][a-z_-]*)"
     r"(?: (?P<value>\d+\b|[A-Z]+\b|latest\b|'[^']*'))?"
 )
+_PREFIX: Final = re.compile("^(?:warning|note): ", re.MULTILINE)
 
 
 class ProgramOutput(ToolOutput):
@@ -36,7 +37,7 @@ class ProgramOutput(ToolOutput):
 
     def warn(self, text: str) -> None:
         self.say(text)
-        self._warnings.append(self.lines[-1].removeprefix("warning: "))
+        self._warnings.append(_PREFIX.sub("", self.lines[-1]))
 
     def issue_warnings(self, stacklevel: int) -> None:
         """Warn after the work, which a program that turns warnings into errors must not cut off."""

@@ -54,7 +54,8 @@ class Denials:
         pairs = tuple(pair for pair in request.databases if pair[1] in names)
         if not pairs:
             return []
-        denials, ours = decode_access(request.saved), _roles_by_user(self._target)
+        denials = decode_access(request.saved)
+        ours = _roles_by_user(self._target)
         present = {name for (name,) in in_system(self._target, "SHOW ROLES YIELD role")}
         state = request.saved, pairs, in_system(self._target, _DENIALS), present, ours
         unsent = () if state == self._sent_for else pairs

@@ -75,7 +75,8 @@ class ArrayMethods:
         A column that ``Result.to_numpy`` would return as a matrix becomes a tensor column, with the
         same dtype in all blocks.
         """
-        database, values = cast("Database", self), {**(parameters or {}), **more}
+        database = cast("Database", self)
+        values = {**(parameters or {}), **more}
         dataset: ray.data.Dataset = ray_datasets.read_dataset(
             database, text, values, override_num_blocks, timeout, tensors=True
         )

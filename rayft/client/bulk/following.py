@@ -65,7 +65,8 @@ class FollowThread:
     def stop(self) -> None:
         self.job.stop()
         self._thread.join(_STOP_SECONDS_MAX)
-        error, self._error = self._error, None
+        error = self._error
+        self._error = None
         if error is not None:
             raise error
 

@@ -10,10 +10,12 @@ import neo4j
 import pytest
 
 import rayft
+from rayft.actors.launch.in_process.directory_sharing import announcement
 from rayft.backup.files import BackupRefused
 from rayft.backup.group_logs import ClusterArchiver
 from rayft.backup.locations import location_of
 from rayft.backup.making import BackupMaker, BackupOptions
+from rayft.cli import command_client
 from rayft.cli.administration_commands import servers, status
 from rayft.cli.backup_commands import _archived_log, backup, restore
 from rayft.cli.jobs_command import jobs
@@ -129,6 +131,20 @@ def test_only_an_export_reads_another_product(db, monkeypatch, capsys):
     assert sessions and Path("other.jsonl").read_text() == Path("own.jsonl").read_text()
     assert import_files(["people.csv", "-a", db.serve()]) == 1
     assert "is not a Rayft server" in capsys.readouterr().err
+
+
+def test_a_restore_sends_functions_through_the_socket_of_the_same_servers(monkeypatch, capsys):
+    with rayft.open(allow_user_functions=True) as source:
+        source.register(lambda: 1, "my.one")
+        source.backup("a.backup")
+    with rayft.open("own", shared=True) as own, rayft.open("other", shared=True):
+        address = own.serve()
+        monkeypatch.setattr(command_client, "port_of", lambda _: int(address.rpartition(":")[2]))
+        for directories, exit_status in ((["other"], 1), (["other", "own"], 0)):
+            sockets = [Path(announcement(Path(name).absolute()).socket) for name in directories]
+            monkeypatch.setattr(command_client, "found_sockets", partial(dict, any=sockets))
+            assert restore(["a.backup", "-a", address]) == exit_status
+    assert "restored these functions" in capsys.readouterr().out
 
 
 def test_python_restores_to_a_point_in_time(db):

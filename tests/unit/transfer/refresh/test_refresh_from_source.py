@@ -273,7 +273,8 @@ def test_a_refresh_survives_a_lost_answer_to_any_write(
     files(**first)
     db.import_files(".")
     files(**second)
-    expected, run = imported(db), ImportTarget.run
+    expected = imported(db)
+    run = ImportTarget.run
 
     def lossy(self: ImportTarget, text: str, parameters: Any, name: str = "") -> Any:
         if name:
