@@ -181,7 +181,7 @@ def test_backups_of_one_database_do_not_push_out_those_of_all(
     "file", sorted(RELEASED.glob("*/graph.backup")), ids=lambda f: f.parent.name
 )
 def test_a_backup_of_a_release(file: Path, db: rayft.Database) -> None:
-    nodes = db.use("old").restore(file).nodes
+    nodes = db.use("old").restore(file, functions=False).nodes
     assert len(values(db, "old")) == nodes > 0
     db.query("CREATE DATABASE allowed")
     db.restore(file, functions=False)  # a Bolt port takes none

@@ -9,7 +9,6 @@ import sys
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, suppress
-from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -477,7 +476,10 @@ def test_open_transactions_outlast_an_erasure_and_keep_their_conflicts(
     with rayft.open(tmp_path) as db:
         for statement in ("CREATE CONSTRAINT FOR (n:N) REQUIRE n.i IS UNIQUE", FILL, DELETE):
             db.query(statement).consume()
-        begin = partial(db.transaction, isolation=isolation)
+
+        def begin():
+            return db.independent().transaction(isolation=isolation)
+
         with begin() as alone, begin() as overtaken, ExitStack() as stack:
             alone.query("MATCH (n:N {i: 1}) CREATE (n)-[:R]->(:Copy {text: n.text})").consume()
             for i in range(100, 100 + statement_count):
