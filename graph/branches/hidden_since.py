@@ -39,13 +39,13 @@ def _changed(base: Root, parent: Root, rules: ReadRules, of_nodes: bool) -> Iter
     tables = []
     if of_nodes and rules.tested_labels:
         members = [(root.label_names, root.labels_members) for root in roots]
-        tables.append(changed_names(*members, lambda: None, rules.tested_labels))
+        tables.append(changed_names(members[0], members[1], lambda: None, rules.tested_labels))
     if rules.condition_keys:
         columns = [
             (root.key_names, root.node_columns if of_nodes else root.relationship_columns)
             for root in roots
         ]
-        tables.append(changed_names(*columns, lambda: None, rules.condition_keys))
+        tables.append(changed_names(columns[0], columns[1], lambda: None, rules.condition_keys))
     for table in tables:
         for _, ids in table:
             yield from pages(ids)
