@@ -60,9 +60,10 @@ class ProgramOutput(ToolOutput):
             yield show
 
     def spell(self, flags: Sequence[tuple[str, str]]) -> str:
-        values: dict[str, list[str | bool]] = {}
+        values: dict[str, list[str | int]] = {}
         for flag, value in flags:
-            values.setdefault(self._keyword(flag), []).append(value or True)
+            typed = int(value) if flag == "bad-tolerance" else value or True
+            values.setdefault(self._keyword(flag), []).append(typed)
         return ", ".join(f"{n}={given if given[1:] else given[0]!r}" for n, given in values.items())
 
     def reworded(self, message: str) -> str:

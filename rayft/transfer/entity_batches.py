@@ -100,6 +100,7 @@ class Batch:
     # The properties of ``match_by`` whose type the user has stated. A refresh converts their stored
     # values. Other keys stay as they are stored, such as the integer 7 that the text "7" has found.
     retyped: tuple[str, ...] = ()
+    guessed: tuple[str, ...] = ()  # the table's name and its key's columns, if that key is a guess
     matching: Matching = Matching.NEVER
     # Set for a foreign key, which allows each node only one such relationship. It holds that node's
     # end (0: start, 1: end), and the label at the other end.

@@ -168,6 +168,24 @@ class Existing:
         query = f"UNWIND $ids AS i MATCH (x) WHERE id(x) = i AND {has} RETURN collect(i)"
         return list(self._database.run(query, {"ids": ids.tolist()})[0][0])
 
+    def first_change(self, batch: Batch, matches: ExistingMatches) -> tuple[int, str] | None:
+        """A row that would replace or remove what its match has, and a description of that."""
+        if replacing := [row for row, ids in matches.stale.items() if ids]:
+            return replacing[0], f"the relationship :{batch.names[0][0]}"
+        rows = np.flatnonzero(matches.ids >= 0)
+        pattern = "()-[x]->()" if batch.ends else "(x)"
+        query = f"UNWIND $ids AS i MATCH {pattern} WHERE id(x) = i RETURN i, properties(x)"
+        names = batch.properties.keys() - {*(batch.match_by or ())}
+        if not (len(rows) and names):
+            return None
+        ids = matches.ids[rows].tolist()
+        stored = {found[0]: found[1] for found in self._database.run(query, {"ids": ids})}
+        for row, entity, new in zip(rows.tolist(), ids, batch.take(rows).rows(), strict=True):
+            for name, old in stored.get(entity, {}).items():
+                if name in names and _fingerprint({name: old}) != _fingerprint(new, [name]):
+                    return row, f"the value of {name!r}"
+        return None
+
     def matches(self, batch: Batch) -> ExistingMatches:
         found = ExistingMatches(np.full(len(batch), NOWHERE, np.int64))
         if len(batch.names) > _ASKED_NAMES_MAX:

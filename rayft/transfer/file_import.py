@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from contextlib import ExitStack
+from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
@@ -13,13 +14,14 @@ from rayft.transfer.import_target import ImportTarget, stores_nested
 from rayft.transfer.importer import ImportReport, check
 from rayft.transfer.mapping.description import describe
 from rayft.transfer.mapping.mapping_file import MappingFile, earlier_mapping
-from rayft.transfer.mapping.options import Choice, MappingOptions
+from rayft.transfer.mapping.options import TOLERANCE, Choice, Question, encoding_question
 from rayft.transfer.mapping.proposal import Proposal
-from rayft.transfer.plan import ImportPlan, carried_out, propose_for, saved_proposal
+from rayft.transfer.plan import ImportPlan, carried_out, propose_for, saved_proposal, unanswered
 from rayft.transfer.refresh.run import refresh_plan
 from rayft.transfer.refresh.summary import RefreshSummary
 from rayft.transfer.script_runner import check_script
 from rayft.transfer.sources.external import ExternalSources
+from rayft.transfer.text_files import UnknownEncoding
 from rayft.transfer.unfinished import forget_all, undo_all, unfinished
 
 _SET_GRAPH_TYPE: Final = "ALTER CURRENT GRAPH TYPE SET"
@@ -39,13 +41,14 @@ class FileImport(ExitStack):
         self._target = target
         self._options = options
         self._output = output
+        self._answers: list[Choice] = []
 
     def plan(self, locations: Sequence[Location]) -> ImportPlan | None:
         """Open the files, clean up earlier imports, and report the mapping. None without files."""
-        options = self._options
         output = self._output
-        saved = MappingFile(options.mapping) if options.mapping else None
-        files = self._open(locations, saved)
+        saved = MappingFile(self._options.mapping) if self._options.mapping else None
+        files = self._decoded(locations, saved)
+        options = self._options
         if self._target and (options.undo or options.forget) and not options.only_reads:
             self._clean(self._target)
         if files.is_empty:
@@ -54,7 +57,10 @@ class FileImport(ExitStack):
             proposal = saved_proposal(files, saved)
             tables = options.tables.of_files(saved.options)
         else:
-            proposal, tables = self._settled(files)
+            proposal = self._settled(files)
+            tables = self._options.tables
+        if self._answers:
+            output.note(f"Next time, add: {' '.join(map(self._spell, self._answers))}")
         plan = ImportPlan.of(files, proposal, tables, append=options.append, spelling=self._spell)
         if options.save_mapping:
             plan = plan.save(options.save_mapping, saved)
@@ -81,7 +87,7 @@ class FileImport(ExitStack):
         target = self._target
         if options.dry_run:
             for path in plan.files.scripts:
-                check_script(path, plan.options.encoding)
+                check_script(path, plan.options.encoding_of(path))
             report = check(plan.fitted_to(target).sources, target)
             show_report(report, self._output)
             if target and not (options.skip_existing or report.exceeds(options.bad_tolerance or 0)):
@@ -116,6 +122,20 @@ class FileImport(ExitStack):
         for note in plan.late_notes():
             self._output.note(f"note: {note}")
 
+    def _decoded(self, locations: Sequence[Location], saved: MappingFile | None) -> Files:
+        """Open the files, and ask for the encoding of each that is not Unicode."""
+        while True:
+            try:
+                return self._open(locations, saved)
+            except UnknownEncoding as error:
+                options = self._options
+                named = [*map(str, locations), *options.nodes, *options.relationships]
+                is_alone = len(named) == 1 and named[0].rpartition("=")[2] == str(error.path)
+                question = encoding_question(error, is_alone=is_alone)
+                if not self._output.can_ask or {*question.choices} & {*self._answers}:
+                    raise unanswered([question], (), self._spell) from None
+                self._ask(question)
+
     def _open(self, locations: Sequence[Location], saved: MappingFile | None) -> Files:
         """The files that the user names, or else those that the mapping file names."""
         options = self._options
@@ -132,21 +152,33 @@ class FileImport(ExitStack):
         files.saved_options = earlier.options if earlier else None
         return files
 
-    def _settled(self, files: Files) -> tuple[Proposal, MappingOptions]:
+    def _settled(self, files: Files) -> Proposal:
         """Propose a mapping, and ask one question at a time, since its answer may settle others."""
-        tables = self._options.tables
-        answers: list[Choice] = []
         while True:
-            proposal = propose_for(files, tables, self._target, refreshes=self._options.refresh)
-            questions = proposal.questions + ([] if self._options.yes else proposal.doubts)
+            options = self._options
+            proposal = propose_for(files, options.tables, self._target, refreshes=options.refresh)
+            questions = proposal.questions + ([] if options.yes else proposal.doubts)
             if not (questions and self._output.can_ask):
-                if answers:
-                    self._output.note(f"Next time, add: {' '.join(map(self._spell, answers))}")
-                return proposal, tables
-            choices = questions[0].choices
-            meanings = [choice.meaning for choice in choices]
-            answers.append(choices[self._output.choose(questions[0].text, meanings)])
-            tables = tables.answered(answers[-1])
+                return proposal
+            self._ask(questions[0])
+
+    def _ask(self, question: Question) -> None:
+        meanings = [choice.meaning for choice in question.choices]
+        if len(meanings) == 1:
+            meanings.append("import nothing")
+        if (place := self._output.choose(question.text, meanings)) == len(question.choices):
+            raise FileProblem("nothing was imported")
+        answer = question.choices[place]
+        self._answers.append(answer)
+        options = replace(self._options, tables=self._options.tables.answered(answer))
+        if rows := dict(answer.flags).get(TOLERANCE):
+            options = replace(options, bad_tolerance=int(rows))
+        self._options = options
+
+    @property
+    def bad_tolerance(self) -> int:
+        """The bad rows that the user has allowed, by a flag or an answer."""
+        return self._options.bad_tolerance or 0
 
     def _confirm(self, plan: ImportPlan) -> None:
         asks = plan.is_guessed and not self._options.yes

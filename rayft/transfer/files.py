@@ -227,12 +227,11 @@ class Files:
             table = CsvTable(
                 group,
                 options.delimiter,
-                options.encoding,
+                options.encoding_of,
                 options.dialect,
                 options.ignore_extra_columns,
                 self._parsed,
             )
-            self.notes += (note for file in table.files for note in file.notes)
             self.tables.append(NamedTable(table, kind, tuple(names)))
             return
         if all(map(is_part, group)):
@@ -275,17 +274,16 @@ class Files:
         if form == "Parquet":
             return [ParquetTable([path], self.nested)]
         if form == "SQLite":
-            return sqlite_tables(path, options.encoding, self.queries.get(path, {}))
+            return sqlite_tables(path, options.encoding_of(path), self.queries.get(path, {}))
         if form == "workbook":
             return workbook_tables(path)
         if form == "Cypher":
-            self.notes += TextFile(path, options.encoding).notes
+            TextFile(path, options.encoding_of(path))  # it refuses what it cannot decode
             self.scripts.append(path)
         elif form == "GraphML":
             self.graphs.append(GraphMLSource(path, self._parsed))
         else:
-            file = TextFile(path, options.encoding)
-            self.notes += file.notes
+            file = TextFile(path, options.encoding_of(path))
             is_empty_export = _form(path) == ".jsonl" and not path.stat().st_size
             if not (is_graph_record(first_object(file)) or is_empty_export):
                 return json_tables(file, self.nested, self._parsed)

@@ -106,13 +106,17 @@ DEFAULTS: Final = _defaults(MappingOptions()) | _defaults(ImportOptions())
 RENAMED: Final = {"from": "start", "to": "end"}  # the flags whose option has another name
 
 
+def _joined(value: Any) -> str:
+    return ",".join(map(str, value)) if isinstance(value, list | tuple) else str(value)
+
+
 def _converted(name: str, value: Any) -> Any:
     """Convert a value to its option's type. A repeated flag takes a list or a dictionary, too."""
     default = DEFAULTS[name]
     value = os.fspath(value) if isinstance(value, os.PathLike) else value
     if isinstance(default, tuple):
         if isinstance(value, Mapping):
-            return tuple(f"{key}={meaning}" for key, meaning in value.items())
+            return tuple(f"{key}={_joined(meaning)}" for key, meaning in value.items())
         return tuple(map(str, value)) if isinstance(value, list | tuple) else (str(value),)
     kind = int if name == "bad_tolerance" else str if default is None else type(default)
     if kind is not float and not isinstance(value, kind):  # a refresh checks its fraction

@@ -51,7 +51,7 @@ from rayft.transfer.existing import SEVERAL, Existing, ExistingMatches
 from rayft.transfer.id_table import NOWHERE, IdTable
 from rayft.transfer.import_target import ImportStopped, ImportTarget
 from rayft.transfer.planned_nodes import PlannedNodes
-from rayft.transfer.repetition import Overlaps
+from rayft.transfer.repetition import Overlaps, guess_would_overwrite
 from rayft.transfer.tables.table import BLOCK_ROWS
 from rayft.transfer.unfinished import forget
 
@@ -434,6 +434,9 @@ def check(
     def counted(batch: Batch) -> tuple[IntArray, int]:
         progress(len(batch) + len(batch.skipped))
         work = _looked_up(batch, existing, report, planned)
+        change = existing.first_change(batch, work.matches) if existing and batch.guessed else None
+        if database and change:
+            raise guess_would_overwrite(database, batch, *change)
         if constraints:
             constraints.refuse(batch, work.matches.ids, work.lost)
         for row in work.skipped():

@@ -5,7 +5,7 @@ builds a plan once the proposal has no open questions, and ``carried_out`` runs 
 module neither prints nor prompts.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -74,6 +74,16 @@ def _about_omissions(files: Files, options: MappingOptions) -> list[Question]:
     ]
 
 
+def unanswered(
+    questions: Iterable[Question], doubts: Iterable[Question], spelling: Callable[[Choice], str]
+) -> FileProblem:
+    """The error that gives the flags for each answer."""
+    lines = ["nothing was imported, because the files are ambiguous:"]
+    for question in questions:
+        lines += [question.text, *(f"  {c.meaning}: add {spelling(c)}" for c in question.choices)]
+    return FileProblem("\n".join([*lines, *(f"note: {one.as_note(spelling)}" for one in doubts)]))
+
+
 def saved_proposal(files: Files, saved: MappingFile, *, screens_rows: bool = False) -> Proposal:
     """Build a proposal from a mapping file.
 
@@ -121,14 +131,7 @@ class ImportPlan:
         If the proposal has open questions, raises ``FileProblem`` with the flag for each answer.
         """
         if questions := dict.fromkeys([*proposal.questions, *_about_omissions(files, options)]):
-            lines = ["nothing was imported, because the files are ambiguous:"]
-            for question in questions:
-                lines += [
-                    question.text,
-                    *(f"  {c.meaning}: add {spelling(c)}" for c in question.choices),
-                ]
-            lines += [f"note: {doubt.as_note(spelling)}" for doubt in proposal.doubts]
-            raise FileProblem("\n".join(lines))
+            raise unanswered(questions, proposal.doubts, spelling)
         mapped = [MappedTable(table, mapping, append=append) for table, mapping in proposal.tables]
         notes = [files.shown(note) for note in (*files.notes, *proposal.notes)]
         doubts = [replace(one, text=files.shown(one.text)) for one in proposal.doubts]
@@ -182,11 +185,16 @@ class ImportPlan:
         parts = (mappings, options.delimiter, options.encoding, options.dialect, self.append)
         text = msgspec.json.encode(parts, order="deterministic").decode()
         switches = ("trims_members", "keeps_misfits", "many", "joined", "force_null")
-        for unused in (',"properties":[]', *(f',"{name}":false' for name in switches)):
+        for unused in (
+            ',"properties":[]',
+            ',"century":0',
+            *(f',"{name}":false' for name in switches),
+        ):
             # Omit newer fields at their defaults, so that an import begun by an earlier release
             # keeps its name.
             text = text.replace(unused, "")
-        text += "".join(f" {flag}" for flag in (*options.unnest, *options.split))
+        flags = (*options.unnest, *options.split, *options.of_files().convention)
+        text += "".join(f" {flag}" for flag in flags)
         return text + " without extra columns" * options.ignore_extra_columns
 
     def save(self, path: Path, original: MappingFile | None = None) -> ImportPlan:
@@ -275,13 +283,14 @@ def carried_out(
     meaning = plan.meaning
     plan = plan.fitted_to(cluster)
     plan.use_zones_of(cluster)
-    found, encoding = plan.files, plan.options.encoding
+    found = plan.files
+    encoding = plan.options.encoding_of
     # Uploaded and downloaded scripts have a new temporary path in each run, so their progress
     # records are found by file name.
     copies = [path for path in found.scripts if is_upload or found.shown(str(path)) != str(path)]
-    scripts = [ScriptRunner(cluster, p, encoding, is_upload=p in copies) for p in found.scripts]
+    scripts = [ScriptRunner(cluster, p, encoding(p), is_upload=p in copies) for p in found.scripts]
     for path in found.scripts:
-        check_script(path, encoding, _CHECKED_STATEMENTS)
+        check_script(path, encoding(path), _CHECKED_STATEMENTS)
     paths = [path for path in found.paths if path not in found.scripts]
     digest = found.external.digest if found.external else ""
     cut_off = unfinished(cluster)

@@ -6,6 +6,7 @@ has, or its type between the labels of its ends, and those nodes have its furthe
 overlap is for the user to decide, before the first write.
 """
 
+import shlex
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -15,6 +16,7 @@ import numpy as np
 
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.values.vector import BoolArray
+from rayft.transfer.constraints import read_constraints
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.entity_batches import Batch, Matching
 from rayft.transfer.import_target import ImportTarget
@@ -28,6 +30,22 @@ def pattern_of(name: str, end_labels: Sequence[str]) -> str:
         return f"(x:{quoted_name(name)})"
     start, end = (f":{quoted_name(label)}" if label else "" for label in end_labels)
     return f"({start})-[x:{quoted_name(name)}]->({end})"
+
+
+def guess_would_overwrite(database: ImportTarget, batch: Batch, row: int, what: str) -> FileProblem:
+    """The error for a row whose guessed key finds an entity with other values."""
+    table, *key = batch.guessed
+    rules = (one for one in read_constraints(database) if one.is_unique and one.of_nodes)
+    own = (one for one in rules if (one.owner,) == tuple(batch.names[0][:1]) or batch.ends)
+    names = [quoted_name(one.name) for one in own if one.properties == tuple(key)]
+    drop = "".join(f", and run DROP CONSTRAINT {name}" for name in names[:1])
+    update = shlex.quote(",".join(f"{table}.{name}" for name in key))
+    return FileProblem(
+        f"nothing was imported: {batch.origin(row)} would change {what} in the graph, because "
+        f"{', '.join(key)} is guessed to be the key. Is it the key?\n"
+        f"  yes, update the graph: add --id {update}\n"
+        f"  no, these are further rows{drop}: add --id {shlex.quote(f'{table}.none')}"
+    )
 
 
 @dataclass(slots=True)

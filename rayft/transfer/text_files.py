@@ -1,4 +1,4 @@
-"""Opens text files. They may be compressed by gzip, and ``chardet`` finds their encoding.
+"""Opens text files, which may be compressed by gzip. Only Unicode is recognized without asking.
 
 Each file is scanned completely before the import starts. So a byte that its encoding lacks is
 reported with its line before anything is written.
@@ -10,9 +10,8 @@ import io
 import re
 import zlib
 from collections.abc import Iterator
-from contextlib import contextmanager
-from functools import partial
-from itertools import islice
+from contextlib import contextmanager, suppress
+from itertools import filterfalse, islice, zip_longest
 from pathlib import Path
 from typing import IO, Final, cast
 
@@ -23,11 +22,49 @@ from rayft.transfer.entities import FileProblem
 _GZIP: Final = b"\x1f\x8b"
 _OTHER_COMPRESSION: Final = re.compile(rb"BZh\d1AY&SY|\xfd7zXZ\x00|\x28\xb5\x2f\xfd")
 _PIECE_BYTES: Final = 1 << 20
-# What Windows, macOS and databases write. Rarer encodings would win on short files by chance.
-_ENCODINGS: Final = (
-    "ascii utf-8 utf-8-sig utf-16 utf-16-le utf-16-be utf-32 utf-32-le utf-32-be cp1250 cp1251 "
-    "cp1252 cp1253 cp1254 cp1255 cp1256 cp1257 cp874 cp932 cp949 gb18030 big5 mac-roman iso8859-2"
+_SAMPLE_LINES: Final = 100
+_BYTE_ORDER_MARKS: Final = {
+    **dict.fromkeys((codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE), "utf-32"),
+    **dict.fromkeys((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE), "utf-16"),
+    codecs.BOM_UTF8: "utf-8-sig",
+}
+_WIDE: Final = ("utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be")
+# What Windows, macOS and databases write.
+_CODE_PAGES: Final = (
+    *(f"windows-{number}" for number in (1252, 1250, 1251, 1253, 1254, 1255, 1256, 1257)),
+    *("cp874", "cp932", "cp949", "gb18030", "big5", "mac-roman", "iso8859-2"),
 )
+_READINGS_MAX: Final = 5
+_WORD: Final = re.compile(r"[A-Za-z]{0,12}[^\0-\x7f][A-Za-z\x80-\U0010ffff]{0,12}")
+
+
+class UnknownEncoding(FileProblem):
+    """Bytes that are not Unicode. ``readings`` has some of their words in each likely encoding."""
+
+    def __init__(self, path: Path, sample: bytes) -> None:
+        self.path = path
+        self.readings = _readings(sample)
+        answers = (f"  {words}: add --encoding {name}" for name, words in self.readings.items())
+        super().__init__("\n".join([f"{path} is not UTF-8. Which words are right?", *answers]))
+
+
+def _readings(sample: bytes) -> dict[str, str]:
+    """Decode a sample in the likeliest encodings, and choose words that tell those apart."""
+    ranked = chardet.detect_all(sample, ignore_threshold=True, include_encodings=_CODE_PAGES)
+    names = {codecs.lookup(name).name: name for name in _CODE_PAGES}
+    found = filter(None, (one["encoding"] for one in ranked))
+    likely = (names.get(codecs.lookup(name).name, name.lower()) for name in found)
+    texts: dict[tuple[str, ...], str] = {}
+    for name in (*islice(likely, _READINGS_MAX - 2), *_CODE_PAGES):
+        with suppress(UnicodeError):
+            texts.setdefault(tuple(_WORD.findall(sample.decode(name))), name)
+    shown: dict[tuple[str, ...], list[str]] = {one: [] for one in islice(texts, _READINGS_MAX)}
+    for words in zip_longest(*shown, fillvalue=""):
+        before = list(map(tuple, shown.values()))
+        if not before[0] or len({*zip(before, words, strict=True)}) > len({*before}):
+            for some, word in zip(shown.values(), words, strict=True):
+                some.append(word)
+    return {texts[one]: ", ".join(filter(None, words)) for one, words in shown.items()}
 
 
 @contextmanager
@@ -48,9 +85,8 @@ class TextFile:
 
     def __init__(self, path: Path, encoding: str = "") -> None:
         self.path = path
-        self.notes: list[str] = []
         try:
-            self.encoding = encoding or _encoding(path)
+            self.encoding = _encoding(path, encoding)
             self.lines = self._look_through()
         except LookupError:
             raise FileProblem(f"there is no encoding {encoding}; try windows-1252") from None
@@ -58,8 +94,6 @@ class TextFile:
             raise
         except (OSError, EOFError, ValueError, zlib.error) as error:
             raise FileProblem(f"{path} cannot be read: {error}") from None
-        if not encoding and self.encoding not in ("ascii", "utf-8", "utf-8-sig"):
-            self.notes.append(f"{path} is read as {self.encoding}; --encoding overrides this")
 
     @contextmanager
     def open(self) -> Iterator[IO[str]]:
@@ -86,18 +120,36 @@ class TextFile:
                 except UnicodeDecodeError as error:
                     line = lines + error.object[: error.start].count(b"\n") + 1
                     raise FileProblem(
-                        f"{self.path}:{line}: this is not {self.encoding} text. Repair the line, "
-                        "or name the file's encoding, as in --encoding windows-1252"
+                        f"{self.path}:{line}: this is not {self.encoding} text. Repair the line. "
+                        "If the whole file has another encoding, name it with --encoding"
                     ) from None
                 if not piece:
                     return lines + 1
 
 
-def _encoding(path: Path) -> str:
-    """Ask chardet about the first lines, and about later ones that are more than plain ASCII."""
+def _encoding(path: Path, named: str) -> str:
+    """The encoding that a file shows itself to have, or else the ``named`` one.
+
+    So a code page that is named for a folder, or in a mapping, does not damage a file in UTF-8.
+    """
     with open_bytes(path) as file:
-        lines = iter(partial(file.readline, 1 << 14), b"")
-        telling = (line for line in lines if not line.isascii() or 0 in line)
-        sample = b"".join([*islice(lines, 5), *islice(telling, 100)])
-    found = chardet.detect(sample, include_encodings=_ENCODINGS.split())
-    return (found["encoding"] or "utf-8").lower()  # it names none for many control characters
+        start = file.read(1 << 12)
+        file.seek(0)
+        pieces = iter(lambda: file.read(_PIECE_BYTES) + file.readline(), b"")
+        lines = (line for one in pieces if not one.isascii() for line in one.splitlines(True))
+        sample = b"".join(islice(filterfalse(bytes.isascii, lines), _SAMPLE_LINES))
+    named = named and codecs.lookup(named).name
+    if marked := next((n for mark, n in _BYTE_ORDER_MARKS.items() if start.startswith(mark)), ""):
+        return marked
+    if not named and 0 in start[:_SAMPLE_LINES]:
+        found = chardet.detect(start, include_encodings=("utf-8", *_WIDE))["encoding"] or ""
+        named = found.lower() if found.lower() in _WIDE else ""
+    text = sample.decode(errors="replace")
+    damaged = text.count("\ufffd") - sample.count("\ufffd".encode())
+    if named:
+        has_single_bytes = len("\u00e9\u00e9".encode().decode(named, "replace")) == 4
+        return "utf-8" if sample and not damaged and has_single_bytes else named
+    # Text in a code page has few sequences that are valid in UTF-8, and damaged UTF-8 has many.
+    if 2 * damaged > len(text) - len(text.encode("ascii", "ignore")):
+        raise UnknownEncoding(path, sample)
+    return "utf-8"

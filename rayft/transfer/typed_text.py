@@ -103,6 +103,7 @@ class TextConventions:
     decimal: str = ""  # the decimal separator, "," or "."
     timezone: str = "Z"  # the default for times without a zone
     nulls: frozenset[str] = frozenset()  # cells that stand for a missing value
+    century: int = 0  # the first of the hundred years that a year of two digits may mean
 
 
 DEFAULT_READING: Final = TextConventions()
@@ -118,7 +119,7 @@ _WHOLE: Final = re.compile(r"([+-]?\d+)[.,]0+")
 _GROUPS: Final = re.compile(r"(?<=\d)[ \u00a0\u202f'\u2019](?=\d{3}(?!\d))")
 _NUMBER: Final = re.compile(r"[+-]?(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d+)?")
 _GROUPED: Final = re.compile(r"[+-]?\d{1,3}(?:[.,]\d{3})+")
-_WRITTEN_DATE: Final = re.compile(r"(\d{1,2})([./-])(\d{1,2})\2(\d{4})(?:[ T]+(\S.*))?")
+WRITTEN_DATE: Final = re.compile(r"(\d{1,2})([./-])(\d{1,2})\2(\d{4}|\d\d)(?:[ T]+(\S.*))?")
 _YEAR_FIRST: Final = re.compile(r"(\d{4})[./](\d{1,2})[./](\d{1,2})(?:[ T]+(\S.*))?")
 _MONTHS: Final = (
     "january february march april may june july august september october november december"
@@ -208,10 +209,14 @@ def _iso_date(text: str, reading: TextConventions) -> str:
     if found:
         year, month, day, rest = found[1], int(found[2]), int(found[3]), found[4]
     else:
-        found = _WRITTEN_DATE.fullmatch(text)
+        found = WRITTEN_DATE.fullmatch(text)
         if found is None:
             return text.replace(" ", "T", 1) if re.match(r"\d{4}-\d\d-\d\d \d", text) else text
         first, second, year, rest = int(found[1]), int(found[3]), found[4], found[5]
+        if len(year) == 2:
+            if not (reading.century and reading.dates):
+                raise ValueError(f"the year of {text!r} has two digits: add --dates and --century")
+            year = str(reading.century + (int(year) - reading.century) % 100)
         order = reading.dates or ("dmy" if found[2] == "." or first > 12 else "")
         order = order or ("mdy" if second > 12 or first == second else "")
         if not order:

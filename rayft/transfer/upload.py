@@ -32,9 +32,10 @@ from rayft.transfer.import_options import DEFAULTS, RENAMED, TABLE_OPTIONS, Impo
 from rayft.transfer.import_target import ImportStopped, ImportTarget, failure_text, stores_nested
 from rayft.transfer.mapping.description import describe
 from rayft.transfer.mapping.mapped_table import MappedTable
-from rayft.transfer.mapping.options import Choice
+from rayft.transfer.mapping.options import Choice, Question, encoding_question
 from rayft.transfer.plan import ImportPlan, carried_out, propose_for
 from rayft.transfer.tables.part_names import is_nameless
+from rayft.transfer.text_files import UnknownEncoding
 from rayft.transfer.worker_limits import limit_this_process
 
 _FILES_MAX: Final = 200
@@ -77,11 +78,16 @@ def _answer(given: IO[bytes]) -> None:
     with Database._made(ConnectionPool(place), login.database or None) as db:
         cluster = ImportTarget(db)
         paths = [Path(request.files[0].name if len(request.files) == 1 else ".")]
-        files = find_files(paths, [], [], options.tables, stores_nested(cluster))
+        try:
+            files = find_files(paths, [], [], options.tables, stores_nested(cluster))
+        except UnknownEncoding as error:
+            if request.run:
+                raise
+            _ask(encoding_question(error, is_alone=len(request.files) == 1))
+            return
         proposal = propose_for(files, options.tables, cluster)
         if (questions := proposal.questions + proposal.doubts) and not request.run:
-            first = questions[0]  # its answer may settle others
-            _say(proposal={"question": first.text, "choices": list(map(_choice, first.choices))})
+            _ask(questions[0])  # its answer may settle others
             return
         plan = ImportPlan.of(files, proposal, options.tables, append=options.append)
         if not request.run:
@@ -118,6 +124,10 @@ def _options(text: str) -> ImportOptions:
         else:
             given[name] = (*given.get(name, ()), value) if DEFAULTS[name] == () else value
     return ImportOptions.of(given)
+
+
+def _ask(question: Question) -> None:
+    _say(proposal={"question": question.text, "choices": list(map(_choice, question.choices))})
 
 
 def _choice(choice: Choice) -> dict[str, str]:

@@ -163,7 +163,7 @@ def _repeated_option(flag: str, metavar: str, text: str, *name: str) -> Callable
     "--encoding",
     "",
     "NAME",
-    "Encoding of text files. Detected by default.",
+    "Encoding of text files that are not Unicode.",
 )
 @click.option(
     "--dialect",
@@ -192,7 +192,8 @@ def _repeated_option(flag: str, metavar: str, text: str, *name: str) -> Callable
     type=click.Choice(["dmy", "mdy"]),
     help="Order of day and month in dates such as 01/02/2024.",
 )
-@_repeated_option("--convention", "TABLE=VALUE", "The --decimal or --dates of one table.")
+@_text_option("--century", "", "YEAR", "The earliest year that two digits mean, with --dates.")
+@_repeated_option("--convention", "TABLE=VALUE", "One table's decimal, dates, century or encoding.")
 @click.option(
     "--bad-tolerance",
     type=click.IntRange(min=0),
@@ -290,7 +291,7 @@ def import_files(files: tuple[Any, ...], address: str, database: str | None, **f
             is_complete = not summary.problems
         elif plan:
             report = job.run(plan)
-    if not is_complete or report.exceeds(options.bad_tolerance or 0):
+    if not is_complete or report.exceeds(job.bad_tolerance):
         raise click.exceptions.Exit(NOT_DONE_STATUS)
 
 

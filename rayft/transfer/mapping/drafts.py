@@ -14,6 +14,7 @@ from rayft.transfer.tables.csv_columns import NATIVE
 from rayft.transfer.tables.json_tables import JsonTable
 
 _KEY_TYPES: Final = ("string", "long", "uuid", NATIVE)
+_OWN_IDS: Final = (("id",), ("pk",))
 KEY_NAMES: Final = (("sku",), ("isbn",), ("iata",), ("username",), ("login",), ("slug",))
 
 
@@ -66,6 +67,16 @@ class MappingDraft:
         return table.nesting.column if isinstance(table, JsonTable) and table.nesting else ""
 
     @property
+    def has_guessed_key(self) -> bool:
+        """Whether the key rests on this delivery's values, and its name does not confirm it."""
+        if self.key_is_given or self.profile.table.is_declared or self.profile.table.foreign_keys:
+            return False
+        if len(self.key) != 1:
+            return bool(self.key)
+        (name,) = self.key
+        return names.words(name) not in _OWN_IDS and names.likeness(name, self.subject) < 3
+
+    @property
     def id_columns(self) -> list[str]:
         """The columns whose type is suitable for a key or a foreign key."""
         columns = self.profile.columns
@@ -96,7 +107,7 @@ class MappingDraft:
             if not names.is_id_like(name):
                 rank = 4 if names.words(name) in KEY_NAMES and not other else None
             elif not names.stem(name):
-                rank = 0 if names.words(name) in (("id",), ("pk",)) else 2
+                rank = 0 if names.words(name) in _OWN_IDS else 2
             elif own == 3 or (own == 1 and other <= 1 and place == 0):
                 rank = 1
             else:

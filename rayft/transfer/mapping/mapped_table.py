@@ -124,7 +124,7 @@ class MappedTable:
             names, kinds = rows.names(mapping.label_columns, mapping.labels, are_labels=True)
             batch = rows.batch(names, kinds, keys, rows.properties(self._own_columns))
             match_by = mapping.key_properties or None
-            yield replace(batch, matching=self._matching, match_by=match_by, retyped=self._retyped)
+            yield self._matched(batch, match_by)
 
     def implied_nodes(
         self, seen: dict[tuple[str, str], int], with_properties: bool
@@ -179,7 +179,12 @@ class MappedTable:
         own = [name for name in mapping.key if name not in (*start.columns, *end.columns)]
         match_by = tuple(mapping.column(name).name for name in own) if mapping.key else None
         batch = rows.batch(types, kinds, keys, rows.properties(self._own_columns))
-        return replace(batch, matching=self._matching, match_by=match_by, retyped=self._retyped)
+        return self._matched(batch, match_by)
+
+    def _matched(self, batch: Batch, match_by: tuple[str, ...] | None) -> Batch:
+        guessed = (self.table.name, *self.mapping.key) if self.table.has_guessed_key else ()
+        batch = replace(batch, matching=self._matching, match_by=match_by)
+        return replace(batch, retyped=self._retyped, guessed=guessed)
 
     def _foreign_keys(self, rows: _RowConverter, reference: Reference) -> Batch:
         own = self._own_keys(rows)
@@ -208,7 +213,7 @@ class MappedTable:
         batch = replace(batch, properties={}, key_values=batch.properties)
         drops_list = reference.many and not mapping.column(reference.columns[0]).name
         batch = replace(batch, drops_key_values=drops_list or len(values) < len(fallbacks))
-        return replace(batch, match_by=(), single=single, own_end=own_end)
+        return replace(self._matched(batch, ()), retyped=(), single=single, own_end=own_end)
 
     def _own_keys(self, rows: _RowConverter) -> Keys:
         mapping = self.mapping

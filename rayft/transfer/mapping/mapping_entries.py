@@ -1,6 +1,6 @@
 """The fields of a mapping file, which ``mapping_file.py`` reads and writes."""
 
-from typing import Final, Literal
+from typing import Annotated, Final, Literal
 
 import msgspec
 
@@ -26,6 +26,7 @@ class ColumnEntry(_Strict):
     keep_misfits: bool = False
     force_null: bool = False
     round: bool = False  # a double may differ from its cell
+    century: Annotated[int, msgspec.Meta(ge=0, le=2999)] = 0
 
 
 class ReferenceEntry(_Strict):
@@ -99,6 +100,7 @@ class MappingDocument(_Strict, kw_only=True):
     ignore_extra_columns: bool = False
     unnest: tuple[str, ...] = ()
     split: tuple[str, ...] = ()
+    convention: tuple[str, ...] = ()  # the encodings of single tables
     leave_out: tuple[str, ...] = ()
     # The source's tables when the file was saved. One that has no entry is left out on purpose.
     seen_tables: tuple[str, ...] = ()

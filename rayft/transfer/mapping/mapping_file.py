@@ -82,6 +82,7 @@ class MappingFile:
             document.ignore_extra_columns,
             unnest=document.unnest,
             split=document.split,
+            convention=document.convention,
             leave_out=document.leave_out,
         )
 
@@ -297,7 +298,12 @@ class MappingFile:
             kind = exported if JSON in (exported, given.type) else given.type
             nulls = frozenset(given.nulls)
             reading = TextConventions(
-                given.array_delimiter, given.dates, given.decimal, given.timezone, nulls
+                given.array_delimiter,
+                given.dates,
+                given.decimal,
+                given.timezone,
+                nulls,
+                given.century,
             )
             columns[name] = ImportColumn(
                 name if given.property is None else given.property,
@@ -463,6 +469,7 @@ def _document(
         ignore_extra_columns=options.ignore_extra_columns,
         unnest=options.unnest,
         split=options.split,
+        convention=options.of_files().convention,
         leave_out=options.leave_out,
         seen_tables=seen_tables,
     )
@@ -557,5 +564,6 @@ def _written(name: str, column: ImportColumn, *, is_chosen: bool) -> str | Colum
         column.keeps_misfits,
         column.force_null,
         is_chosen and column.type in ("double", "double[]"),
+        reading.century if "date" in column.type else 0,
     )
     return column.type if written == ColumnEntry(column.type) else written

@@ -1,20 +1,23 @@
 """The import's flags about tables, and the questions that the user answers with flags."""
 
+import codecs
 import re
 import shlex
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
+from pathlib import Path
 from typing import Any, Final
 
 from rayft.transfer.tables.csv_dialects import DIALECTS
+from rayft.transfer.tables.part_names import table_name
 from rayft.transfer.tables.table import Table
+from rayft.transfer.text_files import UnknownEncoding
 from rayft.transfer.typed_text import TextConventions
 
 NODES: Final = "nodes"
 RELATIONSHIPS: Final = "relationships"
+TOLERANCE: Final = "bad-tolerance"  # the only flag in a ``Choice`` that is no field of the options
 ID_TYPES: Final = ("string", "integer", "actual")
-# The option that each value of ``--convention`` sets for its table.
-_CONVENTIONS: Final = {",": "decimal", ".": "decimal", "dmy": "dates", "mdy": "dates"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,6 +65,7 @@ class MappingOptions:
     array_delimiter: str = ";"
     decimal: str = ""
     dates: str = ""
+    century: str = ""  # the first of the hundred years that a year of two digits may mean
     null: tuple[str, ...] = ()  # the markers of missing values; detected if none are given
     id: tuple[str, ...] = ()  # COLUMN, or several with commas
     start: tuple[str, ...] = ()  # COLUMN or COLUMN=LABEL[.PROPERTY]
@@ -80,26 +84,37 @@ class MappingOptions:
     split: tuple[str, ...] = ()  # COLUMN with the type of each JSON object
     type_column: tuple[str, ...] = ()  # COLUMN with the type of each relationship
     leave_out: tuple[str, ...] = ()  # the name of an omission, or * for all
-    convention: tuple[str, ...] = ()  # TABLE=VALUE: the ``decimal`` or ``dates`` of one table
+    convention: tuple[str, ...] = ()  # TABLE=VALUE: one table's encoding, decimal, dates or century
 
     @property
     def reading(self) -> TextConventions:
         return TextConventions(
-            self.array_delimiter, self.dates, self.decimal, nulls=frozenset(self.null)
+            self.array_delimiter,
+            self.dates,
+            self.decimal,
+            nulls=frozenset(self.null),
+            century=int(self.century or 0),
         )
 
     def for_table(self, table: Table) -> MappingOptions:
-        """These options, with the ``decimal`` and ``dates`` that ``--convention`` gives a table."""
+        """These options, with those that ``--convention`` gives a table."""
         names = table.name.lower(), table.family.lower()
         pairs = (text.rpartition("=") for text in self.convention)
         own: dict[str, Any] = {
-            _CONVENTIONS[value]: value for name, _, value in pairs if name.lower() in names
+            _option_of(value): value for name, _, value in pairs if name.lower() in names
         }
         return replace(self, **own)
+
+    def encoding_of(self, path: Path) -> str:
+        pairs = (text.rpartition("=") for text in reversed(self.of_files().convention))
+        return next(
+            (v for n, _, v in pairs if n.lower() == table_name(path).lower()), self.encoding
+        )
 
     def of_files(self, saved: MappingOptions | None = None) -> MappingOptions:
         """Keep only the options for parsing files, taking any that are unset from ``saved``."""
         other = saved or MappingOptions()
+        conventions = dict.fromkeys((*other.convention, *self.convention))
         return MappingOptions(
             self.delimiter or other.delimiter,
             self.encoding or other.encoding,
@@ -107,6 +122,9 @@ class MappingOptions:
             self.ignore_extra_columns or other.ignore_extra_columns,
             unnest=tuple(dict.fromkeys((*other.unnest, *self.unnest))),
             split=tuple(dict.fromkeys((*other.split, *self.split))),
+            convention=tuple(
+                c for c in conventions if _option_of(c.rpartition("=")[2]) == "encoding"
+            ),
             leave_out=tuple(dict.fromkeys((*other.leave_out, *self.leave_out))),
         )
 
@@ -121,9 +139,13 @@ class MappingOptions:
             if getattr(self, name) not in ("", *allowed):
                 raise ValueError(f"--{name} takes {' or '.join(allowed)}")
         for name, _, value in (text.rpartition("=") for text in self.convention):
-            if not name or value not in _CONVENTIONS:
-                forms = " or ".join(f"TABLE={one}" for one in _CONVENTIONS)
-                raise ValueError(f"--convention takes {forms}")
+            if not (name and _option_of(value)):
+                raise ValueError(
+                    "--convention takes TABLE=VALUE, with a value of --decimal, --dates, --century "
+                    "or --encoding"
+                )
+        if self.century and _option_of(self.century) != "century":
+            raise ValueError("--century takes a year, such as 2000")
         if self.id_type.lower() not in ("", *ID_TYPES):
             raise ValueError(f"--id-type takes {' or '.join(ID_TYPES)}")
         marks: dict[str, Any] = {"id_type": self.id_type.lower()}
@@ -148,12 +170,31 @@ class MappingOptions:
     def answered(self, choice: Choice) -> MappingOptions:
         """Return a copy of these options with the flags of a choice added."""
         options = self
-        for flag, value in choice.flags:
+        for flag, value in (one for one in choice.flags if one[0] != TOLERANCE):
             name = {"from": "start", "to": "end"}.get(flag, flag.replace("-", "_"))
             old = getattr(options, name)
             new: Any = (*old, value) if isinstance(old, tuple) else value or True
             options = replace(options, **{name: new})
         return options
+
+
+def _option_of(convention: str) -> str:
+    """The option that a value of ``--convention`` sets; empty if there is none."""
+    for option, form in {"decimal": "[,.]", "dates": "dmy|mdy", "century": r"[12]\d{3}"}.items():
+        if re.fullmatch(form, convention):
+            return option
+    try:
+        return codecs.lookup(convention).name and "encoding"
+    except LookupError:
+        return ""
+
+
+def encoding_question(error: UnknownEncoding, *, is_alone: bool) -> Question:
+    """Ask for a file's encoding. Unless it ``is_alone``, the answers hold only for that file."""
+    flag = "encoding" if is_alone else "convention"
+    table = "" if is_alone else f"{table_name(error.path)}="
+    choices = (Choice(words, ((flag, table + name),)) for name, words in error.readings.items())
+    return Question(f"{error.path} is not UTF-8. Which words are right?", tuple(choices))
 
 
 def column_in(table: Table, text: str) -> str:

@@ -454,7 +454,8 @@ def _is_for_neo4j_admin(named: NamedTable) -> bool:
     names = [name for name in table.header if ":" in name]
     if any(map(_ROLE.search, names)):
         return True
-    has_types = any(map((_NAMED_TYPE if named.kind else _PLAIN_TYPE).search, names))
+    are_types = named.kind and all(_NAMED_TYPE.search(name) or ": " in name for name in names)
+    has_types = bool(are_types) or any(map(_PLAIN_TYPE.search, names))
     return has_types and (table.is_text or bool(named.kind and table.is_typed_in))
 
 

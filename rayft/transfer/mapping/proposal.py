@@ -35,6 +35,7 @@ from rayft.transfer.mapping.model import Reference, TableMapping
 from rayft.transfer.mapping.options import (
     NODES,
     RELATIONSHIPS,
+    TOLERANCE,
     Choice,
     MappingOptions,
     NamedTable,
@@ -63,6 +64,7 @@ _WAYS: Final = {
         ".": "the point is the decimal separator",
     },
     "dates": {"dmy": "the day is first", "mdy": "the month is first"},
+    "century": {f"{year}": f"the years are {year} to {year + 99}" for year in (2000, 1950, 1900)},
 }
 
 
@@ -177,6 +179,7 @@ class _Proposer:
         self._refreshes = refreshes
         self._has_graph_files = has_graphs
         self._proposal = Proposal()
+        self._doubtful_keys: list[MappingDraft] = []
         subjects = _subjects([named.table for named in tables])
         self._drafts = [
             MappingDraft(named, TableProfile(named, options), subject)
@@ -195,6 +198,8 @@ class _Proposer:
         for draft in drafts:
             if draft.kind != RELATIONSHIPS:
                 self._set_key(draft)
+        for draft in self._doubtful_keys:
+            self._ask_about_key(draft)
         self._share_id_space()
         for draft in drafts:
             if not (draft.kind or self._documents.split_flags(draft)):
@@ -223,6 +228,7 @@ class _Proposer:
             self._declared.set_types(draft, self._flagged(draft, self._options.column))
             self._declared.find_rounded(draft, self._flagged(draft, self._options.column))
             draft.profile.note_misfits()
+            draft.profile.table.has_guessed_key = draft.has_guessed_key
             proposal.notes += [f"{draft.profile.table.origin}: {n}" for n in draft.profile.notes]
         later, proposal.questions = proposal.questions, []
         # Questions about columns come first, because their answers may settle the other questions.
@@ -425,11 +431,17 @@ class _Proposer:
             return
         elif clear and not draft.named.kind and not self._numbered_within(draft, clear[0]):
             draft.key = (clear[0],)  # assume this key for now, to evaluate the other tables
-            choices = {
-                "yes: leave out rows that repeat or lack it": [("id", f"{table.name}.{clear[0]}")],
-                "no: the rows have no key": [("id", f"{table.name}.none")],
-            }
-            self._ask(draft, f"{clear[0]!r} repeats or is missing. Is it the key?", choices)
+            self._doubtful_keys.append(draft)
+
+    def _ask_about_key(self, draft: MappingDraft) -> None:
+        table = draft.profile.table.name
+        keyed = (one for one in self._drafts if one.kind != RELATIONSHIPS and one.key)
+        shares = ((one.profile.table, one.profile.distinct_share(*one.key)) for one in keyed)
+        bad = sum(round(one.row_count * (1 - share)) for one, share in shares)
+        flags = [("id", f"{table}.{draft.key[0]}"), (TOLERANCE, str(bad))]
+        choices = {} if self._refreshes else {"yes: leave out rows that repeat or lack it": flags}
+        choices["no: the rows have no key"] = [("id", f"{table}.none")]
+        self._ask(draft, f"{draft.key[0]!r} repeats or is missing. Is it the key?", choices)
 
     def _numbered_within(self, draft: MappingDraft, name: str) -> bool:
         """Whether a column is a counter within groups of rows, like the line number in an order."""

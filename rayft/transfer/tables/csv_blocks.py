@@ -95,7 +95,8 @@ def _regular_block(
         return None
     names = list(map(str, range(width)))
     try:
-        table = arrow_csv.read_csv(
+        # ``read_csv`` would end at a signal, even at one that the program handles.
+        table = arrow_csv.open_csv(
             arrow.py_buffer(data),
             arrow_csv.ReadOptions(use_threads=False, block_size=len(data), column_names=names),
             arrow_csv.ParseOptions(delimiter=delimiter, newlines_in_values=True),
@@ -105,7 +106,7 @@ def _regular_block(
                 strings_can_be_null=True,
                 quoted_strings_can_be_null=False,
             ),
-        )
+        ).read_all()
     except arrow.ArrowInvalid:
         return None
     # Arrow tells neither the line of a record, nor which cells had quotes.

@@ -131,7 +131,9 @@ class ImportColumn:
             return moments, {}
         elif kinds <= {str}:
             if self.type in ("string", NATIVE) and not self.escaped:
-                return Vector.objects(list(cells), Kind.STRING), {}
+                if isinstance(cells, TextCells) or not _HALF.search("".join(filter(None, cells))):
+                    return Vector.objects(list(cells), Kind.STRING), {}
+                return _vector_of([_HALF_PAIR if c and _HALF.search(c) else c for c in cells])
             return self._parsed(TextCells.of(cells) or TextCells.picked(cells), nested)
         else:
             values = [self._attempt(cell, nested) for cell in cells]
@@ -302,6 +304,8 @@ _DATED: Final = {
     "datetime": TemporalType.ZONED_DATETIME,
 }
 _OF_NUMBERS: Final = ("double[]", "string[]")
+_HALF: Final = re.compile("[\ud800-\udfff]")
+_HALF_PAIR: Final = ValueError("the text has half of a surrogate pair, which is no character")
 _ISO_DAY: Final = re.compile(r"\d{4}-\d\d-\d\d")
 _HEXADECIMAL: Final = re.compile(r"\d+[eE]\d+")
 _EXACT_FLOAT_MAX: Final = 2**53

@@ -4,7 +4,7 @@ A group of files has the header of its first file. A later file may repeat it, i
 """
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from itertools import islice
 from pathlib import Path
@@ -52,14 +52,14 @@ class CsvTable(Table):
         self,
         paths: Sequence[Path],
         delimiter: str = "",
-        encoding: str = "",
+        encoding: Callable[[Path], str] = lambda path: "",
         dialect: str = "",
         ignore_extra_columns: bool = False,
         parsed: ParsedFiles | None = None,
     ) -> None:
         self._parsed = parsed or ParsedFiles()
         self._cuts = ignore_extra_columns
-        self.files = [TextFile(path, encoding) for path in paths]
+        self.files = [TextFile(path, encoding(path)) for path in paths]
         layout, sample = _layout_of(self.files[0], delimiter, dialect)
         self._layout = layout
         if not layout.header:

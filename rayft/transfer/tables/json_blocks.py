@@ -45,8 +45,10 @@ def decoded_line(line: str) -> Any:
     try:
         return _decode(line)
     except msgspec.DecodeError, ValueError, RecursionError:
-        try:  # Python writes NaN and lone surrogates, which only its own decoder takes
-            return json.loads(line)
+        try:  # Python writes NaN, which only its own decoder takes
+            value = json.loads(line)
+            json.dumps(value, ensure_ascii=False).encode()  # which refuses half a surrogate pair
+            return value
         except (ValueError, RecursionError) as error:
             return ValueError(str(error))
 

@@ -3,7 +3,7 @@
 import re
 import sqlite3
 from collections.abc import Iterator, Mapping
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from itertools import groupby
 from pathlib import Path
 from typing import Final
@@ -11,6 +11,7 @@ from typing import Final
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.tables.csv_blocks import TableBlock
 from rayft.transfer.tables.table import ForeignKey, Table, blocks_of
+from rayft.transfer.text_files import UnknownEncoding
 
 _TABLES: Final = """
 SELECT name, sql FROM sqlite_master WHERE type = 'table' AND substr(name, 1, 7) <> 'sqlite_'
@@ -62,14 +63,12 @@ class _SqliteTable(Table):
 
     def _text(self, data: bytes) -> str:
         """Decode a cell. SQLite stores whatever bytes a program has given it as text."""
-        try:
+        with suppress(UnicodeError):
             return data.decode()
-        except UnicodeError:
-            note = "some text is not UTF-8, and is read as Windows-1252; --encoding overrides this"
-        if not self._encoding and note not in self.notes:
-            self.notes.append(note)
+        if not self._encoding:
+            raise UnknownEncoding(self.paths[0], data)
         try:
-            return data.decode(self._encoding or "cp1252")
+            return data.decode(self._encoding)
         except (UnicodeError, LookupError) as error:
             raise FileProblem(
                 f"{self.origin}: {error}. Name the right text encoding with --encoding"

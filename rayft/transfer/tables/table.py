@@ -52,6 +52,7 @@ class Table:
     nullable_columns: frozenset[str] = frozenset()  # the columns that a schema allows to be null
     query = ""  # the SQL that gives the rows, if they are not those of a table
     primary_key: tuple[str, ...] = ()
+    has_guessed_key = False  # whether a proposal has chosen a key that may be unique by chance
     is_numbered = False  # whether ``primary_key`` is only the row number, and is not stored
     ends: tuple[ForeignKey, ...] = ()  # a relationship's ends; each names a table by its ``origin``
     foreign_keys: tuple[ForeignKey, ...] | None = None  # None: the format declares none

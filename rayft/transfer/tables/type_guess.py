@@ -28,6 +28,7 @@ from rayft.transfer.tables.csv_blocks import NULL_WORDS
 from rayft.transfer.tables.csv_columns import NATIVE, ImportColumn
 from rayft.transfer.tables.native_values import PLAIN_TYPES, native_value, rounded_member
 from rayft.transfer.tables.table import Table
+from rayft.transfer.typed_text import WRITTEN_DATE
 
 ZERO_DATES: Final = frozenset({"0000-00-00", "0000-00-00 00:00:00"})  # MySQL's zero dates
 # The marks that databases write for a missing value. They are null in a text column, too.
@@ -76,7 +77,7 @@ class Guessed:
 
     column: ImportColumn
     note: str = ""
-    open_flag: str = ""  # the flag that the user must set: "decimal" or "dates"
+    open_flag: str = ""  # the flag that the user must set: "decimal", "dates" or "century"
     example: str = ""  # a cell that can be read in two ways
     rounded: str = ""  # a number in the column that a float would round
 
@@ -207,6 +208,8 @@ class TypeGuess:
         """
         if self._rounded_member:
             return Guessed(replace(column, type="double[]"), rounded=self._rounded_member)
+        if short := self._with_short_years(column):
+            return short
         way = self._way(self.conventions, column, settled)
         if way is None:
             return self._open(column, self.conventions)
@@ -220,10 +223,29 @@ class TypeGuess:
             rounded = ""
         return Guessed(found, self._note(found, bool(kind)), rounded=rounded)
 
+    def _with_short_years(self, column: ImportColumn) -> Guessed | None:
+        """Read dates such as 11/8/16, if the user has given their order. They might be versions."""
+        order = column.reading.dates
+        if (
+            not (order and self._sample)
+            or self._natives
+            or TEXT_NAMES["double"].search(column.name)
+        ):
+            return None
+        dates = list(map(WRITTEN_DATE.fullmatch, self._sample))
+        if not all(one and len(one[4]) == 2 for one in dates):
+            return None
+        if not column.reading.century:
+            text = replace(column, type=self._text_type)
+            return Guessed(text, open_flag="century", example=self._sample[0])
+        kind = "localdatetime" if any(one and one[5] for one in dates) else "date"
+        return Guessed(self._typed(column, kind, order))
+
     def result_as(self, kind: str, column: ImportColumn, settled: set[str]) -> Guessed:
         """Give the column the type ``kind``, which its property has in the graph."""
         guessed = self.result(column, settled)
-        if guessed.column.type == kind and not guessed.open_flag:
+        is_due = guessed.open_flag == "century" and "date" in kind
+        if is_due or (guessed.column.type == kind and not guessed.open_flag):
             return guessed
         is_declared = self._natives and not self._seen and guessed.column.type == NATIVE
         if is_declared and (kind, self._natives) != ("localdatetime", {datetime.date}):

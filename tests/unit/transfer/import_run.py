@@ -28,7 +28,7 @@ class Command:
 
     def write(self, files: dict[str, str]) -> None:
         for name, text in files.items():
-            Path(name).parent.mkdir(exist_ok=True)
+            Path(name).parent.mkdir(parents=True, exist_ok=True)
             Path(name).write_text(text, "utf-8")
 
     def nodes(self, label: str = "") -> list[dict[str, Any]]:

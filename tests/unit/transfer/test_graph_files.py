@@ -20,10 +20,8 @@ from rayft.transfer import row_files
 from rayft.transfer.cypher_writer import CypherWriter
 from rayft.transfer.entities import FileProblem, GraphWriter
 from rayft.transfer.entity_batches import Batch
-from rayft.transfer.files import find_files
 from rayft.transfer.graphml import GraphMLWriter
 from rayft.transfer.json_lines import JsonLinesWriter
-from rayft.transfer.mapping.options import MappingOptions
 from rayft.transfer.row_files import write_rows
 from rayft.transfer.tables import parquet_files, parquet_rows
 from rayft.transfer.tables.csv_writer import CsvWriter
@@ -182,42 +180,6 @@ def test_what_cannot_be_read_is_named(data: bytes, said: str, tmp_path: Path) ->
     file.write_bytes(data)
     with pytest.raises(FileProblem, match=said):
         sources_in(nodes=[f"Person={file}"])
-
-
-@pytest.mark.parametrize(
-    ("names", "encoding", "noted"),
-    [
-        (["François", "Hélène"], "cp1252", "windows-1252"),
-        (["João", "São Paulo – 5 €"], "cp1252", "windows-1252"),
-        (["Łukasz", "Michał"], "cp1250", "windows-1250"),
-        (["Dvořák", "Černý"], "cp1250", "windows-1250"),
-        (["Иван Петров", "Москва"], "cp1251", "windows-1251"),
-        (["山田太郎", "佐藤花子"], "cp932", "cp932"),
-        (["联通公司", "北京市朝阳区"], "gb18030", "gb18030"),
-        (["Zoë", "Łódź"], "utf-16", "utf-16"),
-        (["Zoë", "Łódź"], "utf-16-be", "utf-16-be"),
-        (["Ada"] * 60_000 + ["Zoë"], "utf-8", None),
-        (["Ada"] * 60_000 + ["Jürgen Müller"], "cp1252", "windows-1252"),
-        (["a\0b", "\x01\x02", "+AGE-"], "utf-8", None),
-    ],
-    ids=range(12),
-)
-def test_the_encoding_is_found_and_named(names, encoding, noted, tmp_path: Path) -> None:
-    file = tmp_path / "people.csv.gz"  # a browser may have unpacked it, and kept its name
-    rows = "".join(f"{number},{name}\r\n" for number, name in enumerate(names))
-    file.write_bytes(f"id,name\r\n{rows}".encode(encoding))
-    files = find_files([file], [], [], MappingOptions())
-    blocks = files.tables[0].table.blocks()
-    assert [name for block in blocks for name in block.columns[1]] == names
-    assert files.notes == [f"{file} is read as {noted}; --encoding overrides this"] * bool(noted)
-
-
-def test_a_stated_encoding_wins(tmp_path: Path) -> None:
-    file = tmp_path / "people.csv"
-    file.write_bytes("id,name\n1,Müller\n".encode("cp1252"))
-    files = find_files([file], [], [], MappingOptions(encoding="cp1251"))
-    (block,) = files.tables[0].table.blocks()
-    assert (list(block.columns[1]), files.notes) == (["Mьller"], [])
 
 
 def test_files_of_neo4j_admin(tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""Each cell that is not empty can be found in the graph, or is counted in the report."""
+"""The cells of keys and references can be found in the graph, or the user has left them out."""
 
 import re
 import sqlite3
@@ -124,9 +124,10 @@ def test_sqlite_with_an_rtree_keys_without_case_and_latin_1(command: Command) ->
             INSERT INTO land VALUES ('AT', 'Österreich');
             INSERT INTO town VALUES (1, CAST(x'4df6646c696e67' AS TEXT), 'at');
         """)
-    command("map.db --leave-out box")
+    command("map.db --leave-out box", status=1)
+    assert "Mödling: add --encoding" in command.said
+    command("map.db --leave-out box --encoding windows-1252")
     assert command.relationships() == ["Mödling HAS_LAND Österreich"] and len(command.nodes()) == 2
-    assert "not UTF-8" in command.said
 
 
 def test_sqlite_columns_that_differ_in_the_case_of_an_umlaut(command: Command) -> None:
@@ -213,7 +214,7 @@ def test_random_tables_with_random_answers(command: Command, capsys, seed: int) 
         flags += rng.choice(answers).split()
     status = import_files(flags)
     said = "".join(capsys.readouterr())
-    assert "left out:" not in said or not command.nodes()
+    assert "left out:" not in said or not command.nodes() or "--bad-tolerance" in flags
     if tolerance := re.findall(r"add (--bad-tolerance) (\d+)", said):
         assert (status, import_files([*flags, *tolerance[0]])) == (1, 0)
         said = "".join(capsys.readouterr())

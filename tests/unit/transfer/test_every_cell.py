@@ -1,0 +1,186 @@
+"""Each cell is stored under its own name, or the import stops before its first write.
+
+Python's ``csv`` and ``json`` and openpyxl say what a file has. No test here reads the report.
+"""
+
+import csv
+import json
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from random import Random
+from typing import Any
+
+import openpyxl
+import pytest
+
+from tests.unit.transfer.import_run import Command, command
+
+__all__ = ["command"]
+
+Rows = list[list[str]]
+Record = dict[str, Any]
+Drawn = tuple[str, list[Record]]  # the arguments of an import, and what its files have
+
+NAMES = ["owner", "place", "rdfs:label", "survey:date", "addr:city", "rdf:type", "colour"]
+
+
+def drawn_rows(rng: Random, mark: str = "a") -> Rows:
+    """A header and rows, in which no text occurs twice."""
+    header = ["name", *rng.sample(NAMES[:2] if rng.random() < 0.5 else NAMES, 2)]
+    count = rng.randint(4, 30)
+    return [header, *([f"{mark} {c}x{n}" for c in range(3)] for n in range(count))]
+
+
+def written(name: str, rows: Rows, *, delimiter: str = ",") -> list[Record]:
+    """Write a CSV file or a workbook whose first row is the header, and read it again."""
+    path = Path(name)
+    path.parent.mkdir(parents=True, exist_ok=True)
+    if path.suffix == ".xlsx":
+        book = openpyxl.Workbook()
+        for row in rows:
+            book.active.append([cell or None for cell in row])
+        book.save(path)
+        header, *found = openpyxl.load_workbook(path).active.values
+    else:
+        with path.open("w", newline="") as file:
+            csv.writer(file, delimiter=delimiter).writerows(rows)
+        with path.open(newline="") as file:
+            header, *found = csv.reader(file, delimiter=delimiter)
+    names = [cell or f"column {n}" for n, cell in enumerate(header, 1)]
+    return [{n: cell for n, cell in zip(names, row, strict=False) if cell} for row in found]
+
+
+def any_table(rng: Random, rows: Rows) -> Drawn:
+    name = rng.choice(["things.csv", "things.xlsx"])
+    return name, written(name, rows)
+
+
+def remarks_beside(rng: Random) -> Drawn:
+    width = rng.randint(1, 3)
+    rows = [[*row[:width], "", ""] for row in drawn_rows(rng)]
+    rng.choice(rows[2:])[-2:] = ["check", "twice"]
+    return any_table(rng, rows)
+
+
+def odd_last_row(rng: Random) -> Drawn:
+    rows = [["amount", "note"], *([f"{10 * n}", f"paid {n}"] for n in range(1, rng.randint(3, 9)))]
+    return any_table(rng, [*rows, [rng.choice(["12.5", "-3.25", "7.75"]), ""]])
+
+
+def near_total(rng: Random) -> Drawn:
+    amounts = [rng.randint(5_000, 9_000) for _ in range(4)]
+    rows = [["firm", "sales"], *([f"firm {n}", str(one)] for n, one in enumerate(amounts))]
+    return any_table(rng, [*rows, ["Total", str(sum(amounts) + rng.choice([1, -2]))]])
+
+
+def row_numbers(rng: Random) -> Drawn:
+    header, *rows = drawn_rows(rng)
+    return any_table(rng, [["index", *header], *([str(n), *row] for n, row in enumerate(rows))])
+
+
+def reordered_parts(rng: Random) -> Drawn:
+    first = [["name", "owner", "rdfs:label"], *drawn_rows(rng)[1:]]
+    order = rng.choice([(0, 2, 1), (2, 1, 0), (1, 2, 0)])
+    second = [[row[n] for n in order] for row in [first[0], *drawn_rows(rng, "b")[1:]]]
+    records = written("a.csv", first) + written("b.csv", second, delimiter=rng.choice(",;"))
+    return "--nodes Thing=a.csv,b.csv", records
+
+
+def partitions(rng: Random) -> Drawn:
+    part = rng.choice(["part-00000", "data_0", "things"])
+    records = []
+    for year in ("2024", "2025"):
+        rows = [NAMES[:2], *(row[:2] for row in drawn_rows(rng, year)[1:])]
+        found = written(f"things/year={year}/land=at/{part}.csv", rows)
+        records += [{**one, "year": year, "land": "at"} for one in found]
+    return "things", records
+
+
+def json_lines(rng: Random) -> Drawn:
+    header, *rows = drawn_rows(rng)
+    header[1:] = rng.sample(NAMES[2:], 2)
+    lines = [json.dumps(dict(zip(header, row, strict=True))) for row in rows]
+    Path("things.jsonl").write_text("\n".join(lines))
+    return "things.jsonl", list(map(json.loads, lines))
+
+
+def lists_and_fields(rng: Random) -> Drawn:
+    document: Record = {f"BOARD0{n}": [{"name": f"member {n}"}] for n in range(rng.randint(1, 4))}
+    records = [{**rows[0], "list": key} for key, rows in document.items()]
+    Path("things.json").write_text(json.dumps({**document, "source": "our books"}))
+    return "things.json", [*records, {"source": "our books"}]
+
+
+def subfolder(rng: Random) -> Drawn:
+    other = rng.choice(["things/more/others.csv", "things/others.dat"])
+    return "things", written("things/a.csv", drawn_rows(rng)) + written(other, drawn_rows(rng, "b"))
+
+
+def cells_above(rng: Random) -> Drawn:
+    rows = [[*row, "x", "y"][:5] for row in drawn_rows(rng)]
+    rows = [["rate", "1.25"], [*rows[0][:3], "p", "q"], *rows[1:]]
+    name, _ = any_table(rng, rows)
+    return name, [{"rate": "1.25"}]
+
+
+def stored(command: Command) -> Iterator[set[tuple[str, str]]]:
+    for node in command.nodes():
+        yield {(name, str(value).removesuffix(".0")) for name, value in node.items()}
+
+
+ORDINARY = [remarks_beside, odd_last_row, near_total, row_numbers, reordered_parts, partitions]
+ORDINARY += [json_lines, lists_and_fields]
+
+
+@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("draw", [*ORDINARY, subfolder, cells_above])
+def test_every_cell_is_stored_or_nothing(
+    command: Command, draw: Callable[..., Drawn], seed
+) -> None:
+    arguments, records = draw(Random(seed))
+    command(arguments, status=0 if draw in ORDINARY else None)
+    nodes = list(stored(command))
+    if nodes or draw in ORDINARY:
+        assert len(nodes) == len(records)
+        for record in records:
+            assert any(node >= record.items() for node in nodes), record
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "Staff, March 2024\n\nid,name,pay,land\n1,Ada,2,at\n2,Bob,3,ch\n",
+        "# exported: 2024-01-01,12:00\nid,name,pay,land\n1,Ada,2,at\n2,Bob,3,ch\n",
+        "Who,,What,\nid,name,pay,land\n1,Ada,2,at\n2,Bob,3,ch\nTotal,,5,\n",
+        "id,name,pay,land\n1,Ada,2,at\n\ufeffid,name,pay,land\n2,Bob,3,ch\n",
+    ],
+)
+def test_titles_and_totals_need_no_word(command: Command, text: str) -> None:
+    command.write({"staff.csv": text})
+    command("staff.csv")
+    assert [(node["id"], node["pay"]) for node in command.nodes()] == [(1, 2), (2, 3)]
+
+
+@pytest.mark.parametrize(
+    ("first", "second"),
+    [
+        ("code,owner,company\nx1,Ada,Acme\n", "code,company,boss\nx2,Zeta,Bob\n"),
+        ("code,owner,company\nx1,Ada,Acme\n", "code,owner\nx2,Bob\n"),
+        ("code,owner,company\nx1,Ada,Acme\ncode,company,owner\nx2,Zeta,Bob\n", "x3,Cy,Beta\n"),
+    ],
+)
+def test_parts_with_other_columns_are_refused(command: Command, first: str, second: str) -> None:
+    command.write({"a.csv": first, "b.csv": second})
+    command("--nodes Stake=a.csv,b.csv", status=1)
+    assert not command.nodes()
+
+
+@pytest.mark.parametrize("name", ["a.jsonl", "b.json", "graph.jsonl"])
+def test_half_a_surrogate_pair_stops_before_the_first_write(command: Command, name: str) -> None:
+    rows: list[Record] = [{"id": n, "name": "\ud83d" if n == 9 else "x"} for n in range(10)]
+    if name == "graph.jsonl":
+        rows = [{"type": "node", "id": row["id"], "properties": row} for row in rows]
+    text = json.dumps(rows) if name == "b.json" else "\n".join(map(json.dumps, rows))
+    command.write({name: text})
+    command(name, status=1)
+    assert "surrogate" in command.said and not command.nodes()

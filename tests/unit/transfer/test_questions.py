@@ -1,0 +1,177 @@
+"""Each answer that an import offers, applied as it is printed, lets the import go on."""
+
+import json
+import os
+import re
+import signal
+import threading
+from datetime import date
+from pathlib import Path
+
+import pytest
+
+from rayft.transfer.import_options import ImportOptions
+from rayft.transfer.tables.csv_tables import CsvTable
+from tests.unit.transfer.graph_stand_in import Graph
+from tests.unit.transfer.import_run import Command, command
+
+__all__ = ["command"]
+
+QUESTIONS = {
+    "repeated key": {"people.csv": "id,name\n1,Ada\n1,Bob\n,Cy\n2,Di\n3,Ed\n"},
+    "two repeated keys": {"a.csv": "id,x\n1,p\n1,q\n2,r\n", "b.csv": "id,y\n1,p\n1,q\n2,r\n"},
+    "numbers and dates": {"a.csv": "id;x\n1;52.000\n", "b.csv": "id,day\n1,01/02/2024\n"},
+    "rounded": {"a.csv": "id,x\n1,1.000000000000000001\n"},
+    "rounded in a list": {"a.jsonl": '{"id": 1, "x": [9007199254740993, 0.5]}\n'},
+    "nested": {"a.json": '[{"id": 1, "parts": [{"n": 1}]}, {"id": 2}]'},
+    "kind": {"a.csv": "left,right\np,q\nq,r\nr,p\n"},
+    "footer": {"a.csv": "id,mean\n1,4\n2,6\nTotal,5\n"},
+    "titles": {"a.csv": "rate,1.25\nid,p,q,r\n1,2,3,4\n2,3,4,5\n"},
+    "other files": {"a.csv": "id\n1\n", "a.avro": "x", "old/a.csv": "id\n2\n"},
+}
+
+
+def answers(command: Command) -> dict[str, str]:
+    """The flags of each answer to the first question, by its meaning."""
+    first = re.search(r"(?m)(^  .*: add --.*\n)+", command.said)
+    assert first, command.said
+    return dict(re.findall(r"  (.*): add (--.*)", first[0]))
+
+
+def follow_all(command: Command, arguments: str, depth: int = 0) -> None:
+    command.graph = Graph()
+    command(arguments, status=None)
+    if "nothing was imported" not in command.said:
+        assert depth and "Error" not in command.said, command.said
+        return
+    assert depth < 2 and not command.nodes(), command.said
+    for flags in answers(command).values():
+        follow_all(command, f"{arguments} {flags}", depth + 1)
+
+
+@pytest.mark.parametrize("files", QUESTIONS.values(), ids=QUESTIONS)
+def test_every_answer_leads_to_an_import(command: Command, files: dict[str, str]) -> None:
+    command.write({f"d/{name}": text for name, text in files.items()})
+    follow_all(command, "d")
+
+
+@pytest.mark.parametrize(
+    ("kind", "members"), [("string", ["9007199254740993", "0.5"]), ("double", [2.0**53, 0.5])]
+)
+def test_the_members_of_a_list_are_rounded_only_on_request(command: Command, kind, members) -> None:
+    command.write({"a.json": json.dumps([{"x": [2**53 + 1, 0.5]}])})
+    command(f"a.json --column x=x:{kind}[]")
+    assert command.nodes() == [{"x": members}]
+
+
+@pytest.mark.parametrize("has_products", [False, True], ids=["nodes", "relationships"])
+@pytest.mark.parametrize(("answer", "total"), [(0, 32), (1, 42)])
+def test_a_guessed_key_changes_no_value(command: Command, answer, total, has_products) -> None:
+    monday = "customer_id,amount,product_id\n1,10,7\n2,12,8\n"
+    command.write({"d/payments.csv": monday})
+    if has_products:
+        command.write(
+            {"d/customers.csv": "customer_id\n1\n2\n", "d/products.csv": "product_id\n7\n8\n"}
+        )
+    amounts = f"MATCH {'()-[x]->()' if has_products else '(x)'} RETURN sum(x.amount)"
+    for _ in range(2):
+        command("d")
+    command.write({"d/payments.csv": "customer_id,amount,product_id\n1,20,7\n"})
+    command("d", status=1)
+    assert command.graph.values(amounts) == [22]
+    meaning, flags = list(answers(command).items())[answer]
+    for statement in re.findall("DROP CONSTRAINT .*", meaning):
+        command.graph.run(statement, {})
+    command(f"d {flags}")
+    assert command.graph.values(amounts) == [total]
+
+
+@pytest.mark.parametrize(
+    ("names", "encoding"),
+    [
+        (["John Smith", "Jürgen Müller", "José Muñoz", "Søren Møller", "Hélène"], "cp1252"),
+        (["João", "São Paulo – 5 €"], "cp1252"),
+        (["Łukasz", "Michał"], "cp1250"),
+        (["Dvořák", "Černý"], "cp1250"),
+        (["Иван Петров", "Москва"], "cp1251"),
+        (["山田太郎", "佐藤花子"], "cp932"),
+        (["联通公司", "北京市朝阳区"], "gb18030"),
+    ],
+    ids=range(7),
+)
+def test_a_code_page_is_asked_for_and_saved(command: Command, names, encoding: str) -> None:
+    command.write({"d/towns.csv": "town\nŁódź\n"})
+    Path("d/people.csv").write_bytes("\r\n".join(["name", *names]).encode(encoding))
+    command("d", status=1)
+    text = " ".join(names)
+    (flags,) = (
+        f for words, f in answers(command).items() if all(map(text.count, words.split(", ")))
+    )
+    command(f"d {flags} --save-mapping m.yaml")
+    command("--mapping m.yaml")
+    assert command.nodes() == [*({"name": name} for name in names), {"town": "Łódź"}]
+
+
+@pytest.mark.parametrize(
+    ("encoding", "flags"),
+    [
+        *((name, "") for name in ("utf-8", "utf-8-sig", "utf-16", "utf-16-be", "utf-32")),
+        ("utf-8-sig", "--encoding utf-8"),
+        ("utf-8", "--encoding windows-1252"),
+    ],
+)
+def test_unicode_is_no_question(command: Command, encoding: str, flags: str) -> None:
+    # A browser may have unpacked the file, and kept its name.
+    Path("people.csv.gz").write_bytes("id,name\n1,Zoë\n2,Łódź\n".encode(encoding))
+    command(f"people.csv.gz {flags}")
+    assert command.nodes() == [{"id": 1, "name": "Zoë"}, {"id": 2, "name": "Łódź"}]
+
+
+def test_a_late_or_damaged_byte_is_found(command: Command) -> None:
+    Path("a.csv").write_bytes("id,name\n1,Müller\n2,Köln\n3,".encode() + b"Z\xc3rich\n")
+    command("a.csv", status=1)
+    assert "a.csv:4: this is not utf-8" in command.said
+    Path("a.csv").write_bytes(b"id,name\n" + b"1,Ada\n" * 200_000 + b"2,Mu\xf1oz\n")
+    command("a.csv", status=1)
+    assert answers(command)["Muñoz"] == "--encoding windows-1252"
+    assert "Muńoz" in answers(command)
+
+
+@pytest.mark.parametrize(("century", "year"), [("2000", 2066), ("1950", 1966)])
+def test_a_short_year_needs_its_century(command: Command, century: str, year: int) -> None:
+    command.write({"a.csv": "id,day\n1,11/8/16\n2,1/2/66\n"})
+    command("a.csv --dates mdy", status=1)
+    assert f"--century {century}" in answers(command).values()
+    command(f"a.csv --dates mdy --century {century} --save-mapping m.yaml")
+    command("--mapping m.yaml")
+    assert [node["day"] for node in command.nodes()] == [date(2016, 11, 8), date(year, 1, 2)]
+
+
+def test_chance_raises_no_question_or_note(command: Command) -> None:
+    command.write({"a.csv": "name,age,candidate_id\nAda,36,12345\nUnknown,Unknown,12345\nBo,7,1\n"})
+    command("a.csv")
+    assert len(command.nodes()) == 3 and "date:" not in command.said and "a day" not in command.said
+
+
+def test_a_label_takes_a_list_of_files() -> None:
+    options = ImportOptions.of({"nodes": {"Result": [Path("a.csv"), "b.csv"]}})
+    assert options.nodes == ("Result=a.csv,b.csv",)
+
+
+def test_a_handled_signal_does_not_end_the_reading(tmp_path: Path) -> None:
+    (path := tmp_path / "a.csv").write_text("id,name\n" + "1,Ada\n" * 1_000_000)
+    is_done = threading.Event()
+
+    def send() -> None:
+        while not is_done.wait(0.001):
+            os.kill(os.getpid(), signal.SIGTERM)
+
+    previous = signal.signal(signal.SIGTERM, lambda *_: None)
+    (sender := threading.Thread(target=send)).start()
+    try:
+        rows = sum(len(block.lines) for block in CsvTable([path]).blocks())
+    finally:
+        is_done.set()
+        sender.join()
+        signal.signal(signal.SIGTERM, previous)
+    assert rows == 1_000_000
