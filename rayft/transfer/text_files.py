@@ -55,7 +55,7 @@ def _readings(sample: bytes) -> dict[str, str]:
     found = filter(None, (one["encoding"] for one in ranked))
     likely = (names.get(codecs.lookup(name).name, name.lower()) for name in found)
     texts: dict[tuple[str, ...], str] = {}
-    for name in (*islice(likely, _READINGS_MAX - 2), *_CODE_PAGES):
+    for name in (_CODE_PAGES[0], *islice(likely, _READINGS_MAX - 2), *_CODE_PAGES):
         with suppress(UnicodeError):
             texts.setdefault(tuple(_WORD.findall(sample.decode(name))), name)
     shown: dict[tuple[str, ...], list[str]] = {one: [] for one in islice(texts, _READINGS_MAX)}
@@ -151,5 +151,10 @@ def _encoding(path: Path, named: str) -> str:
         return "utf-8" if sample and not damaged and has_single_bytes else named
     # Text in a code page has few sequences that are valid in UTF-8, and damaged UTF-8 has many.
     if 2 * damaged > len(text) - len(text.encode("ascii", "ignore")):
+        seen = bytes(sorted({*range(128), *sample}))
+        with open_bytes(path) as file:  # a rare letter may be all that tells two encodings apart
+            for line in (line for line in file if line.translate(None, seen)):
+                sample += line
+                seen += line.translate(None, seen)
         raise UnknownEncoding(path, sample)
     return "utf-8"

@@ -6,6 +6,7 @@ one for each table. A document is read whole, JSON Lines line by line.
 """
 
 import json
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
@@ -190,7 +191,7 @@ def json_tables(
         return [JsonTable(name, str(path), path, JsonLines(file), nested, parsed)]
     with file.open() as text:
         try:
-            document = json.load(text)
+            document = json.load(text, object_pairs_hook=_with_distinct_keys)
         except (ValueError, RecursionError) as error:
             raise FileProblem(f"{path} is neither JSON nor JSON Lines: {error}") from None
     document = _from_split(document)
@@ -234,6 +235,13 @@ def json_tables(
         )
         tables[-1].is_aside = True
     return [*tables]
+
+
+def _with_distinct_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    if len(found := dict(pairs)) < len(pairs):
+        ((key, _),) = Counter(key for key, _ in pairs).most_common(1)
+        raise ValueError(f"an object has the key {key!r} twice; rename or remove one")
+    return found
 
 
 def _free_key(rows: list[Any], name: str) -> str:

@@ -175,6 +175,13 @@ def test_parts_with_other_columns_are_refused(command: Command, first: str, seco
     assert not command.nodes()
 
 
+@pytest.mark.parametrize("text", ['[{"a": 1, "a": 2}]', '[{"a.b": 1, "a": {"b": 2}}]'])
+def test_two_cells_do_not_share_a_name(command: Command, text: str) -> None:
+    command.write({"a.json": text})
+    command("a.json", status=1)
+    assert not command.nodes()
+
+
 @pytest.mark.parametrize("name", ["a.jsonl", "b.json", "graph.jsonl"])
 def test_half_a_surrogate_pair_stops_before_the_first_write(command: Command, name: str) -> None:
     rows: list[Record] = [{"id": n, "name": "\ud83d" if n == 9 else "x"} for n in range(10)]

@@ -270,11 +270,12 @@ def test_ids_without_a_table_can_become_nodes(command: Command) -> None:
         ("timestamp", [1_700_000_000, 1_700_000_001], 2),
     ],
 )
-def test_a_later_row_updates_a_fact_and_adds_an_event(
+def test_a_later_row_may_update_a_fact_and_adds_an_event(
     command: Command, column: str, cells: list[Any], count: int
 ) -> None:
     command.write({"d/people.csv": "id\n1\n", "d/films.csv": "id\n1\n"})
     for cell in cells:
         pd.DataFrame({"person_id": [1], "film_id": [1], column: [cell]}).to_parquet("d/saw.parquet")
-        command("d")
+        command("d", status=None)
+    assert ("Is it the key?" in command.said) == (count == 1)
     assert command.shape() == {"Person SAW Film": count}

@@ -59,8 +59,8 @@ def test_arrow_reads_the_same_records(monkeypatch: pytest.MonkeyPatch) -> None:
         lines.insert(random.randrange(9), "")
         protected = csv_blocks.NULL_WORDS | {random.choice(["", "NULL"])}
         cases.append((random.choice(["\n", "\r\n"]).join(lines), protected))
-    read_csv = Mock(wraps=pyarrow.csv.read_csv)
-    monkeypatch.setattr(csv_blocks.arrow_csv, "read_csv", read_csv)
+    read_csv = Mock(wraps=pyarrow.csv.open_csv)
+    monkeypatch.setattr(csv_blocks.arrow_csv, "open_csv", read_csv)
     with_arrow = [records_of(*case) for case in cases]
     assert read_csv.call_count > 600
     monkeypatch.setattr(csv_blocks, "_regular_block", lambda *arguments: None)
