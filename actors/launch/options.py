@@ -401,8 +401,7 @@ _LAUNCH_FLAGS = (
         "--cluster_name",
         parse=_cluster_name,
         metavar="NAME",
-        help="A name that tells this cluster from your others. The host stores it with its data, "
-        "and joins no cluster with another name.",
+        help="The cluster's name. The host stores it, and joins no cluster with another.",
     ),
     Flag(
         "--bolt_address",
