@@ -1,5 +1,4 @@
-// Turns the rows of rayft.past.states into those of the view "Past": one for all commits of a load,
-// with a mark on what has been undone. It asks no database.
+// Finds the loads among the rows of rayft.past.states, so that the view "Past" has one row for each.
 
 // A longer pause between two commits of a client ends its load.
 const PAUSE_MS_MAX = 5 * 60_000;
@@ -17,29 +16,8 @@ const SINGLE_OPERATIONS = ["merge", "reset", "revert"];
  * @property {string | null} operation
  * @property {any} metadata
  * @property {string | null} connection
- * @property {string} [undoneBy] the bookmark of the revert or reset that has undone it
+ * @property {string | null} revertedBy the bookmark of the revert or reset that has undone it
  */
-
-/** Sets `undoneBy` in states, the newest first. A revert that was undone itself undoes nothing. */
-export function markUndone(states) {
-  const placeOf = new Map(states.map(({ bookmark }, place) => [bookmark, place]).reverse());
-  for (const [place, { metadata, bookmark, undoneBy }] of states.entries()) {
-    const target = metadata?.["rayft.before"] ?? metadata?.["rayft.to"];
-    if (undoneBy || !target) continue;
-    const last = metadata["rayft.after"];
-    for (const state of states.slice(last ? (placeOf.get(last) ?? states.length) : place + 1)) {
-      if (isReached(state, target)) break;
-      state.undoneBy ??= bookmark;
-    }
-  }
-}
-
-/** Whether a state had begun at a bookmark or a timestamp. */
-function isReached({ bookmark, time }, position) {
-  if (!position.startsWith("rayft:")) return !(time > Date.parse(position.toUpperCase()));
-  const numberOf = (name) => BigInt(name.split(":").at(-1));
-  return numberOf(bookmark) <= numberOf(position);
-}
 
 /**
  * Divides states, the newest first, into loads and single states, each a list in that order.
@@ -66,9 +44,9 @@ export const mayGoOn = (load, oldest) =>
 
 /** A value that is equal for the states that can belong to one load. */
 function clientOf(state) {
-  const { previous, user, operation, metadata, connection, undoneBy } = state;
+  const { previous, user, operation, metadata, connection, revertedBy } = state;
   if (previous === null || SINGLE_OPERATIONS.includes(operation)) return state;
-  return JSON.stringify([user, operation, metadata, connection, undoneBy]);
+  return JSON.stringify([user, operation, metadata, connection, revertedBy]);
 }
 
 const isNamed = ({ metadata }) => Object.keys(metadata ?? {}).length > 0;

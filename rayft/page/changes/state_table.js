@@ -1,17 +1,18 @@
 // The table of a database's past states, with one row for each load, and what each row has changed.
 
-import { ask, readAll } from "../client/api.js";
+import { ask, finished, QueryFailed } from "../client/api.js";
 import { OWN_LABELS } from "../client/catalog.js";
 import { counted, plain, shorten } from "../client/values.js";
 import { fill, h, linkButton } from "../common/dom.js";
 import { tableCard } from "../common/table.js";
 import { valueView } from "../common/value_view.js";
 import { summaryOf } from "./diff_cards.js";
-import { loadsOf, markUndone, mayGoOn } from "./past_rows.js";
+import { loadsOf, mayGoOn } from "./past_rows.js";
 
 const COLUMNS = `time, bookmark, previous, nodeChange, relationshipChange, user, operation, commits,
 connection, metadata`;
-const STATES = `CALL rayft.past.states() YIELD ${COLUMNS} RETURN ${COLUMNS} LIMIT $limit`;
+const statesQuery = (columns) =>
+  `CALL rayft.past.states() YIELD ${columns} RETURN ${columns} LIMIT $limit`;
 // The changes of a row are counted up to this number, and for this time.
 const COUNTED_MAX = 20_000;
 const COUNTING_SECONDS_MAX = 10;
@@ -53,10 +54,8 @@ export class StateTable {
   async read() {
     for (const perRow of STATES_PER_ROW) {
       const limit = Math.min(perRow * this.#rowsMax, STATES_MAX);
-      const rows = await readAll(STATES, { limit }, { database: this.#name });
-      this.#states = rows.map(stateOf);
-      this.#isCut = rows.length === limit;
-      markUndone(this.#states);
+      this.#states = await readStates(this.#name, limit);
+      this.#isCut = this.#states.length === limit;
       this.#loads = loadsOf(this.#states);
       const isShort = this.#isCut && this.#loads.length <= this.#rowsMax;
       if (!isShort && !this.#loads.slice(0, this.#rowsMax).some((load) => this.#isPart(load)))
@@ -106,7 +105,7 @@ export class StateTable {
   }
 
   #cells({ load, box, changes }) {
-    const [{ bookmark, time, user, operation, shownMetadata, undoneBy }] = load;
+    const [{ bookmark, time, user, operation, shownMetadata, revertedBy }] = load;
     const total = (column) => load.reduce((sum, state) => sum + (state[column] ?? 0), 0);
     const signed = (number) =>
       number ? { number, text: number.toLocaleString(undefined, { signDisplay: "always" }) } : "";
@@ -123,7 +122,7 @@ export class StateTable {
         this.#isPart(load) && h("p", { class: "warning" }, "It may have begun earlier."),
       ],
       { number: time, text: new Date(time).toLocaleString() },
-      [changes, undoneBy && h("p", { class: "warning" }, `Reverted by ${undoneBy}`)],
+      [changes, revertedBy && h("p", { class: "warning" }, `Reverted by ${revertedBy}`)],
       user ?? "",
       operation ?? "",
       shownMetadata ? valueView(shownMetadata, 120) : "",
@@ -189,10 +188,18 @@ function namesIn(rows) {
   return listed.join(", ") + (names.length > NAMES_MAX ? ", …" : "");
 }
 
-/** A row of `STATES` as an object. `shownMetadata` is typed, and lacks the name of an import. */
-function stateOf(row) {
-  const names = COLUMNS.split(/,\s+/);
-  const state = Object.fromEntries(names.map((name, place) => [name, plain(row[place])]));
+async function readStates(database, limit) {
+  const read = (columns) => finished(statesQuery(columns), { limit }, { database, read: true });
+  // During a rolling upgrade, a server that lacks the column may get the request.
+  const { fields, rows } = await read(`revertedBy, ${COLUMNS}`).catch((error) =>
+    error instanceof QueryFailed ? read(COLUMNS) : Promise.reject(error),
+  );
+  return rows.map((row) => stateOf(fields, row));
+}
+
+/** A typed row as an object. `shownMetadata` stays typed, and lacks the name of an import. */
+function stateOf(fields, row) {
+  const state = Object.fromEntries(fields.map((name, place) => [name, plain(row[place])]));
   const { "rayft.job": _, ...shown } = row.at(-1)._value ?? {};
   return /** @type {any} */ ({
     ...state,

@@ -3,7 +3,14 @@
 import pytest
 
 import rayft
-from tests.servers.gateway.browser import held, layout_faults, opened_page, outcome, screenshot
+from tests.servers.gateway.browser import (
+    answer,
+    held,
+    layout_faults,
+    opened_page,
+    outcome,
+    screenshot,
+)
 
 pytestmark = pytest.mark.extended(needs="other programs")
 
@@ -76,6 +83,12 @@ def test_conflicts_are_resolved_in_a_branch(page, db):
     page.get_by_text("Changes in neo4j@revert").wait_for()
     assert '"later" → "old"' in page.inner_text(".changes")
     assert db.query(NAMES).single()[0] == ["later"]
+    page.get_by_role("button", name="Merge").click()
+    answer(page, "Merge")
+    assert "Merged neo4j@revert into neo4j" in outcome(page)
+    page.get_by_label("Database", exact=True).select_option("neo4j")
+    page.get_by_role("link", name="Past").click()
+    page.locator("tr", has_text="Reverted by").get_by_label(load, exact=True).wait_for()
 
 
 def rows(page):
@@ -160,6 +173,13 @@ def test_a_load_is_one_row(page, db):
     page.get_by_role("button", name="Show 2 states").click()
     page.get_by_label(small, exact=True).click()
     page.get_by_text("Changes of 1 state").wait_for()
+
+
+def test_a_large_load_is_not_counted_to_its_end(page, db):
+    db.query("UNWIND range(1, 20001) AS i CREATE (:Many)")
+    show_range(page, db)
+    assert rows(page)[0] == "Over 20,000 changes, such as created nodes (Many)."
+    assert page.locator("[data-heading=Nodes]").first.inner_text() == "+20,001"
 
 
 def test_an_import_is_one_row_without_its_bookkeeping(page, db, tmp_path):
