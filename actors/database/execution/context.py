@@ -15,6 +15,7 @@ from rayft.actors.database.databases.positions import PastPosition
 from rayft.actors.database.execution.binding import Bound
 from rayft.actors.database.execution.database import ProposedGraph, ServerDatabase, View
 from rayft.actors.database.execution.failures import failure, snapshot_undone
+from rayft.actors.database.execution.isolation.locks import Reservation
 from rayft.actors.database.execution.isolation.recording import Recording
 from rayft.actors.database.execution.needs import Demand
 from rayft.actors.database.execution.query_threads import checkpoint
@@ -88,6 +89,9 @@ class OpenTransaction(Struct, eq=False):
     is_batched: bool = False  # the statement is a CALL IN TRANSACTIONS, which cannot be retried
     is_split: bool = False  # the statement commits one large result in parts
     has_turn: bool = False  # its first statement was given a turn (``isolation/turns.py``)
+    reservation: Reservation | None = None  # set if it is a retry (``isolation/retries.py``)
+    is_guarded: bool = False  # it has set the guard of that reservation
+    has_met_guard: bool = False  # its write has waited for the guards of others
     commit_refreshes: int = 0  # how often its COMMIT has met a conflict
     checked_version: int = 0  # its writes are known to be the same on this newer version
     bound: Bound | None = None  # the binding of the first statement

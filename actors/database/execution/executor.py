@@ -45,7 +45,8 @@ from rayft.actors.database.execution.failures import (
     transaction_gone,
 )
 from rayft.actors.database.execution.isolation.recording import Recording
-from rayft.actors.database.execution.isolation.refreshing import Next, Refresher
+from rayft.actors.database.execution.isolation.refreshing import Next, Refresher, replay_deferred
+from rayft.actors.database.execution.isolation.retries import Retries
 from rayft.actors.database.execution.jobs import refusal
 from rayft.actors.database.execution.memory_pool import MemoryPool
 from rayft.actors.database.execution.older_branches import check_branch
@@ -79,13 +80,14 @@ from rayft.actors.database.rpc.requests import (
     SetLanguage,
     StateRequest,
 )
+from rayft.bolt import status as codes
 from rayft.bolt.row_parameters import decode_with_rows
 from rayft.graph.authorization.rights import FUNCTION_SUFFIX, Right
 from rayft.graph.cypher.runtime.budget import StatementCaller
 from rayft.graph.cypher.statements.rows_parameter import rows_parameter
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.engine import Engine, Prepared, Result
-from rayft.graph.errors import GraphError
+from rayft.graph.errors import ConflictError, GraphError
 
 
 class Executor:
@@ -138,9 +140,10 @@ class Executor:
             send, self.transactions, self.query_log, runtime.clock, self._catalog
         )
         self.scheduler = Scheduler(
-            run_short, runtime, self.responder.reply_all, failure, self.refusal
+            run_short, runtime, self.responder.reply_all, self._failed, self.refusal
         )
-        self.refresher = Refresher(self._start, after_pending)
+        self.refresher = Refresher(self._start, after_pending, Retries(runtime))
+        self._failure = failure
         self.names_version = 0  # rises with each change of databases or users
         self._directory: DatabaseDirectory | None = None
         self._before_long = before_long
@@ -322,6 +325,15 @@ class Executor:
         self.scheduler.run(self.set_up, context, short=False)
         return None
 
+    def _failed(self, context: RequestContext, error: Exception) -> Reply | None:
+        """Make the reply for the error of a phase, and prepare for the client's retry."""
+        transaction = context.transaction
+        if transaction is not None and isinstance(error, GraphError):
+            is_deadlock = transaction.is_guarded and error.code == codes.DEADLOCK_DETECTED
+            if is_deadlock or isinstance(error, ConflictError):
+                self.refresher.retries.note_failure(transaction)
+        return self._failure(context, error)
+
     def refusal(self, context: RequestContext, now: float) -> Reply:
         """The reply to a request whose client has gone, or whose time is up, while it waited."""
         return context.error_reply(refusal(context, now, self.settings.seconds_max))
@@ -360,6 +372,9 @@ class Executor:
         elif not context.is_decoded:
             if context.prepared is None:
                 self._parse(context)
+            is_first = transaction.may_write and not transaction.statements
+            if is_first and not self.refresher.reserve(context, partial(self.run, context)):
+                return None
             # A statement that has to wait for its turn costs little until then.
             turns = self.refresher.turns
             if transaction.may_write and turns.is_due(context):
@@ -405,9 +420,13 @@ class Executor:
         transaction, statement, prepared = context.transaction, context.statement, context.prepared
         assert transaction is not None, "it is set up"
         recording = transaction.recording or _closed(transaction)
+        if recording.is_deferred and self._needs_replay(context, recording):
+            if short:
+                return self._leave_short_lane(context)
+            replay_deferred(context, recording)
         if statement is None or prepared is None or context.bound is None:
             keys = recording.written.joined()
-            context.unanswered = Unanswered(*keys, must_move=not context.moves)
+            context.unanswered = Unanswered(*keys, must_move=not context.has_replayed)
             return self._lock
         if not short and self.refresher.turns.is_due(context, is_long=True):
             _forget_start(context)
@@ -426,6 +445,11 @@ class Executor:
         try:
             context.result = recording.run(statement, prepared, context.parameters, short)
         except GraphError as error:
+            if recording.is_deferred:  # the error may be caused by the transaction's stale writes
+                if short:
+                    return self._leave_short_lane(context)
+                replay_deferred(context, recording)
+                return self._run_recorded
             if short or not context.is_behind:
                 raise
             self.refresher.after_error(context, recording, error)
@@ -436,6 +460,12 @@ class Executor:
             return self._lock
         is_checked = recording.due is not None and prepared.kind == "read"
         return self._check_read if is_checked else self._answer
+
+    def _needs_replay(self, context: RequestContext, recording: Recording) -> bool:
+        """Whether a request must wait for the replay that its transaction has deferred."""
+        if context.prepared is None or self._runs_only_once(context):
+            return True  # after a COMMIT or an outside effect, it would be too late
+        return context.prepared.kind != "write" and recording.has_replays_left(for_read=True)
 
     def _runs_only_once(self, context: RequestContext) -> bool:
         """Whether a statement's text has a call that must not be repeated."""
@@ -492,6 +522,7 @@ class Executor:
         If it cannot move, the COMMIT is answered with the reason.
         """
         context.unanswered, context.moves, context.on_view = None, 0, lambda *_: then(context)
+        context.has_replayed = False
         self.scheduler.run(self.set_up, context, short=False)
 
     def _start(self, transaction: OpenTransaction) -> View:

@@ -63,6 +63,7 @@ _NODE, _RELATIONSHIP, _MERGED_AT, _MERGED_BETWEEN, _ATTACHED, _DELETED = (
     kind << ID_BITS for kind in range(6)
 )
 _UNIQUE = 8 << ID_BITS  # also conflicts with an equal key
+_GUARD = 9 << ID_BITS  # likewise; no write set has such a key
 _ID_MASK = (1 << ID_BITS) - 1
 _MIXER = 0x9E3779B97F4A7C15
 
@@ -98,6 +99,11 @@ def merged_at[Keys: (int, IntArray)](nodes: Keys) -> Keys:
     The new nodes are ones that MERGE has created. ``nodes`` is one id or an array of ids.
     """
     return nodes | _MERGED_AT
+
+
+def guard_key(number: int) -> int:
+    """Return a key that stands for no entity, and only serves to make a writer wait."""
+    return _GUARD | number
 
 
 def nodes_among(keys: Iterable[int]) -> set[int]:

@@ -17,6 +17,10 @@ counts as the oldest. Each sweep then moves the one that has really waited longe
 
 *Autocommit writes* are executed one after the other, so they need no locks against each other. Such
 a write holds locks only if it had to wait, from the end of that wait until it is executed again.
+
+*Guards.* The retry of a failed transaction also guards what it is going to read (``retries.py``).
+A write that would disturb that is not committed, but asks for a key that the retry holds. It waits
+only once. So a new guard first waits for the writes that earlier ones have held up.
 """
 
 from __future__ import annotations
@@ -36,6 +40,10 @@ from rayft.actors.database.admission.adaptive_lifo import is_steady
 from rayft.actors.database.execution.isolation.key_set import KeySet
 from rayft.bolt import status as codes
 from rayft.graph.errors import ErrorText, GraphError
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.writes.conflict_keys import guard_key
+from rayft.graph.transactions.read_set import ReadSet
 
 Resume = Callable[[], None]
 _NO_KEYS = KeySet()
@@ -48,6 +56,22 @@ _SEEN_TICKETS = 512
 _SURGE_WAITERS_MIN = 8
 # The waiter that is moved to the front stays ahead of this many later statements.
 _FRONT_TICKETS = 1 << 20
+# All writes that wait for guards want this key, and so does a transaction before it sets a guard.
+_BEHIND_GUARDS = guard_key(0)
+
+
+class Reservation(Struct, frozen=True, eq=False):
+    """What a failed transaction has written and read."""
+
+    keys: set[int]
+    reads: ReadSet
+    failures: int  # the number of attempts that have failed
+    seconds: float  # the duration of the first one
+
+    @property
+    def wanted(self) -> KeySet:
+        """The keys that the retry must acquire before it sets its guard."""
+        return KeySet(self.keys, {_BEHIND_GUARDS})
 
 
 class Owner(Protocol):
@@ -76,6 +100,7 @@ class _TransactionLocks(Struct, eq=False):
     resume: Resume | None = None  # the callback, set only while the transaction waits
     behind: _TransactionLocks | None = None  # the entry that blocks this one
     blocks_since: float = inf
+    pause_seconds: float = 0.0  # how much longer than others it may be idle while it blocks them
 
     def holds(self, keys: KeySet) -> bool:
         if self.kept is not _NO_KEYS and self.kept.meets(keys):
@@ -101,6 +126,8 @@ class WriteLocks:
         # has no conflict with it, the transactions need not be checked one by one. It is None while
         # there is only one transaction, or while any transaction is large.
         self._seen: KeySet | None = None
+        # The key and the read set of each guard. It is replaced, so readers need no mutex.
+        self.guards: dict[Owner, tuple[int, ReadSet]] = {}
 
     @property
     def waiting(self) -> int:
@@ -156,6 +183,33 @@ class WriteLocks:
         _call(resumed)
         return is_granted
 
+    def guard(self, owner: Owner, reservation: Reservation) -> None:
+        """Set the guard of an owner that has acquired ``reservation.wanted``, and keep its keys."""
+        with self.mutex:
+            entry = self._entries.get(owner)
+            if entry is None:  # it has been aborted, or its time is up
+                return
+            key = guard_key(next(self._tickets))
+            entry.kept = KeySet(reservation.keys, {key})
+            entry.wanted = _NO_KEYS
+            if reservation.failures > 1:
+                entry.pause_seconds = 2 * reservation.seconds
+            self._seen = None
+            self.guards = {**self.guards, owner: (key, reservation.reads)}
+            resumed = self._grant([waiter for waiter in self._queue if waiter.behind is entry])
+        _call(resumed)
+
+    def guards_against(self, owner: Owner | None, write_set: WriteSet, root: Root) -> set[int]:
+        """The keys that a write on ``root`` must wait for; none if it disturbs no guard."""
+        if len(self._queue) >= limits.LOCK_WAITERS_MAX:
+            return set()
+        keys = {
+            key
+            for holder, (key, reads) in self.guards.items()
+            if holder is not owner and reads.is_disturbed_by(write_set, root)
+        }
+        return keys and keys | {_BEHIND_GUARDS}
+
     def block_autocommit(self, keys: KeySet) -> bool:
         """Whether an autocommit write of ``keys`` must wait. The caller must hold ``mutex``."""
         if len(self._queue) >= limits.LOCK_WAITERS_MAX:
@@ -182,6 +236,8 @@ class WriteLocks:
             return
         with self.mutex:
             entry = self._entries.pop(owner, None)
+            if owner in self.guards:
+                self.guards = {one: kept for one, kept in self.guards.items() if one is not owner}
             if entry is None or not self._queue:
                 return
             self._abandoned += entry.resume is not None
@@ -216,7 +272,8 @@ class WriteLocks:
             for entry in self._entries.values():
                 blocks = entry.resume is None and entry.holds(awaited)
                 since = entry.blocks_since = min(entry.blocks_since, now) if blocks else inf
-                is_idle = now - max(since, entry.owner.idle_since) >= limits.LOCK_IDLE_SECONDS_MAX
+                idle_seconds = now - max(since, entry.owner.idle_since)
+                is_idle = idle_seconds >= limits.LOCK_IDLE_SECONDS_MAX + entry.pause_seconds
                 if is_idle or now - since >= limits.LOCK_SECONDS_MAX:
                     ended.append(entry.owner)
         _call(resumed)

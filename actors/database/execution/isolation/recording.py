@@ -12,9 +12,10 @@ before, the change is merged into the transaction's own graph. So the move costs
 change, however long the transaction is.
 
 A statement can also be *tried* on a newer state, with the transaction's earlier writes applied
-there (``rebasing.py``). That tells whether a move would make a difference to the statement. And the
-transaction can *continue* on that graph without a replay, as under read committed. It is then
-*mixed*: its statements have run on different states, until its next move.
+there (``rebasing.py``). That tells whether a move would make a difference to the statement.
+
+A move can be *deferred*: the transaction goes on with the graph of that trial, and is replayed
+later, at its COMMIT at the latest. So one replay serves many moves, and nothing commits without it.
 
 Until a move, a statement is kept as the bytes of its request and of its reply.
 
@@ -68,6 +69,7 @@ from rayft.graph.storage.writes.conflict_keys import (
     unique_keys,
 )
 from rayft.graph.storage.writes.packed_changes import pack
+from rayft.graph.transactions.read_set import ReadSet, read_set_of
 from rayft.graph.values.temporal.values import NANOS_PER_DAY, UNIX_EPOCH_ORDINAL, Moment
 
 if TYPE_CHECKING:
@@ -82,10 +84,12 @@ STATEMENT_BYTES = 1_024
 SHOWN_CHARS_MAX = 200
 # The maximum number of small statements that are replayed in the short lane.
 SHORT_STATEMENTS_MAX = 16
-# A transaction avoids further moves when they have replayed this many statements in all, plus this
-# many for each of its own. So its cost is linear in its length.
+# A transaction defers its moves when they have replayed this many statements in all, plus this many
+# for each of its own. So its cost is linear in its length.
 REPLAYS_FREE = 64
 REPLAYS_PER_STATEMENT = 2
+# The maximum number of statements whose read sets are narrowed by their parameters.
+_ANCHORED_MAX = 32
 # The maximum number of rows of a columnar result that can be compared under snapshot isolation.
 COLUMN_ROWS_MAX = 10_000
 # The maximum number of statements whose keys are kept unmerged, which takes more memory.
@@ -297,8 +301,9 @@ class Recording:
     # The newest state at the time of the last statement that wrote, if that is not the snapshot.
     # Later reads must not show an older one, unless the transaction cannot move.
     due: NewerState | None = None
-    is_outdated = False  # a move has failed, so only a conflict causes another attempt
-    is_mixed = False  # the transaction has continued on a newer state since its last move
+    is_outdated = False  # a move for the sake of a read has failed, and is not tried again
+    is_deferred = False  # the statements have not been replayed on the present snapshot yet
+    first: Statement | None = None  # the transaction's first statement
     _replays = 0  # the number of statements that have run again in moves
     # The lengths of the write set's ``steps`` and ``merged`` lists after the answered statements.
     _answered_ends = (0, 0)
@@ -336,6 +341,7 @@ class Recording:
         """
         work, inputs = self.work, self._inputs
         statement = self._last = _RecordedStatement(prepared, sent)
+        self.first = self.first or sent
         statement.start = len(work.write_set.steps)
         inputs.begin(work, statement)
         if prepared.shape.analysed.uses_gds:
@@ -361,6 +367,7 @@ class Recording:
         statement, sent = self._last, self._last.request
         statement.told = whole
         statement.ends = self._answered_ends = self.written.ends
+        self.first = self.first or sent
         self._bytes += STATEMENT_BYTES + len(sent.query) + len(sent.parameters)
         if self._bytes > limits.RECORDING_BYTES_MAX:
             most = f"{limits.RECORDING_BYTES_MAX >> 20} MiB"
@@ -386,17 +393,24 @@ class Recording:
 
     def own_graph(self) -> Root | None:
         """Return the snapshot's fork to which the transaction has applied its writes, if any."""
-        return self.work.fork if self._saved is None and not self.is_mixed else None
-
-    @property
-    def has_written(self) -> bool:
-        """Whether an answered statement has written something."""
-        return self._answered_ends[0] > 0
+        return self.work.fork if self._saved is None else None
 
     @property
     def only_gds_writes(self) -> bool:
         """Whether all recorded statements work only on ``gds`` projections."""
         return all(one.prepared.shape.analysed.only_gds_writes for one in self._statements)
+
+    def read_sets(self) -> list[ReadSet]:
+        """The read sets of the recorded statements, and that of the unanswered one."""
+        statements = [] if self._obstacle else [*self._statements, self._last]
+        if len(statements) > _ANCHORED_MAX:
+            by_shape = {one.prepared.shape: one.prepared for one in statements}
+            return [read_set_of(prepared) for prepared in by_shape.values()]
+        found = []
+        for one in statements:
+            is_small = len(one.request.parameters) <= limits.SHORT_REQUEST_BYTES_MAX
+            found.append(read_set_of(one.prepared, one.parameters() if is_small else None))
+        return found
 
     def answered(self, unanswered: Statement | None) -> list[Answered]:
         """Export the recorded read-only statements, so that a server can take them over.
@@ -509,12 +523,25 @@ class Recording:
         result = self._run_again(work, statement, parameters, only_if_small)
         return None if result is None else (work, result)
 
-    def continue_on(self, newer: NewerState, *, only_if_small: bool = False) -> bool:
-        """Continue on ``newer`` with the writes of the answered statements, without a replay.
+    def continue_on(self, newer: NewerState) -> None:
+        """Continue on ``newer`` with the writes so far, although the results may differ there.
 
-        Conflicts are still those since the snapshot, so no update is lost. With ``only_if_small``,
-        returns False unless that is quick. Raises ``GraphError`` if the writes do not fit.
+        This is read committed, for a statement that can be neither tried nor run again. Conflicts
+        are still those since the snapshot. Raises ``GraphError`` if the writes do not fit.
         """
+        self._rebase_work(newer, only_if_small=False)
+        self._obstacle = self._obstacle or _OUTSIDE
+
+    def defer_move(self, newer: NewerState, *, only_if_small: bool) -> bool:
+        """Go on from ``newer`` with the writes of the answered statements, and owe their replay.
+
+        With ``only_if_small``, returns False unless that is quick. Raises as ``continue_on`` does.
+        """
+        has_moved = self._rebase_work(newer, only_if_small)
+        self.is_deferred |= has_moved
+        return has_moved
+
+    def _rebase_work(self, newer: NewerState, only_if_small: bool) -> bool:
         whole = self.work.write_set
         ends = self._answered_ends
         rebase = self._rebase = self._rebase or Rebase()
@@ -529,7 +556,7 @@ class Recording:
         work.write_set.triggers = whole.triggers
         self.work = work
         self.written = self.written.go_on(newer.root, work, ends)
-        self.is_mixed = True
+        self._saved = root, ends[0]
         self.due = None
         return True
 
@@ -577,16 +604,18 @@ class Recording:
                 return "one of its results is too large to be compared"
         return self._obstacle
 
-    @property
-    def is_worth_moving(self) -> bool:
-        """Whether a move that no conflict demands may succeed, and keeps the cost linear."""
+    def has_replays_left(self, *, for_read: bool = False) -> bool:
+        """Whether another replay keeps the cost linear. Writes leave half the budget to reads."""
         replays_max = REPLAYS_FREE + REPLAYS_PER_STATEMENT * len(self._statements)
-        return not (self.is_outdated or self.is_mixed) and self._replays <= replays_max
+        return self._replays <= (2 * replays_max if for_read else replays_max)
 
     @property
-    def owes_move(self) -> bool:
-        """Whether the transaction is mixed only to save replays, so that its COMMIT moves it."""
-        return self.is_mixed and not (self.is_outdated or self.serializable or self.obstacle)
+    def may_defer(self) -> bool:
+        """Whether a replay at COMMIT can take the place of one now.
+
+        The COMMIT of a transaction that has written nothing does not reach the leader.
+        """
+        return self._answered_ends[0] > 0 and not (self.is_outdated or self.obstacle)
 
     def check_movable(self) -> None:
         """Raise ``ConflictError`` if the statements cannot be replayed on a newer state."""
@@ -646,18 +675,15 @@ class Recording:
             return False
         self.work, self.written, self._reach, self._saved = work, written, None, None
         self._rebase = self.due = None
-        self.is_mixed = self.is_outdated = False
+        self.is_deferred = False
         return True
 
     def _move(self, root: Root, only_if_small: bool, *, runs_all: bool = False) -> bool:
         work, statements = self._begin(root, self.work.began), self._statements
         written, runs, changes, merged = WrittenKeys(root, work), [], None, None
         is_long = len(statements) > SHORT_STATEMENTS_MAX
-        if (
-            is_long
-            and self._context.limits.restrictions is None
-            and not (runs_all or self.is_mixed)
-        ):
+        runs_all = runs_all or self.is_deferred
+        if is_long and self._context.limits.restrictions is None and not runs_all:
             changes = ChangedEntities.between(self.written.root, root, len(statements))
         affected = len(statements) if changes is None else self._last_affected(changes)
         for place, statement in enumerate(statements):
@@ -681,7 +707,7 @@ class Recording:
         self.work, self.written = work, written
         self._answered_ends = written.ends
         self._replays += len(runs)
-        self.is_mixed = self.is_outdated = False
+        self.is_deferred = False
         self.due = None
         return True
 

@@ -15,9 +15,8 @@ So a statement that writes always acts as on the newest committed state. If it d
 snapshot, too, the transaction stays there. A later read is then tried on that newer state, and
 moves the transaction if it can, because clients lock by a write and then read.
 
-Only a conflict of writes *demands* a move. Without one, a transaction whose answers are outdated
-*continues* on the newest state, as in Neo4j: beside a busy value, each retry would fail again. So
-does one that has used up its share of replays, and that one moves once more at its COMMIT.
+A transaction whose answers are outdated fails, and its retry is guarded (``retries.py``). A long
+one defers the moves that no conflict demands, once it has used up its share of replays.
 
 A COMMIT that has met a conflict goes through the same steps, without a statement. So does one that
 is *crossed* (``conflict_keys.py``), if its statements would now write something else.
@@ -34,6 +33,7 @@ client sees anything that is not committed:
 """
 
 from collections.abc import Callable
+from contextlib import suppress
 from enum import Enum, auto
 
 from msgspec.structs import replace
@@ -49,6 +49,7 @@ from rayft.actors.database.execution.isolation.conflicts import graph_replaced, 
 from rayft.actors.database.execution.isolation.key_set import KeySet
 from rayft.actors.database.execution.isolation.rebasing import NewerState
 from rayft.actors.database.execution.isolation.recording import Recording
+from rayft.actors.database.execution.isolation.retries import Retries
 from rayft.actors.database.execution.isolation.turns import Turns
 from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.execution.stages import Event
@@ -56,7 +57,6 @@ from rayft.graph.cypher.syntax import Match, Merge, Query
 from rayft.graph.engine import Prepared
 from rayft.graph.errors import ConflictError, CorruptionError, GraphError, LimitError
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.writes.conflict_keys import crossing
 from rayft.graph.transactions.read_set import read_set_of
 
 # A statement fails after this many consecutive moves to a newer state without a lock wait.
@@ -85,11 +85,37 @@ class Refresher:
     """
 
     def __init__(
-        self, restart: Callable[[OpenTransaction], object], after_pending: Callable[[Task], None]
+        self,
+        restart: Callable[[OpenTransaction], object],
+        after_pending: Callable[[Task], None],
+        retries: Retries,
     ) -> None:
+        self.retries = retries
         self._restart = restart
         self._after_pending = after_pending
         self.turns = Turns(after_pending)
+
+    def reserve(self, context: RequestContext, resume: Task) -> bool:
+        """Lock and guard what a retry needs, before its first statement takes a snapshot.
+
+        Returns whether the statement may run now. If it may not, ``resume`` is called later.
+        """
+        transaction = context.transaction
+        assert transaction is not None and context.statement is not None
+        if transaction.reservation is None:
+            transaction.reservation = self.retries.take(transaction, context.statement)
+            if transaction.reservation is None:
+                return True
+            context.has_queued = True  # it needs no turn, for which it would give up its locks
+            if not _lock(transaction, transaction.reservation.wanted, resume):
+                return False
+        if transaction.is_guarded:
+            return True
+        transaction.is_guarded = True
+        transaction.database.locks.guard(transaction, transaction.reservation)
+        transaction.on(Event.WAIT)
+        self._after_pending(resume)  # the snapshot must have the writes that came before the guard
+        return False
 
     def advance(
         self, context: RequestContext, recording: Recording, resume: Task, short: bool
@@ -104,7 +130,7 @@ class Refresher:
             return Next.LONG_LANE
         if not write.is_locked:
             write.is_locked = True
-            if not _lock(transaction, _keys_to_lock(write, recording), resume):
+            if not _lock(transaction, KeySet(write.entities, write.unique), resume):
                 context.moves = 0
                 context.is_behind = True
                 return Next.WAIT
@@ -128,8 +154,6 @@ class Refresher:
             return Next.WAIT
         if newest.version <= view.version:
             return Next.ANSWER  # the other write was undone
-        if write.must_move and recording.owes_move:
-            return self._try_move(context, recording, short) or Next.ANSWER
         if (
             write.must_move
             and not (short or _is_overtaken(transaction, write, view))
@@ -172,24 +196,31 @@ class Refresher:
         context.is_behind = False
         return Next.RUN_AGAIN
 
-    def _try_move(self, context: RequestContext, recording: Recording, short: bool) -> Next | None:
-        """Move a transaction to the newest state. Returns None if it cannot move."""
-        try:
-            return self._move(context, recording, _newest(context), short)
-        except ConflictError:
-            recording.is_outdated = True
-            return None
-
     def _catch_up(self, context: RequestContext, recording: Recording, short: bool) -> Next:
-        """Bring a transaction to the newest state, where its statement is to run again."""
-        assert context.transaction is not None
-        is_first = not context.transaction.statements
-        is_tried = recording.is_worth_moving and not is_first
-        if is_tried and (step := self._try_move(context, recording, short)):
-            return step
-        if is_first or not _may_continue(recording):
-            return self._move(context, recording, _newest(context), short)
-        return _continue(context, recording, short)
+        """Move a transaction that has no conflict, and defer the replay if that costs too much."""
+        transaction = context.transaction
+        assert transaction is not None and transaction.view is not None
+        newest = _newest(context)
+        if (
+            recording.has_replays_left()
+            or not recording.may_defer
+            or context.moves >= MOVES_MAX
+            or not context.database.conflicts.reaches(transaction.view.version)
+        ):
+            return self._move(context, recording, newest, short)
+        try:
+            if not recording.defer_move(_newer(context, newest), only_if_small=short):
+                return Next.LONG_LANE
+        except LimitError, CorruptionError:
+            raise
+        except GraphError:  # the writes do not fit the newer state, but those of a replay may
+            return self._move(context, recording, newest, short)
+        transaction.view = newest
+        transaction.work = recording.work
+        context.unanswered = None
+        context.moves += 1
+        context.is_behind = False
+        return Next.RUN_AGAIN
 
     def move_first(self, context: RequestContext, recording: Recording, is_outside: bool) -> None:
         """Move a transaction before a large statement that writes, so that this runs only once.
@@ -197,15 +228,23 @@ class Refresher:
         That is done if a move is cheap, or if the statement has an outside effect. Such a statement
         cannot be tried, so it runs on the newest state even if the transaction cannot move there.
         """
-        if is_outside and not recording.serializable:
-            self._catch_up(context, recording, short=False)
-        elif is_outside or (recording.is_small and recording.is_worth_moving):
-            self._try_move(context, recording, short=False)
+        newest = _newest(context)
+        if not (is_outside or recording.is_small):
+            return
+        try:
+            self._move(context, recording, newest, short=False)
+        except ConflictError:
+            transaction = context.transaction
+            assert transaction is not None and transaction.view is not None
+            if not context.database.conflicts.reaches(transaction.view.version):
+                raise
+            if is_outside and not recording.serializable:
+                _continue_on(context, recording, newest)
 
     def after_error(self, context: RequestContext, recording: Recording, error: GraphError) -> None:
-        """Go to the newest state if a statement has failed only because the snapshot is old.
+        """Move a transaction whose statement has failed only because the snapshot is old.
 
-        Otherwise raises ``error``, or ``ConflictError`` if the transaction cannot go there.
+        Otherwise raises ``error``, or ``ConflictError`` if the transaction cannot move.
         """
         if isinstance(error, LimitError | CorruptionError):
             raise error
@@ -217,7 +256,7 @@ class Refresher:
     def after_read(self, context: RequestContext, recording: Recording, short: bool) -> Next:
         """Move a transaction whose read shows an older state than its last write has acted on.
 
-        If it cannot move, and has not left its snapshot yet, the read is answered from there.
+        If it cannot move, the read is answered from the snapshot.
         """
         due = recording.due
         result = context.result
@@ -229,13 +268,13 @@ class Refresher:
         return self.move_for_read(context, recording, short)
 
     def move_for_read(self, context: RequestContext, recording: Recording, short: bool) -> Next:
-        """Bring a transaction to the newest state, unless that would change a repeated read."""
-        if not recording.is_worth_moving and _may_continue(recording):
-            if recording.is_mixed or not recording.is_outdated:
-                return _continue(context, recording, short)
-        elif step := self._try_move(context, recording, short):
-            return step
+        """Move a transaction to the newest state if it can move, and else leave it where it is."""
+        with suppress(ConflictError):
+            if recording.is_deferred:
+                return self._catch_up(context, recording, short)
+            return self._move(context, recording, _newest(context), short)
         recording.due = None
+        recording.is_outdated = True
         return Next.ANSWER
 
     def await_snapshot(self, transaction: OpenTransaction, resume: Task) -> bool:
@@ -255,6 +294,17 @@ class Refresher:
             return False
         transaction.view, transaction.ahead_on = replace(view, index=newest.index), None
         return True
+
+
+def replay_deferred(context: RequestContext, recording: Recording) -> None:
+    """Replay a transaction on the snapshot of its last deferred move. Raises ``GraphError``."""
+    transaction = context.transaction
+    assert transaction is not None and transaction.view is not None
+    due = recording.due
+    recording.move_to(transaction.view.root)
+    recording.due = due
+    transaction.work = recording.work
+    context.has_replayed = True
 
 
 def is_crossed(
@@ -312,7 +362,7 @@ def _acts_same(
     acts_same = _only_creates(prepared) or recording.acts_same_on(
         newer, context.parameters, result, short
     )
-    if acts_same and (recording.is_mixed or not recording.is_outdated):
+    if acts_same and not recording.is_outdated:
         recording.due = newer
     return acts_same
 
@@ -327,35 +377,16 @@ def _only_creates(prepared: Prepared) -> bool:
     return not (reads.everything or reads.labels or reads.types or reads.given)
 
 
-def _may_continue(recording: Recording) -> bool:
-    """Whether a transaction may go to a newer state without a replay.
-
-    A serializable one must be replayed at its COMMIT, which happens only if it has written.
-    """
-    return not recording.serializable or (recording.has_written and not recording.is_outdated)
-
-
-def _continue(context: RequestContext, recording: Recording, short: bool) -> Next:
-    """Continue on the newest state without a replay, and run the unanswered statement there."""
-    newest = _newest(context)
-    transaction = context.transaction
-    assert transaction is not None and transaction.view is not None
-    if not context.database.conflicts.reaches(transaction.view.version):
-        raise graph_replaced()
-    if context.moves >= MOVES_MAX:
-        raise write_conflict()
+def _continue_on(context: RequestContext, recording: Recording, newest: View) -> None:
+    assert context.transaction is not None
     try:
-        if not recording.continue_on(_newer(context, newest), only_if_small=short):
-            return Next.LONG_LANE
+        recording.continue_on(_newer(context, newest))
     except LimitError, CorruptionError:
         raise
     except GraphError as error:
         raise write_conflict() from error
-    transaction.work = recording.work
-    context.unanswered = None
-    context.moves += 1
+    context.transaction.work = recording.work
     context.is_behind = False
-    return Next.RUN_AGAIN
 
 
 def _move_ahead(context: RequestContext, recording: Recording) -> bool:
@@ -377,18 +408,6 @@ def _move_ahead(context: RequestContext, recording: Recording) -> bool:
     transaction.view = replace(transaction.view, root=proposed.root, version=proposed.version)
     transaction.work, transaction.ahead_on = recording.work, proposed
     return True
-
-
-def _keys_to_lock(write: Unanswered, recording: Recording) -> KeySet:
-    """The keys that a statement has written, and those that guard an outdated transaction.
-
-    Such a transaction fails if its COMMIT is crossed and it would now write something else. So it
-    locks the nodes at which it merges relationships, as every transaction does in Neo4j.
-    """
-    keys = KeySet(write.entities, write.unique)
-    if recording.is_outdated and recording.work.write_set.merged and type(write.entities) is set:
-        keys.add(crossing(write.entities, changes_only=False))
-    return keys
 
 
 def _lock(transaction: OpenTransaction, keys: KeySet, resume: Task) -> bool:

@@ -137,7 +137,7 @@ class Intake:
             self._work_off(context, finished)
         elif not transaction.autocommit:
             recording = transaction.recording
-            if recording is not None and recording.owes_move:
+            if recording is not None and recording.is_deferred:
                 self._refresh(context)
             elif finished is None and long_writes.is_long_commit(transaction):
                 long_writes.add(context)
@@ -189,6 +189,8 @@ class Intake:
                 (self._write_parts if result.parts else self._succeed)(context, result)
         except Locked as locked:
             self._locked[context], context.has_queued = locked.keys, True
+            if locked.by_guard and context.transaction is not None:
+                context.transaction.has_met_guard = True
         except BlockedByLongWrite:
             self.long_writes.hold(context)
         except Overran:
@@ -218,6 +220,9 @@ class Intake:
             if context.transaction is not None and context.transaction.has_outside_effects:
                 # In both cases the statement runs again, which would repeat its external effects.
                 write.waits_for_locks = write.may_become_long = False
+        transaction = contexts[0].transaction
+        has_waited = len(contexts) == 1 and transaction is not None and transaction.has_met_guard
+        write.waits_for_guards = write.waits_for_locks and not has_waited
         self.pipeline.commit(write)
         for context, result in zip(contexts, write.results, strict=True):
             self._succeed(context, result)
@@ -296,6 +301,9 @@ class Intake:
                 moved = moves_to_head(transaction) and context.database.conflicts.reaches(version)
                 if not self._take_over(finished, None if moved else version):
                     return
+        except Locked as locked:
+            transaction.has_met_guard = True
+            self.entry.afterwards.append(partial(self._await_guards, context, locked.keys))
         except BlockedByLongWrite:
             self.long_writes.hold(context)
         except Overran:
@@ -312,6 +320,21 @@ class Intake:
             self.entry.succeed(done(context))
             # Its keys are in the conflict log now, where the next holder of a lock finds them.
             self.entry.afterwards.append(partial(context.database.locks.release, transaction))
+
+    def _await_guards(self, context: RequestContext, keys: KeySet) -> None:
+        """Make a COMMIT wait for guards. It goes first if their owners wait for it in turn."""
+        transaction = context.transaction
+        assert transaction is not None, "it commits"
+        locks = context.database.locks
+        transaction.on(Event.WAIT)
+        try:
+            may_go = locks.acquire(transaction, keys, partial(self.resubmit, context))
+        except GraphError:
+            may_go = True
+        if may_go:
+            self.resubmit(context)
+        if transaction.aborted is not None:
+            locks.release(transaction)
 
     def _write_of(self, context: RequestContext, transaction: OpenTransaction) -> Write:
         """Build an explicit transaction's write, including the changes of its triggers.
@@ -333,6 +356,7 @@ class Intake:
         write_set = to_commit(recording.work.write_set, database, view.version)
         parts = () if write_set.empty else (WritePart(write_set, *recording.written.joined()),)
         write = Write(context, parts, snapshot=snapshot, waits_for_long_writes=True)
+        write.waits_for_guards = not transaction.has_met_guard
         # As a long write, a serializable COMMIT would hold up all others anyway.
         write.may_become_long = not recording.serializable
         if parts and self.pipeline.base.triggers.active:
@@ -362,6 +386,7 @@ class Intake:
             transaction.commit_refreshes += 1
             self._refresh(context)
             return
+        self.executor.refresher.retries.note_failure(transaction)
         if isinstance(error, ConstraintError):
             # The constraint held in the transaction's snapshot, so a concurrent transaction took
             # the value first. On a retry, MERGE finds that entity, and CREATE reports that it

@@ -58,7 +58,8 @@ class BlockedByLongWrite(Exception):  # a signal to submit the write again later
 class Locked(Exception):  # a signal to submit the write again later
     """A write must wait for the locks on its ``keys``."""
 
-    def __init__(self, keys: KeySet) -> None:
+    def __init__(self, keys: KeySet, *, by_guard: bool = False) -> None:
+        self.by_guard = by_guard
         self.keys = keys
 
 
@@ -158,6 +159,8 @@ class CommitPipeline:
             self.check_conflicts(write)
         if long_writes.writes and write.waits_for_long_writes:
             self._check_long_writes(write)
+        if database.locks.guards and write.waits_for_guards:
+            self._check_guards(write)
         measures = database.record.memory_bytes_max > 0 and not self._surely_fits(write)
         root = self._prepare(write, needs_root=measures)
         if root is None:
@@ -221,6 +224,12 @@ class CommitPipeline:
         for part in write.parts:
             if self.long_writes.are_disturbed_by(self.database, part.write_set):
                 raise BlockedByLongWrite
+
+    def _check_guards(self, write: Write) -> None:
+        owner = write.author and write.author.transaction
+        for part in write.parts:
+            if keys := self.database.locks.guards_against(owner, part.write_set, self.base):
+                raise Locked(KeySet(keys, *[each.entities for each in write.parts]), by_guard=True)
 
     def _surely_fits(self, write: Write) -> bool:
         write_sets = [part.write_set for part in write.parts]

@@ -55,6 +55,8 @@ class Write(Struct):
     # Whether to wait for locks on this write's keys. If False, the locks' holders conflict at
     # COMMIT.
     waits_for_locks: bool = False
+    # Whether to wait for the retries that guard what this write changes (``isolation/locks.py``).
+    waits_for_guards: bool = False
     # Whether the request may run again as a long write, if its write set is large enough to stage.
     may_become_long: bool = False
     # The requests that the past names as authors, if they are not just ``author``.

@@ -1,10 +1,15 @@
-"""A transaction beside a value that another client keeps changing commits, at a linear cost."""
+"""A transaction beside a value that keeps changing gets through, serially and at a linear cost."""
+
+from itertools import count
+from random import Random
 
 import pytest
 from test_refreshing import WAITS, Bench, add, read
 
+from rayft.actors.base import limits
+from rayft.actors.database.execution.isolation import recording, retries
 from rayft.actors.database.execution.isolation.recording import Recording
-from rayft.actors.database.rpc.requests import Pull
+from rayft.actors.database.rpc.requests import Commit, Rollback
 from rayft.graph.cypher.codegen import policy
 from rayft.graph.storage.store import Root
 
@@ -12,6 +17,7 @@ RATE = "MATCH (r:Rate) RETURN r.v"
 TICK = "MATCH (r:Rate) SET r.v = r.v + 1"
 QUOTE = "MATCH (r:Rate) CREATE (:Quote {rate: r.v})"
 QUOTES = "MATCH (q:Quote) RETURN q.rate ORDER BY q.rate"
+TAGS = "MATCH (t:Tag) RETURN count(t)"
 
 
 @pytest.fixture(params=[policy.ALWAYS, policy.NEVER], ids=["generated", "operators"])
@@ -25,80 +31,123 @@ def run(bench, transaction, query):
     return bench.answer(bench.send(transaction, query))
 
 
-@pytest.mark.parametrize("before", [[], [add(1)], ["CREATE (:Own)"] * 20])
+def fail(bench, first=RATE, busy=TICK, later=QUOTE, connection=1):
+    one = bench.open(first, connection=connection)
+    assert bench.do(busy) == []
+    assert run(bench, one, later) == "Outdated"
+
+
+def send_commit(bench, transaction):
+    bench.submit(request := bench.request(Commit, transaction=transaction.id))
+    return request
+
+
+def pass_time(bench, seconds):
+    bench.leader.machine.sweep(bench.now)
+    bench.now += seconds
+    bench.leader.machine.sweep(bench.now)
+
+
+@pytest.mark.parametrize("serializable", [False, True])
 @pytest.mark.parametrize(
-    ("statement", "rates"),
+    ("first", "busy", "later", "question", "answer"),
     [
-        (QUOTE, [1, 2, 3]),
-        ("MATCH (r:Rate) CREATE (q:Quote {rate: r.v}) RETURN q.rate", [1, 2, 3]),
-        ("MATCH (r:Rate) MERGE (:Quote {rate: r.v})", [1, 2, 3]),
-        ("MATCH (r:Rate) CREATE (r)-[:QUOTED]->(:Quote {rate: r.v})", [1, 2, 3]),
-        ("MATCH (r:Rate), (n:N {id: 2}) SET n:Quote, n.rate = r.v", [3]),
-        ("MATCH (r:Rate) CREATE (:Quote {rate: 6 / r.v})", [2, 3, 6]),  # fails on the snapshot
+        (RATE, TICK, QUOTE, QUOTES, [[1]]),
+        (RATE, TICK, "MATCH (r:Rate) MERGE (r)-[:AT]->(:Quote {rate: r.v})", QUOTES, [[1]]),
+        (RATE, TICK, "MATCH (r:Rate) SET r.v = 100", RATE, [[101]]),
+        (TAGS, "CREATE (:Tag)", "CREATE (:Quote {rate: COUNT { (:Tag) }})", QUOTES, [[1]]),
     ],
 )
-def test_writes_that_use_the_value_commit_after_it_was_read(bench, before, statement, rates):
-    one = bench.open(*before, RATE)
-    for _ in range(3):
-        bench.do(TICK)
-        assert isinstance(run(bench, one, statement), list)
-    bench.do(TICK)
-    assert bench.end(one) == []
-    assert bench.do(QUOTES) == [[rate] for rate in rates]
+def test_the_busy_writer_waits_for_a_retry(
+    bench, serializable, first, busy, later, question, answer
+):
+    bench.serializable = serializable
+    fail(bench, first, busy, later)
+    retry = bench.open(first, connection=1)
+    waiting = bench.write(busy)
+    assert bench.answer(waiting) == WAITS
+    assert bench.do(add(1)) == [[1]]
+    assert run(bench, retry, later) == bench.end(retry) == bench.answer(waiting) == []
+    assert bench.do(question) == answer
+    assert not bench.leader.database.locks.are_used
 
 
-def test_an_outdated_transaction_locks_the_node_at_which_it_merges(bench):
-    one = bench.open(RATE)
-    bench.do(TICK)
-    assert run(bench, one, "MATCH (r:Rate) MERGE (r)-[:QUOTED]->(:Quote {rate: r.v})") == []
-    tick = bench.write(TICK)
-    assert bench.answer(tick) == WAITS
-    assert bench.end(one) == bench.answer(tick) == []
+def test_a_commit_that_is_under_way_waits_for_a_retry(bench):
+    fail(bench)
+    writer = bench.open(TICK)
+    retry = bench.open(RATE, connection=1)
+    commit = send_commit(bench, writer)
+    assert bench.answer(commit) == WAITS
+    assert run(bench, retry, QUOTE) == bench.end(retry) == bench.answer(commit) == []
     assert (bench.do(QUOTES), bench.do(RATE)) == ([[1]], [[2]])
 
 
-@pytest.mark.parametrize("value", [1, 5], ids=["as it is now", "another"])
-def test_no_update_is_lost_after_the_transaction_has_left_its_snapshot(bench, value):
-    one = bench.open(RATE)
-    bench.do(TICK)
-    run(bench, one, QUOTE)
-    assert run(bench, one, f"MATCH (r:Rate) SET r.v = {value}") == "Outdated"
+def test_a_retry_waits_for_the_holder_of_what_it_will_write(bench):
+    fail(bench, later=TICK)
+    writer = bench.open(TICK)
+    retry = bench.open(connection=1)
+    reading = bench.send(retry, RATE)
+    assert (bench.answer(reading), bench.end(writer), bench.answer(reading)) == (WAITS, [], [[2]])
 
 
-def test_later_reads_show_what_a_lock_guards(bench):
-    one = bench.open(RATE)
-    bench.do(TICK)
-    run(bench, one, QUOTE)
-    bench.do(add(2))
-    run(bench, one, add(1))
-    assert (run(bench, one, read(2)), run(bench, one, QUOTES)) == ([[1]], [[1]])
-    assert bench.end(one) == []
+def test_a_commit_goes_first_if_the_retry_waits_for_it(bench):
+    fail(bench)
+    writer = bench.open(add(1), TICK)
+    retry = bench.open(RATE, connection=1)
+    waiting = bench.send(retry, add(1))
+    assert (bench.answer(waiting), bench.end(writer)) == (WAITS, [])
+    assert bench.answer(waiting) == "Outdated"
 
 
-def test_an_open_result_stays_on_its_snapshot(bench):
-    one = bench.open(RATE)
-    result = bench.send(one, "MATCH (n) WHERE NOT n:N OR n.id < 3 RETURN n.x, n.v", rows=1)
-    rows = bench.answer(result)
-    bench.do(TICK)
-    run(bench, one, QUOTE)
-    bench.submit(pull := bench.request(Pull, cursor=result.id, rows=-1))
-    assert rows + bench.answer(pull) == [[0, None]] * 3 + [[None, 0]]
-    assert bench.end(one) == []
+def test_retries_do_not_starve_the_writer(bench):
+    fail(bench, connection=1)
+    bench.do("CREATE (:Tag)")
+    fail(bench, "MATCH (r:Rate) RETURN r.v AS other", connection=2)
+    first = bench.open(RATE, connection=1)
+    tick = bench.write(TICK)
+    assert bench.answer(tick) == WAITS
+    second = bench.send(bench.open(connection=2), "MATCH (r:Rate) RETURN r.v AS other")
+    assert bench.answer(second) == WAITS
+    bench.end(first, Rollback)
+    assert (bench.answer(tick), bench.answer(second)) == ([], [[3]])
 
 
-def test_a_serializable_transaction_with_outdated_rows_fails(bench):
-    bench.serializable = True
-    one = bench.open(add(1), RATE)
-    bench.do(TICK)
-    assert run(bench, one, QUOTE) == "Outdated"
+def test_a_retry_on_changing_connections_gets_through_at_its_third_attempt(bench):
+    fail(bench, connection=1)
+    fail(bench, connection=2)
+    retry = bench.open(RATE, connection=3)
+    assert bench.answer(bench.write(TICK)) == WAITS
+    assert run(bench, retry, QUOTE) == bench.end(retry) == []
 
 
-@pytest.mark.parametrize(
-    ("first", "serializable", "is_serial"),
-    [(RATE, False, False), ("RETURN 1", False, True), ("RETURN 1", True, True)],
-)
-def test_the_cost_is_linear(bench, monkeypatch, first, serializable, is_serial):
-    count = 120
+@pytest.mark.parametrize("other", ["connection", "query", "too late", "after the retry"])
+def test_nobody_waits_for_a_transaction_that_is_no_retry(bench, other):
+    fail(bench)
+    if other == "too late":
+        bench.now += retries.REMEMBERED_SECONDS
+    if other == "after the retry":
+        assert bench.end(bench.open(RATE, QUOTE, connection=1)) == []
+    bench.open(read(1) if other == "query" else RATE, connection=1 + (other == "connection"))
+    assert bench.do(TICK) == []
+
+
+def test_a_slow_client_holds_up_writers_only_for_twice_its_first_attempt(bench):
+    pause = 2 * limits.LOCK_IDLE_SECONDS_MAX
+    for attempt in range(3):
+        one = bench.open(RATE, connection=1)
+        tick = bench.write(TICK)
+        bench.settle()
+        pass_time(bench, pause)
+        if attempt < 2:
+            assert (bench.answer(tick), run(bench, one, QUOTE)) == ([], "Outdated")
+    assert bench.answer(tick) == WAITS
+    pass_time(bench, 2 * pause)
+    assert bench.answer(tick) == []
+
+
+@pytest.mark.parametrize("serializable", [False, True])
+def test_the_cost_is_linear(bench, monkeypatch, serializable):
+    statements = 120
     work = []
     apply = Root.apply
     replay = Recording._replay
@@ -114,24 +163,102 @@ def test_the_cost_is_linear(bench, monkeypatch, first, serializable, is_serial):
     monkeypatch.setattr(Root, "apply", counted_apply)
     monkeypatch.setattr(Recording, "_replay", counted_replay)
     bench.serializable = serializable
-    one = bench.open(first)
-    for _ in range(count):
+    one = bench.open("RETURN 1")
+    for number in range(1, statements + 1):
         bench.do(TICK)
         assert run(bench, one, QUOTE) == []
+        assert run(bench, one, read(number % 10)) == [[0]]
     assert bench.end(one) == []
-    assert sum(work) < 20 * count
-    rates = [count] * count if is_serial else range(1, count + 1)
-    assert bench.do(QUOTES) == [[rate] for rate in rates]
+    assert sum(work) < 30 * statements
+    assert bench.do(QUOTES) == [[statements]] * statements
 
 
-@pytest.mark.parametrize(("last", "value"), [(add(1), 2), (RATE, 40)], ids=["conflict", "read"])
-def test_a_long_transaction_commits_after_a_late_conflict_or_an_outdated_read(bench, last, value):
-    one = bench.open("RETURN 1")
-    for _ in range(40):
-        bench.do(TICK)
-        run(bench, one, QUOTE)
-    bench.do(add(1))
-    assert run(bench, one, last) == [[value]]
+def deferring(bench, monkeypatch):
+    monkeypatch.setattr(recording, "REPLAYS_FREE", -1_000)
+    one = bench.open(QUOTE)
     bench.do(TICK)
-    assert bench.end(one) == []
-    assert bench.do("MATCH (q:Quote) RETURN count(q), max(q.rate)") == [[40, 40]]
+    assert run(bench, one, QUOTE) == []
+    return one
+
+
+def test_a_deferred_move_commits_no_outdated_answer(bench, monkeypatch):
+    one = deferring(bench, monkeypatch)
+    assert run(bench, one, RATE) == [[1]]
+    bench.do(TICK)
+    run(bench, one, QUOTE)
+    assert (bench.end(one), bench.do(QUOTES)) == ("Outdated", [])
+
+
+def test_a_deferred_move_does_not_mind_what_changed_after_the_last_write(bench, monkeypatch):
+    one = deferring(bench, monkeypatch)
+    assert run(bench, one, RATE) == [[1]]
+    bench.do(TICK)
+    assert (bench.end(one), bench.do(QUOTES)) == ([], [[1], [1]])
+
+
+def test_a_deferred_move_causes_no_error_by_stale_writes(bench, monkeypatch):
+    one = deferring(bench, monkeypatch)
+    assert run(bench, one, "MATCH (q:Quote) SET q.rate = 2 / q.rate") == []
+    assert (bench.end(one), bench.do(QUOTES)) == ([], [[2], [2]])
+
+
+# Each program writes what it has seen, so that only a serial order explains the final graph.
+PROGRAMS = [
+    [RATE, "MATCH (r:Rate) CREATE (:Quote {rate: r.v - $seen})"],
+    [RATE, "MATCH (r:Rate) SET r.v = $seen + 1"],
+    [QUOTE.replace("Quote", "Own"), RATE, QUOTE.replace("r.v", "r.v - $seen")],
+    [TAGS, "CREATE (:Quote {rate: COUNT { (:Tag) } - $seen})"],
+    [TICK],
+    [add(1), TICK],
+    ["CREATE (:Tag)"],
+]
+
+
+@pytest.mark.parametrize("defers", [False, True], ids=["replaying", "deferring"])
+def test_drawn_clients_get_through_beside_busy_writers(monkeypatch, defers):
+    """No transaction that commits has seen two values, and no increment is lost."""
+    if defers:
+        monkeypatch.setattr(recording, "REPLAYS_FREE", -1_000)
+    bench = Bench(policy.ALWAYS, serializable=False)
+    bench.do("CREATE (:Rate {v: 0})")
+    connections = count(1)
+    increments = 0
+
+    def retrying(program):
+        connection = next(connections)
+        for _ in range(6):
+            one = bench.open(connection=connection)
+            seen = 0
+            for query in [*program, None]:
+                if query is None:
+                    request = send_commit(bench, one)
+                else:
+                    request = bench.send(one, query.replace("$seen", str(seen)))
+                while (rows := bench.answer(request)) == WAITS:
+                    yield
+                if rows in ("Outdated", "DeadlockDetected"):
+                    break
+                seen = rows[0][0] if rows else seen
+                yield
+            else:
+                return
+        pytest.fail(f"no progress: {program}")
+
+    for seed in range(25):
+        random = Random(seed)
+        programs = random.choices(PROGRAMS, k=3)
+        increments += sum("SET r.v" in program[-1] for program in programs)
+        clients = list(map(retrying, programs))
+        busy = random.choice([TICK, "CREATE (:Tag)"])
+        write = None
+        for _ in range(1_000):
+            if write is None or bench.answer(write) != WAITS:
+                write = bench.write(busy)
+                increments += busy == TICK
+            if next(client := random.choice(clients), True):
+                clients.remove(client)
+            if not clients:
+                break
+        assert (clients, bench.answer(write)) == ([], []), seed
+    assert bench.do(RATE) == [[increments]]
+    assert bench.do("MATCH (q:Quote) RETURN DISTINCT q.rate") == [[0]]

@@ -7,6 +7,7 @@ import pytest
 from interleavings import COMMIT, FAILED, RECORDED, draw, play
 from test_refreshing import WAITS, Bench
 
+from rayft.actors.database.execution.isolation import recording
 from rayft.actors.database.rpc.requests import Commit, Rollback
 from rayft.graph.cypher.codegen import policy
 
@@ -14,13 +15,14 @@ pytestmark = pytest.mark.extended(needs="generated cases")
 
 
 class Rayft(Bench):
-    def __init__(self, way):
+    def __init__(self, way, has_connections=False):
         super().__init__(way, serializable=False)
+        self.has_connections = has_connections
         self.begun = {}
 
     def start(self, client, query):
         if client not in self.begun:
-            self.begun[client] = self.open()
+            self.begun[client] = self.open(connection=self.has_connections * (client + 1))
         if query != COMMIT:
             return self.send(self.begun[client], query)
         self.submit(request := self.request(Commit, transaction=self.begun.pop(client).id))
@@ -37,8 +39,11 @@ class Rayft(Bench):
 
 
 @pytest.mark.parametrize("way", [policy.ALWAYS, policy.NEVER], ids=["generated", "operators"])
-def test_drawn_interleavings(way):
-    database = Rayft(way)
+def test_drawn_interleavings(way, monkeypatch):
+    # One way also defers all moves, and takes the clients' next transactions for retries.
+    database = Rayft(way, has_connections=way is policy.NEVER)
+    if database.has_connections:
+        monkeypatch.setattr(recording, "REPLAYS_FREE", -1_000)
     lines = RECORDED.read_text().splitlines()
     failures = 0
     for seed, line in enumerate(lines):

@@ -59,14 +59,13 @@ def test_a_write_acts_on_what_was_committed_meanwhile(
     assert bench.do(question) == [[answer]]
 
 
-def test_a_transaction_with_outdated_rows_leaves_its_snapshot_only_for_a_write(bench):
+def test_a_write_fails_only_if_it_would_act_differently_and_fetched_rows_differ(bench):
     unaffected = bench.open(TAGS, "CREATE (:Own)")
     affected = bench.open(TAGS)
     bench.do(TAG)
     assert run(bench, unaffected, add(1), "MERGE (:Own)", "MERGE (:Tag {name: 'b'})", TAGS) == [[1]]
     assert bench.end(unaffected) == []
-    assert run(bench, affected, TAG, TAGS) == [[2]]
-    assert bench.end(affected) == []
+    assert run(bench, affected, TAG) == "Outdated"
     assert bench.do(TAGS) == [[2]]
 
 
@@ -139,4 +138,4 @@ def test_a_long_transaction_beside_other_writes_does_linear_work(monkeypatch, re
         assert run(bench, one, f"MERGE (:Own {{name: {number % 90}}})") == []
     assert (sum(steps) < 500) == bool(recent_bytes_max)
     monkeypatch.undo()
-    assert run(bench, one, "MERGE (:Tag {name: 50})", TAGS) == [[100]]
+    assert run(bench, one, "MERGE (:Tag {name: 50})") == "Outdated"
