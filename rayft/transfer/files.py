@@ -6,7 +6,7 @@ The first bytes of a file determine its format. Its name only decides between te
 import glob
 import hashlib
 import re
-from collections.abc import Callable, Container, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -63,7 +63,7 @@ _BEGINNINGS: Final = {
 }
 # The files in a folder that have no cells: documents, pictures, programs, mappings and markers.
 _NO_DATA: Final = re.compile(
-    r"(readme|licen[cs]e)(\.txt)?|_SUCCESS|_(started|committed)_.*|(\.|~\$).*|.*manifest|"
+    r"(readme|licen[cs]e)(\.txt)?|_[^.]*|(\.|~\$).*|.*manifest|"
     r".*\.(md|rst|pdf|docx?|png|jpe?g|gif|svg|py|sh|ipynb|ya?ml|yaml\.bak|toml|log|crc|args)",
     re.IGNORECASE,
 )
@@ -432,12 +432,8 @@ def _groups_in(path: Path, others: list[Path]) -> list[list[Path]]:
     return groups
 
 
-def name_of(paths: Sequence[Path], flags: str, interrupted: Container[str] = ()) -> str:
-    """The name of an import: a digest of its files' contents and its flags.
-
-    Releases up to 0.6.0 hashed only the start and the end of each file. If that older digest is in
-    ``interrupted``, it is returned, so that the interrupted import can be resumed.
-    """
+def name_of(paths: Sequence[Path], flags: str) -> str:
+    """The name of an import: a digest of its files' contents and its flags."""
     digest = hashlib.sha256(flags.encode())
     for path in paths:
         with path.open("rb") as file:
@@ -446,7 +442,7 @@ def name_of(paths: Sequence[Path], flags: str, interrupted: Container[str] = ())
             for place in (0, max(size - _DIGEST_BYTES, 0)):
                 file.seek(place)
                 digest.update(file.read(_DIGEST_BYTES))
-    for path in () if digest.hexdigest()[:24] in interrupted else paths:
+    for path in paths:
         if path.stat().st_size > 2 * _DIGEST_BYTES:
             with path.open("rb") as file:
                 digest.update(hashlib.file_digest(file, "sha256").digest())

@@ -294,7 +294,7 @@ def carried_out(
     paths = [path for path in found.paths if path not in found.scripts]
     digest = found.external.digest if found.external else ""
     cut_off = unfinished(cluster)
-    name = name_of(paths, meaning + digest, cut_off)
+    name = name_of(paths, meaning + digest)
     others = (source for one in plan.tables if not one.table.paths for source in one.table.sources)
     shown = found.shown(", ".join(map(str, [*paths, *dict.fromkeys(others)])))[:200]
     if digest and any(key != name and files == shown for key, files in cut_off.items()):

@@ -30,9 +30,16 @@ _BYTE_ORDER_MARKS: Final = {
 }
 _WIDE: Final = ("utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be")
 # What Windows, macOS and databases write.
+_OF_WINDOWS: Final = [f"windows-{n}" for n in (1252, 1250, 1251, 1253, 1254, 1255, 1256, 1257)]
 _CODE_PAGES: Final = (
-    *(f"windows-{number}" for number in (1252, 1250, 1251, 1253, 1254, 1255, 1256, 1257)),
-    *("cp874", "cp932", "cp949", "gb18030", "big5", "mac-roman", "iso8859-2"),
+    *_OF_WINDOWS,
+    "cp874",
+    "cp932",
+    "cp949",
+    "gb18030",
+    "big5",
+    "mac-roman",
+    "iso8859-2",
 )
 _READINGS_MAX: Final = 5
 _WORD: Final = re.compile(r"[A-Za-z]{0,12}[^\0-\x7f][A-Za-z\x80-\U0010ffff]{0,12}")

@@ -182,6 +182,12 @@ def test_two_cells_do_not_share_a_name(command: Command, text: str) -> None:
     assert not command.nodes()
 
 
+def test_the_unfinished_parts_of_spark_are_no_input(command: Command) -> None:
+    command.write({"d/a/part-00000.csv": "id\n1\n", "d/a/_temporary/part-00001.csv": "id\n2\n"})
+    command("d")
+    assert command.nodes() == [{"id": 1}]
+
+
 @pytest.mark.parametrize("name", ["a.jsonl", "b.json", "graph.jsonl"])
 def test_half_a_surrogate_pair_stops_before_the_first_write(command: Command, name: str) -> None:
     rows: list[Record] = [{"id": n, "name": "\ud83d" if n == 9 else "x"} for n in range(10)]

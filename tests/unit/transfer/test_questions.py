@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from rayft.cli.terminal import Terminal
 from rayft.transfer.import_options import ImportOptions
 from rayft.transfer.tables.csv_tables import CsvTable
 from tests.unit.transfer.graph_stand_in import Graph
@@ -127,6 +128,15 @@ def test_unicode_is_no_question(command: Command, encoding: str, flags: str) -> 
     assert command.nodes() == [{"id": 1, "name": "Zoë"}, {"id": 2, "name": "Łódź"}]
 
 
+def test_answers_at_a_terminal_take_effect(command: Command, monkeypatch) -> None:
+    monkeypatch.setattr("rayft.cli.terminal.has_terminal", lambda: True)
+    monkeypatch.setattr(Terminal, "choose", lambda *_: 0)
+    Path("people.csv").write_bytes("id,name\n1,Muñoz\n1,Bob\n2,Cy\n".encode("cp1252"))
+    command("people.csv --yes")
+    assert [node["name"] for node in command.nodes()] == ["Muñoz", "Cy"]
+    assert "add: --encoding windows-1252 --id people.id --bad-tolerance 1" in command.said
+
+
 def test_a_late_or_damaged_byte_is_found(command: Command) -> None:
     Path("a.csv").write_bytes("id,name\n1,Müller\n2,Köln\n3,".encode() + b"Z\xc3rich\n")
     command("a.csv", status=1)
@@ -145,6 +155,14 @@ def test_a_short_year_needs_its_century(command: Command, century: str, year: in
     command(f"a.csv --dates mdy --century {century} --save-mapping m.yaml")
     command("--mapping m.yaml")
     assert [node["day"] for node in command.nodes()] == [date(2016, 11, 8), date(year, 1, 2)]
+
+
+def test_equal_values_under_a_guessed_key_are_no_change(command: Command) -> None:
+    text = "customer_id,day,price,paid,note\n1,2024-01-05 10:00,2,t,\n2,2024-01-06 11:30,0.1,,x\n"
+    command.write({"payments.csv": text})
+    for _ in range(2):
+        command("payments.csv")
+    assert len(command.nodes()) == 2
 
 
 def test_chance_raises_no_question_or_note(command: Command) -> None:

@@ -170,7 +170,4 @@ def test_a_change_in_the_middle_of_a_file_makes_another_import(tmp_path):
     for middle in (b"1", b"2"):
         (path := tmp_path / "rows.csv").write_bytes(bytes(2**20) + middle + bytes(2**20))
         names.add(name_of([path], ""))
-        assert (
-            name_of([path], "", ["5fbc1fe22ad028cc5456ac28"]) == "5fbc1fe22ad028cc5456ac28"
-        )  # from 0.6.0
     assert len(names) == 2

@@ -101,6 +101,16 @@ def test_a_decimal_is_rounded_only_by_choice(db, source):
         assert follower.catch_up() == 0 and rows(db, stored) == [[1.0], [2.5], [3.5]]
 
 
+def test_no_decimal_of_an_array_is_rounded(db, source):
+    source.run("CREATE TABLE rates (id int PRIMARY KEY, x numeric[])")
+    source.run("INSERT INTO rates VALUES (1, '{2.5}')")
+    with db.follow(source.address) as follower:
+        source.run("""INSERT INTO rates VALUES
+            (2, '{9007199254740993, 0.5}'), (3, '{1.000000000000000001}'), (4, '{-1, 0.10}')""")
+        assert follower.catch_up() == 2
+        assert rows(db, "MATCH (r:Rate) RETURN r.x") == [[[-1.0, 0.1]], [[2.5]]]
+
+
 def test_a_list_counts_with_the_size_that_it_has_in_the_graph(db, source, monkeypatch):
     monkeypatch.setattr(spool, "_LARGE_CELL_BYTES", 100)
     monkeypatch.setattr(screening, "ROW_BYTES_MAX", 1000)

@@ -270,8 +270,10 @@ def test_saving_again_keeps_edits_and_reads_no_ignored_column(db, source, select
         CREATE TABLE shop_visits (id int PRIMARY KEY, customer_id int REFERENCES shop_customers,
             coupon text REFERENCES shop_coupons);
         INSERT INTO shop_visits VALUES (1, 2, 'x')""")
-    said = str(db.refresh_files(mapping="m.yaml"))
-    assert "'city'" in said and "shop_visits" in said and "shop_coupons" not in said
+    with pytest.raises(rayft.FrameError, match="lacks the column 'city'"):
+        db.refresh_files(mapping="m.yaml")
+    said = str(db.refresh_files(mapping="m.yaml", leave_out="shop_customers.city"))
+    assert "shop_visits" in said and "shop_coupons" not in said
     assert not any('"city"' in query for query in selects)
     assert "(:Client), key id" in str(db.import_files(source.address, save_mapping="m.yaml"))
     source.run("ALTER TABLE shop_customers DROP fax")
