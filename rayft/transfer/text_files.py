@@ -11,7 +11,7 @@ import re
 import zlib
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from itertools import filterfalse, islice, zip_longest
+from itertools import islice, zip_longest
 from pathlib import Path
 from typing import IO, Final, cast
 
@@ -144,7 +144,7 @@ def _encoding(path: Path, named: str) -> str:
         file.seek(0)
         pieces = iter(lambda: file.read(_PIECE_BYTES) + file.readline(), b"")
         lines = (line for one in pieces if not one.isascii() for line in one.splitlines(True))
-        sample = b"".join(islice(filterfalse(bytes.isascii, lines), _SAMPLE_LINES))
+        sample = b"".join(islice((line for line in lines if not line.isascii()), _SAMPLE_LINES))
     named = named and codecs.lookup(named).name
     if marked := next((n for mark, n in _BYTE_ORDER_MARKS.items() if start.startswith(mark)), ""):
         return marked

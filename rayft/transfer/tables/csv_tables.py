@@ -90,8 +90,8 @@ class CsvTable(Table):
         lines = max(sum(file.lines - 1 for file in self.files) - self._layout.header_line, 0)
         header = [cell for cell in layout.header if not is_types_header(cell)]
         header = [cell and unguarded(cell) for cell in header] if types else header
-        names = (name for path in paths for name in partition_of(path) if name not in header)
-        self._partitions = list(dict.fromkeys(names))
+        added = (name for path in paths for name in partition_of(path) if name not in header)
+        self._partitions = list(dict.fromkeys(added))
         header += self._partitions
         super().__init__(table_name(paths[0]), str(paths[0]), header, lines, paths)
         if types:
