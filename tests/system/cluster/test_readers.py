@@ -110,10 +110,8 @@ def test_reads_see_each_write_and_algorithms_run(cluster: Cluster, driver: neo4j
 
 
 def test_readers_make_backups(cluster: Cluster, driver: neo4j.Driver) -> None:
-    command, folder = (
-        [sys.executable, "-m", "rayft", "backup"],
-        cluster.place.path / "kept",
-    )
+    command = [sys.executable, "-m", "rayft", "backup"]
+    folder = cluster.place.path / "kept"
     before = item(driver, "queries_run_by_readers")
     making = [f"{folder}/", f"--address={cluster.address(1)}"]
     for arguments in (making, making, ["--verify", str(folder)]):
