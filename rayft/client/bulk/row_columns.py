@@ -20,6 +20,9 @@ from rayft.graph.errors import GraphError
 type _Path = tuple[str, ...]
 type _Scope = dict[str, _Path]  # the variables that hold the row, or a part of it
 
+# Two steps of a path that are no keys: to each item of a list, and to a list of such values.
+_EACH: Final = "[]"
+_LISTED: Final = "[...]"
 _SLICE_ROWS: Final = 5_000  # the rows that are examined at a time
 
 
@@ -36,8 +39,8 @@ class ReadColumns:
         except GraphError:  # the server will report the syntax error
             return
         self._visit(tree, {"row": ()})
-        self._optional |= self._tested
-        self._required -= self._tested
+        self._optional = set(filter(_ends_with_key, self._optional | self._tested))
+        self._required = set(filter(_ends_with_key, self._required - self._tested))
 
     def check(self, frame: Frame, outcome: str, known: Collection[str] = ()) -> list[str]:
         """Return a warning for each missing column that is optional.
@@ -63,7 +66,8 @@ class ReadColumns:
                 others = [key for key in keys if (*path[:-1], key) not in paths]
                 meant = _look_alike(path[-1], others)
                 if meant or path in self._required:
-                    problem = f"No map in {'.'.join(path[:-1])!r} has the key {path[-1]!r}"
+                    holder = ".".join(key for key in path[:-1] if key != _EACH)
+                    problem = f"No map in {holder!r} has the key {path[-1]!r}"
                     raise _lacking(problem, meant, keys, outcome)
         return warnings
 
@@ -78,16 +82,27 @@ class ReadColumns:
                 return scope.get(name)
             case s.Property(subject, key) | s.Index(subject, s.Literal(key)):
                 pass
+            case s.FunctionCall("collect", (item,)) | s.ListLiteral((s.Variable() as item,)):
+                path = self._path(item, scope) if isinstance(item, s.Variable) else None
+                return None if path is None else (*path, _LISTED)
             case s.Index(subject, s.Parameter(name)):
                 key = self._parameters.get(name)
             case _:
                 return None
         start = self._path(subject, scope)
-        return (*start, key) if start is not None and isinstance(key, str) else None
+        if start is None or start[-1:] == (_LISTED,) or not isinstance(key, str):
+            return None
+        return *start, key
+
+    def _with_items(self, variable: str, source: Any, outer: _Scope, inner: _Scope) -> _Scope:
+        """Add to ``inner`` a variable that runs through the list ``source``."""
+        if not (path := self._path(source, outer)):
+            return inner
+        return inner | {variable: path[:-1] if path[-1] == _LISTED else (*path, _EACH)}
 
     def _visit(self, node: Any, scope: _Scope) -> None:
         if path := self._path(node, scope):
-            if not isinstance(node, s.Variable):
+            if not (isinstance(node, s.Variable) or path[-1] == _LISTED):
                 self._required.add(path)
             return
         match node:
@@ -119,11 +134,15 @@ class ReadColumns:
                 self._visit((subject, items), scope)
             case _ if is_dataclass(node):
                 inner = {name: scope[name] for name in scope.keys() - _bound_by(node)}
+                if isinstance(node, s.Foreach | s.ListComprehension | s.Quantifier | s.Reduce):
+                    inner = self._with_items(node.variable, node.source, scope, inner)
                 for field in fields(node):
                     is_outer = field.name in ("source", "initial")
                     self._visit(getattr(node, field.name), scope if is_outer else inner)
 
     def _scope_after(self, clause: Any, scope: _Scope) -> _Scope:
+        if isinstance(clause, s.Unwind):
+            return self._with_items(clause.variable, clause.source, scope, scope)
         if not isinstance(clause, s.With):
             return scope
         after = dict(scope) if clause.projection.star else {}
@@ -132,6 +151,10 @@ class ReadColumns:
             if (path := self._path(item.expression, scope)) is not None:
                 after[item.name] = path
         return after
+
+
+def _ends_with_key(path: _Path) -> bool:
+    return path[-1] not in (_EACH, _LISTED)
 
 
 def _bound_by(node: Any) -> Collection[str]:
@@ -200,14 +223,22 @@ def _keys_instead(frame: Frame, path: _Path) -> list[str]:
     """The keys of the maps that should have the last key of ``path``; none if any map has it."""
     keys: set[Any] = set()
     for value in _cells(frame, path[0]):
-        holder = value
-        for key in path[1:-1]:
-            holder = holder.get(key) if isinstance(holder, Mapping) else None
-        if isinstance(holder, Mapping) and path[-1] not in holder:
-            keys.update(holder)
-        elif holder is not None:  # a date or a point has keys, too
-            return []
+        for holder in _values_at(value, path[1:-1]):
+            if isinstance(holder, Mapping) and path[-1] not in holder:
+                keys.update(holder)
+            elif holder is not None:  # a date or a point has keys, too
+                return []
     return sorted(map(str, keys))
+
+
+def _values_at(value: Any, path: _Path) -> Iterator[Any]:
+    if not path:
+        yield value
+    elif path[0] == _EACH:
+        for item in value if isinstance(value, list | tuple) else (value,):
+            yield from _values_at(item, path[1:])
+    elif isinstance(value, Mapping):
+        yield from _values_at(value.get(path[0]), path[1:])
 
 
 def _lacking(problem: str, meant: str | None, names: Sequence[str], outcome: str) -> FrameError:

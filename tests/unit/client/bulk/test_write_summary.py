@@ -35,6 +35,8 @@ def check(statement, rows=ROWS):
         ("SET n.a = coalesce(row.SCORE, n.a)", "column 'SCORE'.*Did you mean 'score'"),
         ("SET n.a = row.home.City", "No map in 'home' has the key 'City'.*Did you mean 'city'"),
         ("WITH row.home AS home SET n.a = home.zip", "the key 'zip'"),
+        ("WITH collect(row) AS rows UNWIND rows AS r SET n.a = r.x", "column 'x'"),
+        ("FOREACH (r IN [row] | SET n.a = r.x)", "column 'x'"),
     ],
 )
 def test_a_column_that_the_rows_lack_is_refused(statement, message):
@@ -59,6 +61,20 @@ def test_a_column_that_the_rows_lack_is_refused(statement, message):
 )
 def test_other_variables_and_optional_columns_pass(statement, warnings):
     assert len(check(statement)) == warnings
+
+
+@pytest.mark.parametrize(
+    "statement",
+    [
+        "UNWIND row.items AS i SET n.a = i.age",
+        "FOREACH (i IN row.items | SET n.a = i.age)",
+        "SET n.a = [i IN row.items WHERE i IS NOT NULL | i.age]",
+    ],
+)
+def test_the_maps_in_a_list_are_checked(statement):
+    assert check(statement, [{"items": [{"Age": 1}, {"age": 1}]}, {"items": []}]) == []
+    with pytest.raises(rayft.FrameError, match="No map in 'items' has the key 'age'"):
+        check(statement, [{"items": [{"Age": 1}]}, {"items": None}])
 
 
 @pytest.mark.parametrize("kind", [list, pd.DataFrame])
