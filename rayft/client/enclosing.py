@@ -10,6 +10,8 @@ Where the context cannot tell a write's place, the write is refused at once:
   end and leave them to its caller. Only the other tasks of a running sender's loop are independent.
 * A generator shares its context with its consumer, who may not know of the generator's block.
 * A task may outlive the rollback of the transaction in which it was started.
+
+The cells of a notebook count as one script, although each is a task.
 """
 
 from __future__ import annotations
@@ -36,6 +38,7 @@ if TYPE_CHECKING:
 # The fields of a request that name its database and its user. A transaction has one of each.
 Scope = dict[str, str]
 _Task = asyncio.Task[Any] | None
+_Job = asyncio.Future[Any] | Future[Any]
 
 _REMEDY: Final = (
     "To write in a transaction, use the tx of `with db.transaction() as tx`. To write outside it, "
@@ -104,15 +107,18 @@ class Begun(Enclosing):
         self._loop = task and task.get_loop()
         # The context is held weakly, because its end tells that nobody is inside any more.
         self._context: weakref.ref[Context] | None = task and weakref.ref(task.get_context())
-        self._job: asyncio.Task[Any] | Future[Any] | None = task or _job_of_pool()
+        self._shell = _shell_of_cell()
+        self._job: _Job | None = None if self._shell else task or _job_of_pool()
+        # Whether the sender's context outlives the sender, and serves other jobs then.
+        self._is_context_reused = task is None and not isinstance(self._job, asyncio.Future)
         self._is_left = False
         registry.begun[self] = None
         if self._job is None:
             _OF_THREAD.end.add(self)
-        elif task is None:
+        elif isinstance(self._job, Future):
             self._job.add_done_callback(self.review)
         else:
-            task.get_loop().call_soon_threadsafe(task.add_done_callback, self.review)
+            self._job.get_loop().call_soon_threadsafe(self._job.add_done_callback, self.review)
 
     @property
     def is_left(self) -> bool:
@@ -135,7 +141,7 @@ class Begun(Enclosing):
 
     def objection(self, task: _Task) -> str:
         if self.is_left and not self.session.has_ended:
-            # A notebook runs each cell as a task, and all of them in one context.
+            # ``asyncio.Runner`` runs its tasks in one context.
             goes_on = task and self._context and task.get_context() is self._context()
             return "" if goes_on else _AFTER_SENDER
         return super().objection(task)
@@ -152,6 +158,8 @@ class Begun(Enclosing):
     def enter(self) -> Note:
         note = super().enter()
         weakref.finalize(note, self._forgotten).atexit = False
+        if self._shell is not None:
+            _pass_to_later_cells(self._shell, note)
         return note
 
     def _forgotten(self) -> None:
@@ -174,7 +182,7 @@ class Begun(Enclosing):
         self.session.abort()
         self.session.has_ended = True
         # The sender's thread goes on with other jobs, unless it has ended.
-        self.is_released = self._context is None
+        self.is_released = self._is_context_reused
         self.registry.begun.pop(self, None)
 
 
@@ -308,14 +316,18 @@ _OF_THREAD = _OfThread()
 
 
 def generator_at(frame: FrameType | None) -> FrameType | None:
-    """The frame, if it is a generator's. One of ``contextlib`` yields to a block of its own."""
-    while frame is not None and _is_in(frame, "contextlib"):
+    """The frame of the generator in which a block is written, if any.
+
+    Context managers that wrap the block are skipped, and so are the generators of ``contextlib``.
+    """
+    while frame is not None and (_is_in(frame, "contextlib") or frame.f_code.co_name in _ENTERING):
         frame = frame.f_back
     if frame is None or not frame.f_code.co_flags & _GENERATORS:
         return None
     return generator_at(frame.f_back) if _is_in(frame.f_back, "contextlib") else frame
 
 
+_ENTERING: Final = ("__enter__", "__aenter__")
 _GENERATORS: Final = inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
 
 
@@ -327,20 +339,46 @@ def _is_in(frame: FrameType | None, module: str) -> bool:
     return frame is not None and frame.f_globals.get("__name__") == module
 
 
-def _job_of_pool() -> Future[Any] | None:
-    """The running job of a ``ThreadPoolExecutor``, whose thread keeps its context for the next."""
+def _shell_of_cell() -> Any:
+    """IPython's shell, if the caller is a cell, and not a task that a cell has started."""
+    frame: FrameType | None = sys._getframe()
+    while frame is not None and not _is_in(frame, "asyncio.events"):
+        if _is_in(frame, "IPython.core.interactiveshell") and frame.f_code.co_name == "run_code":
+            return frame.f_locals["self"]
+        frame = frame.f_back
+    return None
+
+
+def _pass_to_later_cells(shell: Any, note: Note) -> None:
+    """Put a note into the shell's context. A cell with ``await`` runs in a copy of that."""
+
+    def after_cell() -> None:
+        shell.events.unregister("post_execute", after_cell)
+        if not (note in _NOTES.get() or note.transaction.session.has_ended):
+            _NOTES.set((*_NOTES.get(), note))
+
+    shell.events.register("post_execute", after_cell)
+
+
+def _job_of_pool() -> _Job | None:
+    """The running job of a ``ThreadPoolExecutor``, or of AnyIO's threads, which FastAPI uses."""
     frame: FrameType | None = sys._getframe()
     while frame is not None:
         if _is_in(frame, "concurrent.futures.thread"):
             future = getattr(frame.f_locals.get("self"), "future", None)
             if isinstance(future, Future):
                 return future
+        elif _is_in(frame, "anyio._backends._asyncio"):
+            future = frame.f_locals.get("future")
+            if isinstance(future, asyncio.Future):
+                return future
         frame = frame.f_back
     return None
 
 
-def _caller() -> tuple[int, int]:
-    return threading.get_ident(), id(_current_task())
+def _caller() -> tuple[int, object]:
+    task = _current_task()
+    return threading.get_ident(), task and weakref.ref(task)  # a later task may get the same id
 
 
 def _current_task() -> _Task:

@@ -804,7 +804,8 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
 
     def _register(self, name: str, registration: bytes) -> None:
         values = {"name": name, "registration": registration}
-        self.query("CALL rayft.handle.register($name, $registration)", values)
+        self._runner.apart("A change of registered functions")
+        self.independent().query("CALL rayft.handle.register($name, $registration)", values)
 
     def serve(self, port: int = 0, *, password: str | None = None) -> str:
         """Serve a database of ``open`` to other clients, and return its ``bolt://`` address.

@@ -228,7 +228,8 @@ class QueryRunner:
             except QueryError as error:
                 if error.code != codes.STATEMENT_ACCESS_MODE:
                     raise
-            place.check_free("A write to another database, or as another user,")
+            other = "A write under another database's or user's name"
+            place.check_free(other if command is None else "This command")
         return self._run_outside(text, parameters, options, command)
 
     @contextmanager

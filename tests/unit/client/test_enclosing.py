@@ -2,11 +2,14 @@
 
 import asyncio
 import contextvars
+import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import contextmanager, nullcontext, suppress
 
+import anyio
 import pytest
+from IPython.core.interactiveshell import InteractiveShell
 from test_sharing_a_handle import create, names
 
 import rayft
@@ -198,6 +201,43 @@ def test_tasks_in_one_context_are_inside_as_the_cells_of_a_notebook(db, blocking
     assert names(db) == [*kept, "later"]
 
 
+@pytest.mark.parametrize("begin", ["db.query", "await db.aquery"])
+@pytest.mark.parametrize("end", ["db.query", "await db.aquery"])
+def test_the_cells_of_a_notebook_may_await(db, monkeypatch, tmp_path, begin, end):
+    monkeypatch.setenv("IPYTHONDIR", str(tmp_path))
+    monkeypatch.setitem(sys.modules, "__main__", sys.modules["__main__"])  # the shell replaces it
+    shell = InteractiveShell(user_ns={"db": db, "create": create})
+
+    async def cell(code):  # as ipykernel runs it
+        if "await" in code:
+            result = await asyncio.create_task(shell.run_cell_async(code, transformed_cell=code))
+            shell.events.trigger("post_execute")
+        else:
+            result = shell.run_cell(code)
+        result.raise_error()
+
+    cells = [f"{begin}('BEGIN')", "create(db, 'lost')", "await db.aquery('CREATE ()')"]
+    with asyncio.Runner() as kernel:
+        for code in (*cells, f"{end}('ROLLBACK')", "create(db, 'later')"):
+            kernel.run(cell(code))
+    assert names(db) == ["later"]
+
+
+def test_a_request_that_raises_in_a_thread_of_anyio_stops_nobody(db):
+    def request():
+        db.query("BEGIN")
+        create(db, "lost")
+        raise KeyError
+
+    async def work():
+        with pytest.raises(KeyError):
+            await anyio.to_thread.run_sync(request)
+        await anyio.to_thread.run_sync(create, db, "after")
+
+    asyncio.run(work())
+    assert names(db) == ["after"]
+
+
 def test_a_task_that_raises_is_rolled_back_and_stops_nobody(db):
     async def request():
         await db.aquery("BEGIN")
@@ -287,10 +327,22 @@ def test_an_import_in_a_managed_function_is_refused(db):
     assert names(db) == ["kept"]
 
 
+class UnitOfWork:
+    def __init__(self, transaction):
+        self.transaction = transaction
+
+    def __enter__(self):
+        return self.transaction.__enter__()
+
+    def __exit__(self, *error):
+        return self.transaction.__exit__(*error)
+
+
+@pytest.mark.parametrize("wrap", [lambda transaction: transaction, UnitOfWork])
 @pytest.mark.parametrize("read", [False, True])
-def test_the_consumer_of_a_generator_is_not_inside_its_block(db, read):
+def test_the_consumer_of_a_generator_is_not_inside_its_block(db, read, wrap):
     def numbers():
-        with db.transaction(read=read):
+        with wrap(db.transaction(read=read)):
             yield from db.query("UNWIND [1, 2] AS x RETURN x")
 
     for _ in numbers():
@@ -308,6 +360,8 @@ def test_the_consumer_of_a_generator_is_not_inside_its_block(db, read):
         lambda db, _: db.import_nodes(ROWS, "Lost"),
         lambda db, _: db.refresh_nodes(ROWS, "Lost", key="name"),
         lambda db, path: db.import_files(path),
+        lambda db, _: db.unregister("lost"),
+        lambda db, _: db.branch("lost"),
         lambda db, _: db.execute_write(lambda tx: create(tx, "lost")),
         lambda db, _: db.run_script("BEGIN; CREATE ({name: 'lost'}); COMMIT;"),
         lambda db, _: create(db.use("neo4j"), "lost"),
