@@ -1,6 +1,5 @@
-"""``export`` writes what the same rows give through Neo4j's driver, and through the handle."""
+"""``export`` writes the same from columns as from records, and as the handle does."""
 
-import neo4j
 import pytest
 
 import rayft
@@ -19,11 +18,11 @@ MATCH p = (a)<-[r]-(b) RETURN p, a, r, [b] AS list, {x: 0.0 / 0} AS map, '=1' AS
 @pytest.mark.parametrize("form", ["csv", "jsonl", "parquet"])
 def test_values_of_all_kinds(tmp_path, form) -> None:
     ours, expected = tmp_path / f"ours.{form}", tmp_path / "expected"
-    with rayft.open() as db, neo4j.GraphDatabase.driver(db.serve()) as driver:
+    with rayft.open() as db:
         db.query("CREATE (:B:A {n: 1})-[:R {w: [1.5]}]->(:C {n: 2})")
         assert export([str(ours), "--query", QUERY, "-a", db.serve()]) == 0
-        records, _, keys = driver.execute_query(QUERY)
-        assert write_rows(expected, form, keys, records, raw=False) == 1
+        result = db.query(QUERY)
+        assert write_rows(expected, form, result.keys(), result.all(), raw=False) == 1
         assert export([str(ours), "--force", "--query", "CREATE ()", "-a", db.serve()]) == 1
     assert ours.read_bytes() == expected.read_bytes()
 
