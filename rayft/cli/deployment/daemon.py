@@ -156,7 +156,8 @@ def start(always: bool, given: Sequence[str]) -> int:
         return BAD_CONFIGURATION_STATUS
     # Checked before the flags are saved, or a running server would not return from its next boot.
     directory = current_directory(plan.read_host())
-    if plan.cluster_name and directory and directory.cluster_name not in ("", plan.cluster_name):
+    stored = directory.cluster_name if directory and directory.has_data else ""
+    if directory and plan.cluster_name and stored not in ("", plan.cluster_name):
         print(
             f"rayft start: {directory.path} belongs to the cluster {directory.cluster_name}, but "
             f"--cluster_name is {plan.cluster_name}. Nothing was changed. Correct the flag; for "

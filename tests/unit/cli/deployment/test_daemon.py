@@ -55,14 +55,20 @@ def test_a_first_start_needs_a_file(tmp_path: Path, capsys: pytest.CaptureFixtur
     assert "--coordination_config_file" in capsys.readouterr().err
 
 
-@pytest.mark.parametrize(("name", "status"), [("staging", 2), ("shop", 0), ("", 0)])
-def test_another_name_is_not_saved_for_a_running_server(
-    name, status, tmp_path, monkeypatch, capsys
+@pytest.mark.parametrize(
+    ("name", "has_data", "status"),
+    [("staging", True, 2), ("shop", True, 0), ("", True, 0), ("staging", False, 0)],
+)
+def test_another_name_is_not_saved_for_a_running_server_with_data(
+    name, has_data, status, tmp_path, monkeypatch, capsys
 ):
     monkeypatch.setenv("HOME", str(tmp_path))
     (tmp_path / "c.json").write_text('[[1, "127.0.0.1", 7001]]')
     data = tmp_path / "data"
-    DataDirectory.open(data / "server_1", 1, durable=False).close()
+    directory = DataDirectory.open(data / "server_1", 1, durable=False)
+    if has_data:
+        directory.join("c" * 32)
+    directory.close()
     store_name(data / "server_1", "shop")
     files = DaemonFiles.of(data, 1)
     files.log.write_text("ready: 1 server")
