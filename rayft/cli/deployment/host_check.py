@@ -33,10 +33,6 @@ _CLOSED = (
     "open it in the firewall for the cluster's hosts; otherwise queries take some milliseconds "
     "longer"
 )
-_COPIES_OVER = (
-    "copies the source over a host's earlier one, from which a new release may not start: write "
-    "it anew with rayft config --force"
-)
 
 
 # --- The files ------------------------------------------------------------------------------------
@@ -241,8 +237,6 @@ def check(file: str) -> None:
     problems = ([f"{file}: {wrong}"] if wrong else []) + compare_files(launch, coordination)
     for problem in problems:
         click.echo(problem)
-    if launch.setup and not launch.replaces_source and (local.parent / "setup.py").exists():
-        click.echo(f"warning: {file} {_COPIES_OVER}")
     directory = flags.get("durability_directory", "rayft_data")
 
     def look(member: Member) -> _ProbeResult:
