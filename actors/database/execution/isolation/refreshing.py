@@ -310,14 +310,19 @@ def replay_deferred(context: RequestContext, recording: Recording) -> None:
 def is_crossed(
     transaction: OpenTransaction, recording: Recording, attempts_max: int = CROSSINGS_MAX
 ) -> bool:
-    """Whether a COMMIT must be checked, because a write since the snapshot crosses its own."""
+    """Whether a COMMIT must be checked, because a write since the snapshot crosses its own.
+
+    One that has waited for a guard counts as crossed, since the wait has hidden it from a reader.
+    """
     assert transaction.view is not None, "it has begun"
     since = max(transaction.view.version, transaction.checked_version)
     conflicts = transaction.database.conflicts
     keys = recording.written.joined()[0]
     # As in Neo4j, CREATE attaches a relationship without regard to changes of its nodes.
+    changes_only = not recording.work.write_set.merged
+    is_delayed = transaction.has_met_guard and transaction.database.version > since
     return (
-        conflicts.has_crossing(since, keys, changes_only=not recording.work.write_set.merged)
+        (is_delayed or conflicts.has_crossing(since, keys, changes_only=changes_only))
         and transaction.commit_refreshes < attempts_max
         and not (recording.serializable or recording.obstacle)
     )

@@ -2,7 +2,7 @@
 
 Beside a value that keeps changing, each attempt would fail as the first one did. So a retry begins
 by locking what the failed attempt has written, and by *guarding* what it has read (``locks.py``).
-A guard only makes others wait. So a wrong guess costs time, and never changes what may commit.
+A guard only makes others wait. So a wrong guess costs time, and lets nothing else commit.
 
 Drivers do not mark their retries. A transaction counts as one if it begins with the same query on
 the same connection. A pool may choose another connection, so after a second failure the same

@@ -82,6 +82,17 @@ def test_a_commit_that_is_under_way_waits_for_a_retry(bench):
     assert (bench.do(QUOTES), bench.do(RATE)) == ([[1]], [[2]])
 
 
+def test_a_commit_that_has_waited_does_not_double_what_the_retry_has_merged(bench):
+    merge = "MERGE (:Tag {name: 'a'})"
+    fail(bench, TAGS, "CREATE (:Tag)", "CREATE (:Quote {rate: COUNT { (:Tag) }})")
+    writer = bench.open(merge)
+    retry = bench.open(TAGS, connection=1)
+    commit = send_commit(bench, writer)
+    assert bench.answer(commit) == WAITS
+    assert run(bench, retry, merge) == bench.end(retry) == []
+    assert (bench.answer(commit), bench.do(TAGS)) == ("Outdated", [[2]])
+
+
 def test_a_retry_waits_for_the_holder_of_what_it_will_write(bench):
     fail(bench, later=TICK)
     writer = bench.open(TICK)
