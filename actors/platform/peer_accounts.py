@@ -13,7 +13,7 @@ import struct
 import sys
 from enum import Enum, auto
 from functools import cache
-from typing import Any
+from typing import Any, NamedTuple
 
 _NETLINK_SOCK_DIAG = 4
 _SOCK_DIAG_BY_FAMILY = 20
@@ -21,8 +21,8 @@ _NLM_F_REQUEST = 1
 _ALL_BITS = 2**32 - 1  # as a mask it selects all states, and as a cookie any socket
 # ``struct nlmsghdr``, and ``struct inet_diag_req_v2`` with its ports in network byte order.
 _REQUEST = struct.Struct("=IHHII BBxxI 2s2s16s16sIII")
-# The remote port, uid and inode in ``struct inet_diag_msg``.
-_ANSWER = struct.Struct("=16x 6x2s56x II")
+# The state, remote port, uid and inode in ``struct inet_diag_msg``.
+_ANSWER = struct.Struct("=16x xB4x2s56x II")
 _ANSWER_BYTES_MAX = 4096
 # The message's type, and the negated error number in ``struct nlmsgerr``.
 _ERROR = struct.Struct("=4xH10x i")
@@ -37,10 +37,18 @@ _UNSUPPORTED = (
     errno.EPERM,
     errno.EPROTONOSUPPORT,
 )
+_TCP_ESTABLISHED = 1
 _NOBODY = -1  # the user of a socket that its program has closed
 
 # An address as the socket module returns it: the host and the port come first.
 _End = tuple[Any, ...]
+
+
+class _Socket(NamedTuple):
+    """An entry in the kernel's table of TCP sockets."""
+
+    state: int
+    user: int
 
 
 class Account(Enum):
@@ -69,10 +77,13 @@ def account_of(peer: _End | None, own: _End | None) -> Account:
 def _is_from_windows(peer: _End, own: _End) -> bool:
     """Whether a client that has no socket in the table runs on the Windows host of this WSL.
 
-    A program of Linux can remove its socket only by a reset, which removes our end, too.
+    A program of Linux can remove its socket only by ending the connection, which our end shows.
     """
     is_wsl = "microsoft" in os.uname().release.lower()
-    return is_wsl and ipaddress.ip_address(peer[0]).is_loopback and _user_of(own, peer) is not None
+    if not (is_wsl and ipaddress.ip_address(peer[0]).is_loopback):
+        return False
+    ours = _socket_at(own, peer)
+    return ours is not None and ours.state == _TCP_ESTABLISHED
 
 
 @cache
@@ -97,20 +108,30 @@ def _user_of(local: _End, remote: _End) -> int | None:
 
     Raises ``OSError``.
     """
+    found = _socket_at(local, remote)
+    if found is None:  # a socket that is bound to an interface is only found by that
+        bound = (_socket_at(local, remote, index) for index, _ in socket.if_nameindex())
+        found = next(filter(None, bound), None)
+    return None if found is None else found.user
+
+
+def _socket_at(local: _End, remote: _End, interface: int = 0) -> _Socket | None:
+    """The socket at ``local`` that is connected to ``remote``. Raises ``OSError``."""
     family = socket.AF_INET6 if ":" in local[0] else socket.AF_INET
     header = (_REQUEST.size, _SOCK_DIAG_BY_FAMILY, _NLM_F_REQUEST, 0, 0)
     selection = (family, socket.IPPROTO_TCP, _ALL_BITS)
     ports = [end[1].to_bytes(2) for end in (local, remote)]
     hosts = [socket.inet_pton(family, end[0]) for end in (local, remote)]
+    cookie = (_ALL_BITS, _ALL_BITS)
     with socket.socket(socket.AF_NETLINK, socket.SOCK_DGRAM, _NETLINK_SOCK_DIAG) as kernel:
-        kernel.send(_REQUEST.pack(*header, *selection, *ports, *hosts, 0, _ALL_BITS, _ALL_BITS))
+        kernel.send(_REQUEST.pack(*header, *selection, *ports, *hosts, interface, *cookie))
         answer = kernel.recv(_ANSWER_BYTES_MAX, socket.MSG_DONTWAIT)
     kind, code = _ERROR.unpack_from(answer)
     if kind == _NLMSG_ERROR and -code != errno.ENOENT:
         raise OSError(-code, os.strerror(-code))
     if kind != _SOCK_DIAG_BY_FAMILY:
         return None
-    remote_port, user, inode = _ANSWER.unpack_from(answer)
+    state, remote_port, user, inode = _ANSWER.unpack_from(answer)
     if remote_port != ports[1]:  # without such a connection, it describes a listener at ``local``
         return None
-    return int(user) if inode else _NOBODY  # a closed socket may be shown as root's
+    return _Socket(state, user if inode else _NOBODY)  # a closed socket may be shown as root's

@@ -233,6 +233,21 @@ class TestAccounts:
             client.close()  # by a reset, which removes the socket
             assert account_of(*ends) is Account.OTHER
 
+    def test_on_wsl_a_closed_connection_is_not_from_windows(self, monkeypatch):
+        monkeypatch.setattr(os, "uname", lambda: SimpleNamespace(release="6.6-microsoft"))
+        with connection("127.0.0.1") as (client, ends):
+            client.close()
+            monkeypatch.setattr(peer_accounts, "_user_of", lambda *_: None)  # it has timed out
+            assert account_of(*ends) is Account.OTHER
+
+    @pytest.mark.parametrize("release", ["6.6-microsoft", "6.8.0-generic"])
+    def test_a_client_that_is_bound_to_an_interface_has_its_account(self, monkeypatch, release):
+        monkeypatch.setattr(os, "uname", lambda: SimpleNamespace(release=release))
+        with socket.create_server(("127.0.0.1", 0)) as server, socket.socket() as client:
+            client.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, b"lo")
+            client.connect(server.getsockname())
+            assert account_of(client.getsockname(), server.getsockname()) is Account.OWNER
+
     def test_a_listener_at_the_peer_s_port_does_not_count(self):
         with socket.create_server(("127.0.0.1", 0)) as listening:
             assert account_of(listening.getsockname(), ("127.0.0.1", 9)) is Account.OTHER
