@@ -57,9 +57,8 @@ class Reason(Enum):
     DUPLICATE = "duplicate"
     CONSTRAINT = "constraint"
     UNDECLARED = "undeclared"
-    # These occur only in a revert, and in the merge of a branch that has one.
     RECREATED = "recreated"
-    UNRECORDED = "unrecorded"
+    UNRECORDED = "unrecorded"  # only in a revert, and in the merge of a branch that has one
 
 
 _SENTENCES: Final = {
@@ -70,7 +69,7 @@ _SENTENCES: Final = {
     Reason.DUPLICATE: "each side has given this unique key to another entity",
     Reason.CONSTRAINT: "the merged data would break the constraint",
     Reason.UNDECLARED: "the closed schema would not declare this label, type or property",
-    Reason.RECREATED: "a later commit has created another one in its place",
+    Reason.RECREATED: "the parent has created or restored another one in its place",
     Reason.UNRECORDED: "a later commit may have written it, and the past has no record of that",
 }
 # The kind and the reason with which a revert shows a conflict, where they differ from a merge's.
@@ -87,6 +86,7 @@ _IN_REVERTS: Final = {
     Reason.SCHEMA: ("schema", "a later commit has defined an index or constraint in its place"),
     Reason.DUPLICATE: ("duplicate", "a later commit has given this unique key to another entity"),
     Reason.CONSTRAINT: ("constraint", "the reverted data would break the constraint"),
+    Reason.RECREATED: ("recreated", "a later commit has created another one in its place"),
 }
 _EXCLUDED: Final = "the parent has created an index or constraint that excludes this one"
 

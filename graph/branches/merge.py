@@ -25,9 +25,12 @@ revert has more conflicts, and so has the merge of a branch that holds one:
   assignments are incomplete, so does all that the merge would overwrite or delete;
 * an entity does not come back if the parent has deleted it again, or has ruled it out;
 * nor does it come back beside a rival (``rivals.py``, ``rival_nodes.py``).
+
+Conversely, a relationship that any branch has created conflicts with a rival that the parent has
+restored since.
 """
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 from itertools import islice
 from typing import NamedTuple
@@ -87,7 +90,7 @@ class BranchMerge(Struct):
     conflicts: list[Conflict] = field(default_factory=list)
     conflict_count: int = 0
     is_revert: bool = False
-    restoration: Restoration | None = None  # set for a revert in which rivals win
+    restoration: Restoration | None = None  # set if rivals win
 
     @property
     def write_sets(self) -> list[WriteSet]:
@@ -121,6 +124,7 @@ def merge(
     winner: Winner | None = None,
     restrictions: Restrictions | None = None,
     assigned: Assignments | None = None,
+    has_undone: Callable[[], bool] | None = None,
 ) -> BranchMerge:
     """Plan how to apply to ``parent`` the changes that ``branch`` has made since ``base``.
 
@@ -129,12 +133,13 @@ def merge(
     than a write set may hold, and what ``check`` raises.
 
     ``assigned`` makes the merge a revert, and has what the parent's later commits have set.
+    ``has_undone`` says whether the parent has had a revert or a reset. It is seldom called.
     """
     sides, changed = Sides(base, parent, branch), diff(base, branch, check)
     visible = VisibleChanges(sides, restrictions)
     nodes, relationships = visible.of(changed.nodes, True), visible.of(changed.relationships, False)
     planned = BranchMerge(sides, visible, winner, check, is_revert=assigned is not None)
-    work = _Merger(planned, assigned or Assignments())
+    work = _Merger(planned, assigned or Assignments(), has_undone)
     work.schema()
     left_out_nodes, left_out_relationships = work.create(nodes, relationships)
     work.change(relationships, False, left_out_relationships)
@@ -154,7 +159,10 @@ def _without(ids: IntArray, others: IntArray) -> IntArray:
 class _Merger:
     """Adds the branch's changes, and the conflicts that they cause, to a ``BranchMerge``."""
 
-    def __init__(self, planned: BranchMerge, assigned: Assignments) -> None:
+    def __init__(
+        self, planned: BranchMerge, assigned: Assignments, has_undone: Callable[[], bool] | None
+    ) -> None:
+        self._has_undone = has_undone
         self._is_revert = planned.is_revert
         self._assigned = assigned
         self._base, self._parent, self._branch = planned.sides
@@ -247,6 +255,8 @@ class _Merger:
             left_out = _union(left_out, taken)
             left_out = _union(left_out, self._unwanted(_without(new, left_out), False))
             self._data.restores_relationships |= len(left_out) < len(new)
+        else:
+            left_out = _union(left_out, self._with_restored_rivals(_without(new, left_out)))
         for ids in pages(_without(new, left_out)):
             self._check()
             copies.create_relationships(self._data, branch, ids, ids, branch.relationship_ends(ids))
@@ -302,6 +312,19 @@ class _Merger:
         rivals = restoration.rivals_in(planned.visible.views.parent, self._check)
         left_out = self._rivalled(rivals, False)
         planned.restoration = restoration._replace(restored=_without(restored, left_out))
+        return left_out
+
+    def _with_restored_rivals(self, new: IntArray) -> IntArray:
+        """Return the new relationships whose place a restored one has, and record the conflicts."""
+        if self._branch_wins or self._has_undone is None or not len(new):
+            return _union()
+        planned = self._planned
+        id_limit = self._base.next_relationship_id
+        created = Restoration(self._branch, self._base, new, _union(), _union(), id_limit)
+        rivals = created.rivals_in(planned.visible.views.parent, self._check)
+        # The merge of another branch can also bring ids that are older than the base.
+        left_out = self._rivalled(rivals if rivals and self._has_undone() else {}, False)
+        planned.restoration = created._replace(restored=_without(new, left_out))
         return left_out
 
     def _bring_back(self, nodes: IntArray, relationships: IntArray) -> None:

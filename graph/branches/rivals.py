@@ -2,7 +2,8 @@
 
 A *rival* has the type and both ends of a restored relationship: the client that created it saw
 none, and would not want two. One end is enough if the reverted commits have moved the relationship
-at that end, and later commits have moved it again.
+at that end, and later commits have moved it again. Likewise the ends are enough if both have
+changed its type.
 """
 
 from collections.abc import Iterator
@@ -17,14 +18,15 @@ from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.storage.store import Root
 from rayft.graph.values.vector import IntArray
 
-# A relationship's type, start and end. None stands for any node.
-_Shape = tuple[str, int | None, int | None]
+# A relationship's type, start and end. None stands for any type or node.
+_Shape = tuple[str | None, int | None, int | None]
 
 
 class Restoration(NamedTuple):
     """The relationships ``restored``, and the ``nodes``, that come back from ``before``.
 
     ``replaced`` are those of ``after`` that the revert would delete if they still existed.
+    If ``id_limit`` is given, only relationships with lower ids are rivals.
     """
 
     before: Root
@@ -32,6 +34,7 @@ class Restoration(NamedTuple):
     restored: IntArray
     replaced: IntArray
     nodes: IntArray
+    id_limit: int | None = None
 
     def rivals_in(self, present: Root, check: Check) -> dict[int, int]:
         """Map each restored relationship that has a rival in ``present`` to that rival."""
@@ -53,6 +56,8 @@ class Restoration(NamedTuple):
     def _rivals_among(self, present: Root, new: IntArray, check: Check) -> dict[int, int]:
         """Like ``rivals_in``, but only the relationships ``new`` of ``present`` can be rivals."""
         new = new[~self.before.relationships_alive(new)]
+        if self.id_limit is not None:
+            new = new[new < self.id_limit]
         if not len(new):
             return {}
         nodes = distinct(np.concatenate(present.relationship_ends(new)))
@@ -70,7 +75,7 @@ class Restoration(NamedTuple):
 def _shapes(
     root: Root, ids: IntArray, nodes: IntArray, check: Check
 ) -> Iterator[tuple[int, tuple[_Shape, ...]]]:
-    """Yield each relationship at one of ``nodes`` with its shape, and the shapes of its ends."""
+    """Yield each relationship at one of ``nodes`` with its shape, and its partial shapes."""
     for page in pages(ids):
         check()
         sources, targets = root.relationship_ends(page)
@@ -78,4 +83,5 @@ def _shapes(
         columns = page, root.relationship_types(page), sources, targets
         for id, number, source, target in np.column_stack(columns)[rows].tolist():
             name = root.type_name(number)
-            yield id, ((name, source, target), (name, source, None), (name, None, target))
+            partial = (name, source, None), (name, None, target), (None, source, target)
+            yield id, ((name, source, target), *partial)

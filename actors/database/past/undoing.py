@@ -65,6 +65,16 @@ def is_undone(window: RetentionWindow, before: int, after: int, check: Callable[
     return True
 
 
+def has_undone(window: RetentionWindow, check: Callable[[], None]) -> bool:
+    """Whether the past has a revert or a reset. Raises ``CorruptionError``."""
+    undoings = Undoings(window)
+    for mark, authors in window.past.history():
+        check()
+        if undoings.visit(mark, authors).undoes:
+            return True
+    return False
+
+
 def _ranges_in(metadata: dict[str, Any], own_state: str) -> Sequence[Sequence[str]]:
     match metadata.get(OPERATION):
         case "revert":

@@ -70,6 +70,11 @@ function outcomes(conflicts, side, parent) {
         entity === "node"
           ? `Two nodes with one key become one node, with the labels, properties and relationships of both, and the values of ${winner}. But if the node of ${loser} existed before the branch, both nodes stay, and it keeps the key that it has in ${winner}.`
           : `Of two relationships with one key, that of ${loser} is deleted. But if it existed before the branch, it stays, with the key that it has in ${winner}.`,
+      recreated:
+        side === "BRANCH"
+          ? "Where both have put a node or a relationship in one place, both stay."
+          : `Where both have put a node or a relationship in one place, only that of ${parent} stays.`,
+      unrecorded: `What a commit without a record may have written is as in ${winner}.`,
       schema: `An index or a constraint that both have defined is as in ${winner}.`,
       constraint:
         "The merged data would break a constraint. This is refused until that is corrected.",

@@ -75,6 +75,7 @@ from rayft.graph.errors import ConflictError, ConstraintError, GraphError
 from rayft.graph.storage.write_set_codec import encode
 
 if TYPE_CHECKING:
+    from rayft.actors.database.past import undoing
     from rayft.actors.database.rpc import conflict_rows
     from rayft.actors.database.state_machine.forks import later_commits
     from rayft.graph.branches import (
@@ -89,6 +90,7 @@ if TYPE_CHECKING:
     from rayft.graph.branches.merge import BranchMerge
     from rayft.graph.branches.prepared_merge import PreparedMerge
 else:
+    undoing = LazyModule("rayft.actors.database.past.undoing")
     automation = LazyModule("rayft.graph.branches.automation")
     conflict_rows = LazyModule("rayft.actors.database.rpc.conflict_rows")
     conflicts = LazyModule("rayft.graph.branches.conflicts")
@@ -298,6 +300,7 @@ class Branching:
         keep = "" if isinstance(change, BranchConflicts) else change.keep
         winner = merging.Winner(conflicts.Side(keep), ids) if keep else None
         with_names = self._guard.may(context.request, _P.TRIGGER, parent.record)
+        window = self._states.window_of(parent)
 
         def work() -> PreparedMerge | None:
             check, start = self._side_work.limits_check(context), base.recent_root()
@@ -311,6 +314,8 @@ class Branching:
                 _check_definitions(branch.name, conflicts.Sides(start, ours, theirs), with_names)
             assigned = later and (later.read(check) if is_beside else later.up_to_head())
             plan = partial(merging.merge, start, ours, theirs, check, restrictions=restrictions)
+            if window is not None:
+                plan = partial(plan, has_undone=partial(undoing.has_undone, window, check))
             if isinstance(change, UpdateReviewed):
                 undecided = plan(assigned=assigned)
                 _check_reviewed(branch.name, undecided, reviewer.sees_schema, change.state)

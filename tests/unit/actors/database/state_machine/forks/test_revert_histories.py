@@ -118,6 +118,43 @@ def test_two_moves_are_reverted_the_newest_first(bench, way):
         bench.restart()
 
 
+def test_two_changes_of_a_type_are_reverted_the_newest_first(bench, way):
+    retype = "MATCH (e)-[r]->(d) DELETE r CREATE (e)-[:%s]->(d)"
+    spans = [bench.span(retype % name) for name in "JK"]
+    assert bench.conflicts(spans[0]) == ["recreated"]
+    assert [bench.undo(span, way) for span in reversed(spans)] == ["", ""]
+    assert values(bench.query("one", "MATCH ()-[r]->() RETURN type(r)")) == ["IN"]
+
+
+@pytest.mark.parametrize(("keep", "count"), [("parent", 101), ("branch", 102)])
+def test_a_pair_that_a_branch_has_merged_conflicts_with_the_restored_one(bench, keep, count):
+    """A revert that 0.12.0 has left in a branch is such a branch, too."""
+    bench.do("one", PAIRS)
+    span = bench.span(UNLINK)
+    bench.branch()
+    bench.do(TRIAL, MERGE_PAIR, MERGE_PAIR.replace("7", "8", 1))
+    assert code(bench.revert(span)) == ""
+    assert (code(bench.merge()), bench.branch_conflicts()) == ("MergeConflict", ["recreated"])
+    assert (code(bench.change(c.MergeBranch(TRIAL, keep=keep))), bench.links()) == ("", {count})
+
+
+@pytest.mark.parametrize("has_reverted", [False, True])
+def test_parallel_relationships_of_two_sides_do_not_conflict(bench, has_reverted):
+    bench.do("one", PAIRS, UNLINK)
+    if has_reverted:
+        assert code(bench.revert(bench.span(SET_X % 2))) == ""
+        bench.branch()
+        bench.do("one", MERGE_PAIR)
+    else:  # the parent gets an id that is older than the branch
+        bench.branch("other")
+        bench.do("one@other", MERGE_PAIR)
+        bench.do("one", MOVE % "b")
+        bench.branch()
+        assert code(bench.merge("one@other")) == ""
+    bench.do(TRIAL, MERGE_PAIR)
+    assert (code(bench.merge()), bench.links()) == ("", {2})
+
+
 def test_one_branch_takes_several_reverts(bench):
     spans = [bench.span(MOVE % place, SET_X % 2) for place in "bc"]
     assert bench.review(*reversed(spans)) == ""
