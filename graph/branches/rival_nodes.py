@@ -1,9 +1,10 @@
 """Finds the later nodes that have taken the place of those which a revert restores.
 
 A client that misses a deleted node may create it again, and without a constraint nothing says that
-the two are one. A later node is a *rival* if it has labels, and the restored node has those and the
-same ``id``. Without that property, it must have all the later node's values: a MERGE of the later
-node would have found the restored one.
+the two are one. A later node is a *rival* if the two have the same ``id``, and one has all labels
+of the other. Without that property, the restored node must have all the later node's labels and
+values: a MERGE of the later node would have found the restored one.
+A node without labels never counts.
 """
 
 from collections import defaultdict
@@ -36,13 +37,19 @@ def node_rivals(
         if keys := tuple(sorted(node.properties)):
             patterns[tuple(sorted(node.labels)), (_ID,) if _ID in keys else keys].append(node.id)
     rivals = {}
+    numbers, label_sets = before.label_sets(restored)
     for (labels, keys), nodes in patterns.items():
         later = dict(zip(_values(present, np.array(nodes), keys, check), nodes, strict=True))
-        ids = restored[np.logical_and.reduce([before.has_label(restored, one) for one in labels])]
+        fits = [_labels_fit({*own}, {*labels}, keys == (_ID,)) for own in label_sets]
+        ids = restored[np.array(fits)[numbers]]
         for old, values in zip(ids.tolist(), _values(before, ids, keys, check), strict=True):
             if values in later:
                 rivals[old] = later[values]
     return rivals
+
+
+def _labels_fit(restored: set[str], later: set[str], has_id: bool) -> bool:
+    return restored >= later or (has_id and bool(restored) and restored <= later)
 
 
 def _candidates(
@@ -57,7 +64,7 @@ def _candidates(
     names = set[str]().union(*before.label_sets(restored)[1])
     for some in pages(new):
         numbers, label_sets = present.label_sets(some)
-        page = some[np.array([bool(one) and names >= {*one} for one in label_sets])[numbers]]
+        page = some[np.array([not names.isdisjoint(one) for one in label_sets])[numbers]]
         has_id = ~present.node_property(page, _ID).null_mask()
         fits = np.ones(len(page), dtype=np.bool_)
         for key, held in present.keys_held(page, of_nodes=True):

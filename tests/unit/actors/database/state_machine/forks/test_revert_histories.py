@@ -198,7 +198,8 @@ def test_a_pair_that_is_merged_meanwhile_is_not_doubled(bench, keep):
     [
         ("MERGE (:C {name: 'Ada'})", True),
         ("MERGE (c:C {id: 1}) SET c.name = 'Lady Lovelace'", True),
-        ("CREATE (:C {name: 'Ada', city: 'Rome'})", False),
+        ("MERGE (c:C {id: 1}) SET c:Active", True),
+        ("CREATE (:C {name: 'Ada', city: 'Rome'}), (:C:D {name: 'Ada'})", False),
         ("CREATE (:C {id: 3, name: 'Ada'}), (:D {id: 1}), ({id: 1}), (:C)", False),
     ],
 )
