@@ -318,7 +318,8 @@ def test_neither_side_takes_the_ids_of_another_graph(bench: Branches, database: 
         parameters={"blocks": "", "replace": True},
         database=database,
     )
-    assert b"cannot be restored" in bench.answer(restore).body
+    words = b"cannot be restored" if database == TRIAL else b"would discard the branches"
+    assert words in bench.answer(restore).body
 
 
 def test_a_log_replays_without_its_branches(bench: Branches) -> None:
