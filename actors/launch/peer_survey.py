@@ -74,7 +74,7 @@ def survey(plan: LaunchPlan, host: Host, callers: Collection[str], seconds: floa
             }
         peers += found or [Peer(address, is_silent=True)]
     if not has_data:
-        peers += _closed_peers(unanswered)
+        peers += _closed_peers(unanswered) + _spare_endpoints(listed, peers)
     answered = {one.address for one in peers if not one.is_silent}
     for endpoint in sorted(unlisted):
         address = endpoint.removeprefix("tcp:")
@@ -101,6 +101,22 @@ def _claimed_address(calls: _Calls) -> str:
         return str(vacant.get("address", ""))
     members = status["members"] if status else ()
     return next((place for one, _, place in members if one == status["server_id"]), "")
+
+
+def _spare_endpoints(listed: Mapping[Member, list[str]], peers: Sequence[Peer]) -> list[Peer]:
+    """An empty answer for each further endpoint of the hosts that have answered as empty.
+
+    Another program may listen there, and was taken for a host with data while that was silent.
+    """
+    others = {one.address for one in peers if one.is_silent or one.has_data}
+    taken = {one.endpoint for one in peers}
+    taken |= {at for one, each in listed.items() if member_address(one) in others for at in each}
+    return [
+        Peer(member_address(member), endpoint=endpoint)
+        for member, endpoints in listed.items()
+        for endpoint in endpoints
+        if endpoint not in taken
+    ]
 
 
 def _closed_peers(unanswered: Mapping[str, str]) -> list[Peer]:

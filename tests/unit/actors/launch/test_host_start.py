@@ -194,6 +194,31 @@ def test_a_host_with_another_token_is_not_absent(hosts, monkeypatch, listed):
     assert "has another token" in decision_of(empty).reason
 
 
+def test_another_program_at_the_default_port_delays_a_founding_only_until_its_host_answers(
+    hosts, monkeypatch
+):
+    """Such a program is the usual reason for ``--channel_port``. Both ports are then tried."""
+    program = hosts.stack.enter_context(socket.create_server(("127.0.0.1", 0)))
+    ports = {1: [hosts.ports[1]], 2: [hosts.ports[2], program.getsockname()[1]]}
+    monkeypatch.setattr(
+        "rayft.actors.launch.peer_survey.endpoints_of",
+        lambda _, member: [f"tcp:127.0.0.1:{port}" for port in ports[member.server_id]],
+    )
+    first = hosts.start(1, (1, 2))
+    first._listen()
+
+    def decision():
+        host = first._plan.read_host()
+        peers = first._survey(host, 0.3)
+        first._remember(host, peers, decided := decide(host, peers, inf))
+        return decided
+
+    assert "has another token" in decision().reason
+    hosts.start(2, (1, 2))._listen()
+    assert any(isinstance(decision(), Start) for _ in range(20))
+    assert not first._plan.read_host().holders
+
+
 @pytest.mark.parametrize(
     ("own", "theirs", "is_listed", "flags", "expected"),
     [
