@@ -10,7 +10,6 @@ from rayft.bolt import status as codes
 from rayft.client.display.notebook import NO_FORMULAS
 from rayft.client.errors import QueryError
 from rayft.graph.cypher.syntax.literals import CONTROLS, cypher_name
-from rayft.graph.values import Relationship
 
 # The schema is read in a single statement, so that all its parts come from one snapshot.
 _SURVEY: Final = """
@@ -30,8 +29,7 @@ _TABLE_ROWS_MAX: Final = 50
 _NOTHING: Final = "The graph has no labels, relationships, indexes or constraints."
 
 _Table = tuple[str, list[str], list[list[Any]]]
-# Runs a statement that reads, and returns the handle's or the driver's records. Raises
-# ``QueryError``.
+# Runs a statement that reads, and returns its records. Raises ``QueryError``.
 Read = Callable[[str], Sequence[Any]]
 
 
@@ -117,7 +115,7 @@ def _rule(rule: Mapping[str, Any]) -> list[str]:
 
 
 def read_schema(read: Read) -> Schema:
-    """Read the schema, for ``Database.schema`` and the shell's ``:schema``."""
+    """Read the schema, for ``Database.schema``."""
     (survey,) = read(_SURVEY)
     counts, nodes, relationships, of_nodes, of_relationships = survey
     labels = _groups(counts["nodes"], "label")
@@ -131,19 +129,13 @@ def read_schema(read: Read) -> Schema:
         _add_property(types.get(name[2:-1]), key, kinds)
     for group in types.values():
         group["ends"] = []
-    for link in relationships:
-        types[link.type]["ends"].append(_end_labels(link, nodes))
+    for link in relationships:  # the ids of the nodes are -1, -2, ...
+        types[link.type]["ends"].append((nodes[~link.start]["name"], nodes[~link.end]["name"]))
     indexes = f"SHOW INDEXES YIELD {_RULE}, owningConstraint WHERE owningConstraint IS NULL"
     rules = f"{indexes} RETURN {_RULE}", f"SHOW CONSTRAINTS YIELD {_RULE}"
     indexes_found, constraints = (_listed(read, statement) for statement in rules)
     inferred = "".join(row["specification"] for row in _listed(read, _GRAPH_TYPE))
     return Schema(labels, types, indexes_found, constraints, inferred)
-
-
-def _end_labels(link: Any, nodes: list[Any]) -> tuple[str, str]:
-    if not isinstance(link, Relationship):  # the driver's relationships know their nodes
-        return link.start_node["name"], link.end_node["name"]
-    return nodes[~link.start]["name"], nodes[~link.end]["name"]  # the ids are -1, -2, ...
 
 
 def _groups(counts: list[dict[str, Any]], key: str) -> dict[str, dict[str, Any]]:

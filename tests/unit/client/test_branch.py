@@ -169,12 +169,12 @@ def test_other_projects_get_no_plugin() -> None:
 def test_the_shell(
     cluster: Servers, db: rayft.Database, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    with db.branch("trial") as trial, cluster.driver() as driver:
+    with db.branch("trial") as trial:
         script = ":use neo4j@trial\nMATCH (i) SET i.price = 7;\nCALL rayft.branch.diff();"
         assert shell(["-a", cluster.address(), "-c", script]) == 0
         assert '"changed"' in capsys.readouterr().out
         assert (prices(db), prices(trial)) == ([1], [7])
-        schema = read_schema(driver, "neo4j@gone")
+        schema = read_schema(db.use("neo4j@gone"))
     for text, expected in {
         ":use neo": (3, ["neo4j", "neo4j@trial"]),
         "USE neo4j@": (6, ["`neo4j@trial`"]),
