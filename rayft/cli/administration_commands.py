@@ -20,11 +20,7 @@ from rayft.actors.base.config import SERVER_ID_MAX
 from rayft.actors.base.errors import RayftError
 from rayft.actors.base.host_report import HostReports, host_reports
 from rayft.actors.database.databases.catalog import FIRST_GROUP, GROUP_MAX
-from rayft.actors.database.jobs.rows import JOB_COLUMNS
-from rayft.actors.database.statements.administration import (
-    SERVER_COLUMNS,
-    YIELDED_SERVER_COLUMNS,
-)
+from rayft.actors.database.statements.administration import SERVER_COLUMNS
 from rayft.backup.remote_directory import system_of
 from rayft.bolt import status as codes
 from rayft.cli.cluster_status import (
@@ -177,8 +173,7 @@ def _statuses_by(db: Database) -> dict[int, ClusterStatus]:
 def _jobs_by(db: Database) -> list[dict[str, Any]] | None:
     """The jobs that the user may see, or None. Their problems are among the leaders' notes."""
     with suppress(Failed, CommandOutcomeUnknown):
-        rows = _ask(_of_group(db, FIRST_GROUP), LIST_JOBS)
-        return [dict(zip(JOB_COLUMNS, row, strict=False)) for row in rows]
+        return _named_rows(_of_group(db, FIRST_GROUP), LIST_JOBS)
     return None
 
 
@@ -494,19 +489,22 @@ def _ask(db: Database, statement: c.ServerAction | str) -> list[list[Any]]:
         return [row.values() for row in db.query(str(statement))]
 
 
+def _named_rows(db: Database, statement: str) -> list[dict[str, Any]]:
+    with failures():
+        return db.query(statement).data()
+
+
 def _change(db: Database, statement: c.ServerAction) -> None:
     ((result,),) = _ask(db, statement)
     click.echo(result)
 
 
 def _rows(db: Database) -> list[dict[str, Any]]:
-    rows = _ask(db, "SHOW SERVERS YIELD *")
-    return [dict(zip(YIELDED_SERVER_COLUMNS, row, strict=False)) for row in rows]
+    return _named_rows(db, "SHOW SERVERS YIELD *")
 
 
 def _groups(db: Database) -> list[dict[str, Any]]:
     """The rows of SHOW GROUPS; none if the cluster has one group."""
-    columns = "group", "servers", "leader", "status"
     try:
         # Only a cluster with groups has this column. A gateway answers even without a leader.
         _ask(db, "SHOW DATABASE system YIELD group")
@@ -514,8 +512,8 @@ def _groups(db: Database) -> list[dict[str, Any]]:
         if code_of(error.__cause__) != codes.STATEMENT_SYNTAX_ERROR:
             raise
         return []
-    rows = _ask(db, f"SHOW GROUPS YIELD {', '.join(columns)}")
-    return [dict(zip(columns, row, strict=True)) for row in rows] if len(rows) > 1 else []
+    rows = _named_rows(db, "SHOW GROUPS YIELD group, servers, leader, status")
+    return rows if len(rows) > 1 else []
 
 
 def _groups_after_elections(db: Database) -> list[dict[str, Any]]:
