@@ -97,7 +97,7 @@ def _declared_schema(database: ImportTarget | None) -> _DeclaredSchema | None:
     except QueryError as error:
         if not error.code.startswith("Neo.ClientError."):
             raise
-        return None  # the server is older than 0.7, or the user may not list constraints
+        return None  # the user may not list constraints
     return _DeclaredSchema(database, is_closed) if exists else None
 
 

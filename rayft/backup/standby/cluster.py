@@ -382,7 +382,7 @@ class StandbyCluster:
         reports = exchange_reports(self._target)
         self._last = reports.get(only)
         last = self._last or reports.get("")
-        if last is None and self._cluster:  # the standby's release is too old to store reports
+        if last is None and self._cluster:  # no report has reached the standby
             last = self._new_report(self._cluster)
         check_source(self._source, self._target, self._new_report(cluster), last, self._confirmed)
         is_known = last is not None and last.source_cluster_id == cluster

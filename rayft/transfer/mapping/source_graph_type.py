@@ -191,7 +191,7 @@ def _present_constraints(database: ImportTarget | None) -> list[ConstraintInfo]:
     except QueryError as error:
         if not error.code.startswith("Neo.ClientError."):
             raise
-        rows = []  # the server is older than 0.7, or the user may not list constraints
+        rows = []  # the user may not list constraints
     for name, shown, entity, (owner,), keys, types, label, classification in rows:
         kind = next(kind for end, kind in _KINDS.items() if shown.endswith(end))
         is_dependent, keys = classification == "dependent", tuple(keys or ())

@@ -23,8 +23,7 @@ async def list_jobs(context: CommandContext) -> list[list[Any]]:
     found = await asyncio.gather(*map(_jobs_of_group, callers))
     if found[0] is None:
         raise GraphError(
-            "The jobs are unknown, because no server has answered, or the servers run an older "
-            "version. Nothing was done.",
+            "The jobs are unknown, because no server has answered. Nothing was done.",
             code=codes.DATABASE_UNAVAILABLE,
         )
     jobs = [job for jobs in found for job in jobs or ()]

@@ -76,12 +76,7 @@ async def named_data(context: CommandContext) -> list[list[Any]]:
             f"This procedure needs the privilege WRITE on the graph {name}. Nothing was done.",
             code=codes.FORBIDDEN,
         )
-    if not isinstance(rows, list):
-        raise GraphError(
-            "The leader runs an older version, which lacks this procedure. Nothing was done.",
-            code="Neo.ClientError.Procedure.ProcedureNotFound",
-        )
-    return rows
+    return list(rows)
 
 
 async def _roles(context: CommandContext, action: c.ShowRoles) -> Table:

@@ -4,7 +4,7 @@ import asyncio
 from typing import Any, Final, get_args
 
 from rayft.actors.base import limits
-from rayft.actors.base.errors import OLDER, NotDone, OutcomeUnknown
+from rayft.actors.base.errors import NotDone, OutcomeUnknown
 from rayft.actors.base.formats import installed_version
 from rayft.actors.database.gateway.cluster.caller import Caller
 from rayft.actors.database.gateway.cluster.steps import ServerLost
@@ -69,15 +69,9 @@ async def administer(caller: Caller, action: c.ServerAction, *, with_notes: bool
     Raises the same errors as ``Caller.administer``.
     """
     request = requests.Administer(query=str(checked(action)), with_notes=with_notes)
-    try:
-        async with changing_members(caller, checked(action)) as any_id:
-            request.any_id = any_id
-            fields, rows = await caller.administer(request, changes=action != c.ShowServers())
-    except GraphError as error:
-        # The leader's release does not know this command.
-        if error.code == codes.STATEMENT_SYNTAX_ERROR:
-            raise GraphError(OLDER, code=codes.DATABASE_UNAVAILABLE) from None
-        raise
+    async with changing_members(caller, checked(action)) as any_id:
+        request.any_id = any_id
+        fields, rows = await caller.administer(request, changes=action != c.ShowServers())
     return fields, rows
 
 

@@ -20,7 +20,6 @@ from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import Administer, Begin, Commit
 from rayft.bolt.packer import Packer
-from rayft.bolt.status import STATEMENT_SYNTAX_ERROR
 from tests.support.make_request import Autocommit, make_request
 
 __all__ = ["quick"]  # the fixture: without pauses
@@ -45,19 +44,6 @@ def test_a_statement_goes_to_the_leader_and_its_table_comes_back() -> None:
         assert not sent.repeated
         servers.answer(sent, Status.DONE, body=PACK([["result"], [["done"]]]))
         assert await task == (["result"], [["done"]])
-
-    run(test)
-
-
-def test_a_leader_of_an_older_version_cannot_read_it() -> None:
-    async def test(servers: Servers) -> None:
-        servers.elect(2, 5)
-        task = asked(servers, b"ADD SERVER 4 AT '10.0.0.4:7001' AS WITNESS")
-        _, sent = await servers.next()
-        text = b"LEARNER is expected where 'WITNESS' stands."
-        servers.answer(sent, Status.FAILED, head=STATEMENT_SYNTAX_ERROR.encode(), body=text)
-        with pytest.raises(RequestFailed, match=r"older version.* upgrade all servers"):
-            await task
 
     run(test)
 
