@@ -121,6 +121,7 @@ def test_only_these_modules_look_behind_a_view():
         "delete",  # for the memory that a deletion takes
         "division",  # to name the state that other processes must have; it reads nothing of it
         "graph_schema",  # it takes the counters of chunks, and then applies the rules itself
+        "hidden_values",  # to refuse a rewrite that would destroy what its caller cannot see
         "layouts",  # for the state of the labels and properties that a cached layout depends on
         "local_searches",  # for the counts that decide whether a search becomes a job
         "neighbours",  # for the state and the cost of a copy, which it reads through the view

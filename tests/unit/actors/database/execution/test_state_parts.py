@@ -38,7 +38,7 @@ OTHERS = {
     "of a move, whose database counts in the group that holds it": "arrivals transit",
     "of open transactions, or kept for a second for them": "replaced_views",
     "a function that hears of each entry, and keeps states only for running reads": "_listener",
-    "it changes the graph": "steps merged",
+    "it changes the graph": "steps merged restores_relationships",
     "it changes the captured changes": "capture log_settings",
     "of the whole cluster, with limits of its own and no property values": """
         membership outcomes functions users archived standby jobs directory""",

@@ -19,8 +19,9 @@ OURS = "ab" * 16
 THEIRS = "cd" * 16
 
 
-def give_cluster(server, cluster_id):
-    server._directory = SimpleNamespace(identity=ServerIdentity(2, 1, cluster_id, 1))
+def give_cluster(server, cluster_id, path=None):
+    server._directory = SimpleNamespace(identity=ServerIdentity(2, 1, cluster_id, 1), path=path)
+    server._cluster_name = ""
     server._first_ids = ()
 
 
@@ -63,12 +64,12 @@ def test_the_first_groups_upgrade_does_not_end_the_hosts_of_other_groups(group, 
 
 @pytest.mark.parametrize("kind", [LOST, OUTDATED, REMOVED])
 @pytest.mark.parametrize(("leader", "ends"), [(0, True), (2, True), (1, False), (3, False)])
-def test_only_its_leader_can_refuse_a_server_that_has_one(kind, leader, ends):
+def test_only_its_leader_can_refuse_a_server_that_has_one(kind, leader, ends, tmp_path):
     server = ServerProcess(SimpleNamespace(server_id=1, group=0))
     ended = []
     server._incarnation = 1
     server._catalog_file = SimpleNamespace(catalog=Catalog())
-    give_cluster(server, "")
+    give_cluster(server, "", tmp_path)
     core = SimpleNamespace(leader=leader)
     sender = EnvelopeSealer(1, 1, "")
     server._assembly = SimpleNamespace(is_in_majority=bool(leader), core=core, sender=sender)
@@ -77,10 +78,10 @@ def test_only_its_leader_can_refuse_a_server_that_has_one(kind, leader, ends):
     assert ended == [(kind, "why")] * ends
 
 
-def leaderless_server(told):
+def leaderless_server(told, path=None):
     """Server 1 of a cluster that has removed all others. ``told`` gets what it does about them."""
     server = ServerProcess(SimpleNamespace(server_id=1, group=0))
-    give_cluster(server, OURS)
+    give_cluster(server, OURS, path)
     server._incarnation = 1
     server._catalog_file = SimpleNamespace(catalog=Catalog())
     server._assembly = SimpleNamespace(
@@ -108,8 +109,9 @@ def test_a_recovered_copy_does_not_tell_the_originals_that_they_were_removed(clu
         (2, NO_NAME, False),
     ],
 )
-def test_only_its_own_cluster_can_refuse_a_server(by, sender, ends):
-    server = leaderless_server(told := [])
+def test_only_its_own_cluster_can_refuse_a_server(by, sender, ends, tmp_path):
+    server = leaderless_server(told := [], tmp_path)
     server.introduce([Introduction("server", 3, 1, Handle(), cluster_id=THEIRS)])
     server.refused(by, LOST, "why", sender)
     assert told == [LOST] * ends
+    assert any(tmp_path.iterdir()) == ends, "the directory records its refusal"
