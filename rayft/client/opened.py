@@ -65,7 +65,7 @@ _ARGUMENTS = {
 }
 _READ_ONLY = (
     "The database was opened with read_only=True, so nothing was done. To write, open it without "
-    "that argument."
+    "that argument, or use the shell without --access-mode read."
 )
 _OTHER_PROCESS = (
     "This database runs inside process {process} (rayft.open), and other processes cannot reach "

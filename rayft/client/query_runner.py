@@ -77,6 +77,7 @@ NOT_OPEN = "the transaction is not open: use it inside its with block"
 
 _NAME_KEY, _LEVEL_KEY = "rayft.transaction_id", "rayft.read"
 _TOO_LARGE = "Neo.ClientError.General.LimitReached"
+_TURNED_AWAY = (codes.DATABASE_UNAVAILABLE, codes.NO_THREADS_AVAILABLE)
 _LEVELS = (False, True, *READ_LEVELS)
 _ISOLATION_KEY = "rayft.isolation"
 _STALENESS_KEY = "rayft.max_staleness_ms"
@@ -324,6 +325,12 @@ class QueryRunner:
                         _unknown(error)
                     continue
                 except QueryError as error:
+                    if sent and not options.only_reads and error.code in _TURNED_AWAY:
+                        # This server cannot say what has become of the earlier attempt.
+                        if time.monotonic() > deadline:
+                            _unknown(error)
+                        time.sleep(RESEND_PAUSE_SECONDS)
+                        continue
                     if not (own_key and not sent and error.code == _TOO_LARGE and calls_gds(text)):
                         raise
                     # Without a key, the result may be written in several transactions.
@@ -598,11 +605,12 @@ class TransactionSession:
     def _check(self) -> None:
         if self.failed is not None:
             error = self.failed
-            remedy = " Send ROLLBACK to end it." if self._is_begun and not self.has_ended else ""
+            cause = error.message
+            if self._is_begun and not self.has_ended:
+                cause = f"{cause.rstrip('.')}. Send ROLLBACK to end it."
             raise QueryError(
                 error.code,
-                "Nothing of this transaction was done, because one of its queries failed: "
-                f"{error.message}{remedy}",
+                f"Nothing of this transaction was done, because one of its queries failed: {cause}",
                 "not done",
             )
 

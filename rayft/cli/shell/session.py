@@ -9,12 +9,14 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field
+from functools import partial
 from itertools import chain
 from pathlib import Path
 from typing import Any, Final
 
 from rayft.actors.base.errors import RayftError
-from rayft.actors.database.statements.classification import classify
+from rayft.actors.database.statements.classification import calls_gds, classify, commits_in_batches
+from rayft.bolt import status as codes
 from rayft.cli.command_client import CommandOutcomeUnknown, Failed, failures
 from rayft.cli.shell.changes import COLUMNS, read_changes, visible
 from rayft.cli.shell.output import FORMATS
@@ -23,13 +25,16 @@ from rayft.client.display.summaries import changes, note_line, notes, plan_text
 from rayft.client.display.tables import Row, table_lines
 from rayft.client.errors import QueryError
 from rayft.client.handle import Database
-from rayft.client.handle_result import Record
+from rayft.client.handle_result import Record, Result
 from rayft.client.schema import schema_tables
 from rayft.graph.cypher.parser.lexer import placed_tokens
 from rayft.graph.cypher.parser.scripts import ScriptStatement, split_script
 from rayft.graph.cypher.syntax.commands import TransactionControl
 from rayft.graph.cypher.syntax.literals import cypher_name, shown
 
+# The time limit for retrying a statement that was not executed because there was no leader.
+RETRY_SECONDS_MAX: Final = 30.0
+RETRY_PAUSE_SECONDS: Final = 0.5
 SOURCES_DEPTH_MAX: Final = 20  # the nesting limit for scripts that run scripts
 _CHANGES_WIDTH: Final = 120  # the width of the table of changes without a terminal
 _PIECE_CHARS: Final = 1 << 16
@@ -110,7 +115,7 @@ class ShellSession:
         begun = time.monotonic()
         count = [0]
         with indicator() if self.chatty and sys.stderr.isatty() else nullcontext():
-            result = self.db.query(text, self.parameters, read=self.only_reads)
+            result = self._start(text)
         try:
             if result.fields and text[:7].upper() != "EXPLAIN":
                 self._print(result.fields, _counted(result, count))
@@ -121,6 +126,23 @@ class ShellSession:
         self.schema_changed |= bool(summary.get("stats"))
         if self.chatty:
             self._summarize(summary, count[0] if result.fields else None, begun)
+
+    def _start(self, text: str) -> Result:
+        """Send a query. Outside a transaction, retry it while the cluster has no leader."""
+        send = partial(self.db.query, text, self.parameters, read=self.only_reads)
+        if self.in_transaction:
+            return send()
+        if commits_in_batches(text) or calls_gds(text):  # a part of it may outlast its failure
+            self._start("CALL db.ping()").consume()
+            return send()
+        deadline = time.monotonic() + RETRY_SECONDS_MAX
+        while True:
+            try:
+                return send()
+            except QueryError as error:
+                if error.code != codes.DATABASE_UNAVAILABLE or time.monotonic() > deadline:
+                    raise
+            time.sleep(RETRY_PAUSE_SECONDS)
 
     def _control(self, keyword: str) -> None:
         """Send BEGIN, COMMIT or ROLLBACK."""

@@ -15,23 +15,27 @@ from rayft.backup.files import BackupRefused
 from rayft.backup.group_logs import ClusterArchiver
 from rayft.backup.locations import location_of
 from rayft.backup.making import BackupMaker, BackupOptions
+from rayft.bolt.messages import Failure
+from rayft.bolt.status import DATABASE_UNAVAILABLE
 from rayft.cli import command_client
 from rayft.cli.administration_commands import servers, status
 from rayft.cli.backup_commands import _archived_log, backup, restore
 from rayft.cli.jobs_command import jobs
 from rayft.cli.ping_command import ping
 from rayft.cli.shell import prompt
+from rayft.cli.shell import session as shell_session
 from rayft.cli.shell.command import shell
 from rayft.cli.shell.session import ShellSession
 from rayft.cli.terminal import Terminal
 from rayft.cli.transfer.export_command import export
 from rayft.cli.transfer.import_command import import_files
-from rayft.client import bolt_connection
+from rayft.client import bolt_connection, query_runner
 from rayft.transfer.databases import bolt_source
 
 pytestmark = pytest.mark.extended(needs="whole servers")
 
 PASSWORD = "a long password"
+NO_LEADER = bolt_connection.Refused(Failure(DATABASE_UNAVAILABLE, "There is no leader."))
 
 
 @pytest.fixture(autouse=True)
@@ -98,6 +102,51 @@ def test_no_part_of_a_failed_transaction_of_the_shell_is_done(db, capsys):
         assert shell(["-a", db.serve(), "--fail-at-end", "-c", script]) == 1
         assert "Nothing of this transaction was done" in capsys.readouterr().err
     assert db.query("MATCH (n) RETURN collect(labels(n))").single()[0] == [["After"]] * 2
+
+
+def turn_away(monkeypatch, word, failures):
+    """Let the statements with a word fail in turn. A lost connection takes only the answer."""
+    run = bolt_connection.BoltConnection.run
+    failures = iter(failures)
+
+    def failing(connection, text, *request):
+        failure = next(failures, None) if word in text else None
+        if isinstance(failure, bolt_connection.Refused):
+            raise failure
+        run(connection, text, *request)
+        if failure is not None:
+            connection.succeeded()
+            raise failure
+
+    monkeypatch.setattr(bolt_connection.BoltConnection, "run", failing)
+    monkeypatch.setattr(shell_session, "RETRY_PAUSE_SECONDS", 0.0)
+
+
+def test_the_shell_waits_for_a_leader(db, monkeypatch):
+    arguments = ["-a", db.serve(), "-c"]
+    turn_away(monkeypatch, "CREATE", [NO_LEADER] * 3)
+    assert shell([*arguments, "CREATE ()"]) == 0
+    turn_away(monkeypatch, "db.ping", [NO_LEADER] * 3)
+    assert shell([*arguments, "CALL () { CREATE () } IN TRANSACTIONS"]) == 0
+    for unrepeated in ("CALL () { CREATE () } IN TRANSACTIONS", "BEGIN; CREATE (); COMMIT"):
+        turn_away(monkeypatch, "CREATE", [NO_LEADER])
+        assert shell([*arguments, unrepeated]) == 1
+    monkeypatch.setattr(shell_session, "RETRY_SECONDS_MAX", 0.0)
+    turn_away(monkeypatch, "CREATE", [NO_LEADER])
+    assert shell([*arguments, "CREATE ()"]) == 1
+    assert count(db) == 2
+
+
+def test_a_server_without_a_leader_does_not_deny_a_write_whose_answer_was_lost(db, monkeypatch):
+    lost = bolt_connection.ConnectionLost("the server closed the connection", sent=True)
+    arguments = ["-a", db.serve(), "-c", "CREATE ()"]
+    turn_away(monkeypatch, "CREATE", [lost, NO_LEADER, NO_LEADER])
+    assert shell(arguments) == 0
+    assert count(db) == 1
+    monkeypatch.setattr(query_runner, "RECONNECT_SECONDS_MAX", 0.0)
+    turn_away(monkeypatch, "CREATE", [lost, NO_LEADER])
+    assert shell(arguments) == 3
+    assert count(db) == 2
 
 
 def test_ctrl_c_ends_the_query_and_not_the_shell(db, capsys):
