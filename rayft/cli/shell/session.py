@@ -119,8 +119,10 @@ class ShellSession:
         try:
             if result.fields and text[:7].upper() != "EXPLAIN":
                 self._print(result.fields, _counted(result, count))
-        except KeyboardInterrupt:
+        except KeyboardInterrupt as interrupt:
             result._abandon()
+            if not (self.in_transaction or self.only_reads):
+                interrupt.add_note("If the query has written something, that is committed.")
             raise
         summary = result.consume()
         self.schema_changed |= bool(summary.get("stats"))
@@ -133,7 +135,8 @@ class ShellSession:
         if self.in_transaction:
             return send()
         if commits_in_batches(text) or calls_gds(text):  # a part of it may outlast its failure
-            self._start("CALL db.ping()").consume()
+            with suppress(QueryError):  # the statement may name another database
+                self._start("CALL db.ping()").consume()
             return send()
         deadline = time.monotonic() + RETRY_SECONDS_MAX
         while True:

@@ -169,6 +169,16 @@ def test_ctrl_c_ends_the_query_and_not_the_shell(db, capsys):
     assert count(db) == 1
 
 
+def test_ctrl_c_among_the_rows_of_a_write_says_that_it_stays(db, capsys):
+    def interrupt(line):
+        raise KeyboardInterrupt
+
+    session = ShellSession(db, interrupt, "plain", chatty=False)
+    prompt._run(session, "UNWIND range(1, 3000) AS i CREATE () RETURN i;")
+    assert "that is committed" in capsys.readouterr().err
+    assert count(db) == 3000
+
+
 def test_only_an_export_reads_another_product(db, monkeypatch, capsys):
     db.query("CREATE ({at: datetime('2024-07-01T12:00Z')})-[:R]->()")
     db.export("own.jsonl")
