@@ -4,7 +4,7 @@ import pytest
 
 from tests.project.removed_modules import FILE, removed_modules
 
-pytestmark = pytest.mark.extended(needs="the repository's history")
+pytestmark = pytest.mark.extended(needs="other programs")
 
 
 def test_the_list_is_current():
