@@ -23,7 +23,7 @@ import threading
 import weakref
 from collections.abc import Callable
 from concurrent.futures import Future
-from contextvars import Context, ContextVar
+from contextvars import ContextVar
 from types import FrameType
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
@@ -106,7 +106,7 @@ class Begun(Enclosing):
         super().__init__(registry, scope, session)
         self._loop = task and task.get_loop()
         # The context is held weakly, because its end tells that nobody is inside any more.
-        self._context: weakref.ref[Context] | None = task and weakref.ref(task.get_context())
+        self._context = weakref.ref(task.get_context()) if task else None
         self._shell = _shell_of_cell()
         self._job: _Job | None = None if self._shell else task or _job_of_pool()
         # Whether the sender's context outlives the sender, and serves other jobs then.
@@ -249,7 +249,7 @@ class Registry:
     def place(self) -> Place:
         """Describe the calling context."""
         work = WORK.get()
-        task = _current_task() or (work and work.task)
+        task = _current_task() or (work.task if work else None)
         begun = [one for one in list(self.begun) if one.session.is_own]
         left = [one for one in begun if one.is_left and not one.session.has_ended]
         noted = [note.transaction for note in self._notes() if not note.transaction.is_over]

@@ -240,11 +240,11 @@ class Files:
         for path in group:
             opened = self._open(path, form, options)
             tables = _chosen(opened, path, options, is_named=bool(kind))
-            for table in (one for one in opened if one not in tables):
+            for other in (one for one in opened if one not in tables):
                 if options.table:
-                    self.unchosen.append(table.name)
+                    self.unchosen.append(other.name)
                 else:
-                    self.omissions[table.name] = f"{table.origin} is not the table of --{kind}"
+                    self.omissions[other.name] = f"{other.origin} is not the table of --{kind}"
             if kind and not tables:
                 raise FileProblem(f"{path} is a whole graph, not a table: name it without --{kind}")
             self.tables += [

@@ -226,7 +226,7 @@ class CommitPipeline:
                 raise BlockedByLongWrite
 
     def _check_guards(self, write: Write) -> None:
-        owner = write.author and write.author.transaction
+        owner = write.author.transaction if write.author else None
         for part in write.parts:
             if keys := self.database.locks.guards_against(owner, part.write_set, self.base):
                 raise Locked(KeySet(keys, *[each.entities for each in write.parts]), by_guard=True)

@@ -312,7 +312,9 @@ class Branching:
                     raise hidden()
             if isinstance(change, MergeBranch):
                 _check_definitions(branch.name, conflicts.Sides(start, ours, theirs), with_names)
-            assigned = later and (later.read(check) if is_beside else later.up_to_head())
+            assigned = None
+            if later is not None:
+                assigned = later.read(check) if is_beside else later.up_to_head()
             plan = partial(merging.merge, start, ours, theirs, check, restrictions=restrictions)
             if window is not None:
                 plan = partial(plan, has_undone=partial(undoing.has_undone, window, check))

@@ -22,6 +22,7 @@ THEIRS = "cd" * 16
 def give_cluster(server, cluster_id, path=None):
     server._directory = SimpleNamespace(identity=ServerIdentity(2, 1, cluster_id, 1), path=path)
     server._cluster_name = ""
+    server._tell_verdict = lambda *_, **__: None
     server._first_ids = ()
 
 
@@ -87,6 +88,7 @@ def leaderless_server(told, path=None):
     server._assembly = SimpleNamespace(
         sender=EnvelopeSealer(1, 1, OURS),
         server=SimpleNamespace(was_removed=lambda _: True),
+        core=SimpleNamespace(membership={1: "voter"}),
         is_in_majority=False,
     )
     server._transport = SimpleNamespace(refuse=lambda _, kind, reason: told.append(kind))
