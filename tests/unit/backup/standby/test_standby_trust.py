@@ -81,7 +81,7 @@ def pair(monkeypatch: pytest.MonkeyPatch) -> Iterator[Pair]:
 
 def before_each_upload(monkeypatch: pytest.MonkeyPatch, act: Callable[[], object]) -> None:
     send = Uploader.send
-    monkeypatch.setattr(Uploader, "send", lambda *given: (act(), send(*given)))
+    monkeypatch.setattr(Uploader, "send", lambda *given, **more: (act(), send(*given, **more)))
 
 
 def test_a_database_is_copied_anew(

@@ -115,6 +115,8 @@ def test_an_older_server_and_this_one_do_not_run_together(in_force, who, remedy)
         sender=sender, server=SimpleNamespace(was_removed=lambda _: False)
     )
     server._cluster = lambda: ClusterName("")
+    server._cluster_name = ""
+    server._tell_verdict = lambda *_, **__: None
     server._is_only_in_further_groups = lambda _: False
     server._end = lambda *verdict: ended.update({"this server": verdict})
     server._refuse = lambda _, *verdict: ended.update({"the newcomer": verdict})

@@ -475,7 +475,7 @@ def test_a_server_starts_after_the_base_of_a_restored_branch_was_damaged() -> No
     branch = replica.databases.named("one@b")
     replica.restore_parts.branch = lambda top, _: Root() if top else raise_damage()
     restored = RestoredBranches(change=DirectoryChange((branch.record,)), tops=(b"", b"good"))
-    restore_entries._restore_branches(replica, branch.parent, restored)
+    restore_entries._restore_branches(replica, branch.parent, restored, stops_ttl=False)
     server.assembly.snapshots.write(*replica.capture())
     assert server.start().machine.replica.databases.suspended == {branch.record.number}
 
