@@ -91,7 +91,7 @@ def test_a_tenant_does_not_join_the_transaction_of_another_user(db):
     db.query("BEGIN")
     db.query("CREATE (:Doc {tenant: 'acme'})")
     assert tenants(acme) == ["acme"]
-    with pytest.raises(rayft.QueryError, match="as another user"):
+    with pytest.raises(rayft.QueryError, match="or user's name would commit"):
         acme.query("CREATE (:Doc {tenant: 'acme'})")
     db.query("ROLLBACK")
     assert tenants(db) == ["acme", "zeta"]

@@ -144,9 +144,9 @@ def test_a_restore_sets_the_option_before_triggers_can_run(
     docs.backup(tmp_path / "docs.backup")
     seen, send = [], Uploader.send
 
-    def look_and_send(*arguments: Any) -> None:
+    def look_and_send(*arguments: Any, **keywords: Any) -> None:
         seen.append(option(db, target))
-        send(*arguments)
+        send(*arguments, **keywords)
 
     monkeypatch.setattr(Uploader, "send", look_and_send)
     db.use(target).restore(tmp_path / "docs.backup")
