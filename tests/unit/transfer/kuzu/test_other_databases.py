@@ -143,14 +143,14 @@ def test_ids_of_neo4j_admin_may_be_integers(command: Command, arguments: str) ->
         (
             "--array-delimiter=U+007C --input-encoding=latin-1",
             "1,ä,a|b",
-            {"s": "Ã¤", "l": ["a", "b"]},
+            {"s": "ä", "l": ["a", "b"]},
         ),
     ],
 )
 def test_flags_of_neo4j_admin_for_cells(
     command: Command, flags: str, row: str, wanted: Any
 ) -> None:
-    command.write({"p.csv": f":ID,s,l:string[]\n{row}\n"})
+    Path("p.csv").write_text(f":ID,s,l:string[]\n{row}\n", "latin-1")
     command(f"--nodes A=p.csv {flags}")
     assert command.nodes() == [wanted]
 
