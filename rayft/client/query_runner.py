@@ -326,10 +326,7 @@ class QueryRunner:
                     continue
                 except QueryError as error:
                     if sent and not options.only_reads and error.code in _TURNED_AWAY:
-                        # This server cannot say what has become of the earlier attempt.
-                        if time.monotonic() > deadline:
-                            _unknown(error)
-                        time.sleep(RESEND_PAUSE_SECONDS)
+                        _await_another_server(error, deadline)
                         continue
                     if not (own_key and not sent and error.code == _TOO_LARGE and calls_gds(text)):
                         raise
@@ -770,6 +767,13 @@ def _attempts(deadline: float) -> Iterator[None]:
                 return
             time.sleep(RESEND_PAUSE_SECONDS)
         yield
+
+
+def _await_another_server(error: QueryError, deadline: float) -> None:
+    """Pause after a refusal by a server that cannot say what has become of an earlier attempt."""
+    if time.monotonic() > deadline:
+        _unknown(error)
+    time.sleep(RESEND_PAUSE_SECONDS)
 
 
 def _unknown(error: Exception) -> NoReturn:
