@@ -5,14 +5,15 @@ by locking what the failed attempt has written, and by *guarding* what it has re
 A guard only makes others wait. So a wrong guess costs time, and lets nothing else commit.
 
 Drivers do not mark their retries. A transaction counts as one if it begins with the same query on
-the same connection. A pool may choose another connection, so after a second failure the same
-statement of the same user counts, too.
+the same connection. A pool may choose another connection, and a client may build another query. So
+the more failures there have been, the less must be the same (``_names``).
 """
 
 import threading
 from collections.abc import Hashable
 
 from cachetools import TTLCache
+from msgspec import structs
 
 from rayft.actors.base import limits
 from rayft.actors.database.execution.context import OpenTransaction
@@ -32,8 +33,9 @@ class Retries:
     def __init__(self, runtime: Runtime) -> None:
         self._clock = runtime.clock
         self._mutex = threading.Lock()
-        self._due = TTLCache[Hashable, Reservation](
-            2 * FAILURES_MAX, REMEMBERED_SECONDS, runtime.clock
+        # For each name: the number of failures under it, and the last one's reservation.
+        self._due = TTLCache[Hashable, tuple[int, Reservation]](
+            4 * FAILURES_MAX, REMEMBERED_SECONDS, runtime.clock
         )
         self._ends_at = 0.0  # all reservations have expired by then
 
@@ -42,9 +44,10 @@ class Retries:
         recording = transaction.recording
         if recording is None or recording.first is None:
             return
-        by_connection, by_statement = _names(transaction, recording.first)
+        names = _names(transaction, recording.first)
         with self._mutex:
-            earlier = transaction.reservation or self._due.get(by_statement)
+            _, same = self._due.get(_statement(transaction, recording.first), (0, None))
+        earlier = transaction.reservation or same
         now = self._clock()
         reads = ReadSet()
         for one in recording.read_sets():
@@ -61,27 +64,40 @@ class Retries:
         )
         with self._mutex:
             self._ends_at = now + REMEMBERED_SECONDS
-            self._due[by_statement] = reservation
-            if transaction.request.connection:
-                self._due[by_connection] = reservation
+            for name in names:
+                failures, _ = self._due.get(name, (0, None))
+                self._due[name] = max(failures + 1, reservation.failures), reservation
 
     def take(self, transaction: OpenTransaction, first: Statement) -> Reservation | None:
         """Hand out the reservation for a transaction that begins with ``first``, if it has one."""
         if self._clock() >= self._ends_at:
             return None
-        by_connection, by_statement = _names(transaction, first)
+        names = _names(transaction, first)
         with self._mutex:
-            found = self._due.pop(by_connection, None)
-            shared = self._due.get(by_statement)
-            if shared is not None and (shared is found or (not found and shared.failures > 1)):
-                return self._due.pop(by_statement, None)
-            return found
+            due = {name: found for name in names if (found := self._due.get(name))}
+            ready = [found for name, found in due.items() if found[0] >= names[name]]
+            if not ready:
+                return None
+            failures, reservation = ready[0]
+            for name, (_, other) in due.items():
+                if other is reservation:
+                    self._due.pop(name, None)
+        return structs.replace(reservation, failures=failures)
 
 
-def _names(transaction: OpenTransaction, first: Statement) -> tuple[Hashable, Hashable]:
-    """The names under which a retry is found: by its connection, and by its statement alone."""
+def _statement(transaction: OpenTransaction, first: Statement) -> tuple[Hashable, int, int]:
+    """Identify a transaction's database and user, its first query, and that one's parameters."""
     begin = transaction.request
-    user = begin.login, begin.token_user, begin.impersonated
-    query = transaction.database.record.number, user, hash(first.query)
+    user = transaction.database.record.number, begin.login, begin.token_user, begin.impersonated
     parameters = first.parameters[: limits.SHORT_REQUEST_BYTES_MAX]
-    return (query, transaction.gateway, begin.connection), (query, hash(bytes(parameters)))
+    return user, hash(first.query), hash(bytes(parameters))
+
+
+def _names(transaction: OpenTransaction, first: Statement) -> dict[Hashable, int]:
+    """The names under which a retry is found, the surest first, with the failures each needs."""
+    user, query, _ = statement = _statement(transaction, first)
+    names: dict[Hashable, int] = {statement: 2, (user, query): 3}
+    if not transaction.request.connection:
+        return names
+    connection = transaction.gateway, transaction.request.connection
+    return {(user, connection, query): 1, **names, (user, connection): 3}

@@ -10,6 +10,7 @@ from rayft.actors.base import limits
 from rayft.actors.database.execution.isolation import recording, retries
 from rayft.actors.database.execution.isolation.recording import Recording
 from rayft.actors.database.rpc.requests import Commit, Rollback
+from rayft.bolt.packer import Packer
 from rayft.graph.cypher.codegen import policy
 from rayft.graph.storage.store import Root
 
@@ -129,6 +130,43 @@ def test_a_retry_on_changing_connections_gets_through_at_its_third_attempt(bench
     retry = bench.open(RATE, connection=3)
     assert bench.answer(bench.write(TICK)) == WAITS
     assert run(bench, retry, QUOTE) == bench.end(retry) == []
+
+
+def attempt(bench, number, differences):
+    """Begin a transaction whose first statement differs from that of other attempts."""
+    one = bench.open(connection=number if "connection" in differences else 1)
+    query = f"{RATE} // {number}" if "text" in differences else RATE
+    parameters = Packer().pack({"at": number if "parameters" in differences else 0})
+    assert bench.answer(bench.send(one, query, parameters=parameters)) != WAITS
+    return one
+
+
+@pytest.mark.parametrize(
+    ("differences", "failures"),
+    [("parameters", 1), ("text", 3), ("connection parameters", 3), ("text parameters", 3)],
+)
+def test_a_retry_that_begins_otherwise_gets_through(bench, differences, failures):
+    for number in range(1, failures + 1):
+        one = attempt(bench, number, differences)
+        assert (bench.do(TICK), run(bench, one, QUOTE)) == ([], "Outdated")
+    retry = attempt(bench, 9, differences)
+    assert bench.answer(tick := bench.write(TICK)) == WAITS
+    assert run(bench, retry, QUOTE) == bench.end(retry) == bench.answer(tick) == []
+    attempt(bench, 9, differences)
+    assert bench.do(TICK) == []
+
+
+@pytest.mark.parametrize("ending", ["commits", "rolls back", "idles"])
+def test_a_transaction_that_is_taken_for_a_retry_only_delays_a_writer(bench, ending):
+    fail(bench)
+    innocent = bench.open(RATE, add(1), connection=1)
+    tick = bench.write(TICK)
+    assert (bench.answer(tick), bench.do(add(2)), bench.do(RATE)) == (WAITS, [[1]], [[1]])
+    if ending == "idles":
+        pass_time(bench, limits.LOCK_IDLE_SECONDS_MAX)
+        assert bench.answer(tick) == []
+    assert bench.end(innocent, Rollback if ending == "rolls back" else Commit) == []
+    assert (bench.answer(tick), bench.do(read(1))) == ([], [[int(ending != "rolls back")]])
 
 
 @pytest.mark.parametrize("other", ["connection", "query", "too late", "after the retry"])
