@@ -98,6 +98,8 @@ CAREFUL_RESTORES = 14
 RESTORED_RELATIONSHIPS = 14
 # From this format on, a branch's record names the reverts that wait in it.
 BRANCH_REVERTS = 14
+# From this format on, a log entry names what its commits have found to be right.
+FINDINGS = 14
 
 
 def require(needed: int, in_force: int, what: str) -> None:

@@ -5,23 +5,27 @@ on that value, so a revert must not take it away.
 """
 
 from array import array
-from collections.abc import Iterable, Iterator
-from typing import Any, Final, NamedTuple
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain
+from typing import Any, Final, Literal, NamedTuple
 
 import numpy as np
 from msgspec import msgpack, structs
 from zlib_ng import zlib_ng
 
-from rayft.graph.branches.diff import values
+from rayft.graph.branches.diff import Rule, values
 from rayft.graph.storage import entity_changes as one
 from rayft.graph.storage import write_set as w
 from rayft.graph.storage.base.distinct import among, distinct
-from rayft.graph.storage.confirmations import Confirmation
+from rayft.graph.storage.confirmations import Confirmation, Finding, Identity, Match, rule_target
 from rayft.graph.storage.store import Root
 from rayft.graph.values.vector import BoolArray, IntArray
 
 # Repeated ids are removed from a column whenever it has grown by this many, or has doubled.
 _COMPACTED_IDS_MIN: Final = 65_536
+# Up to this many ids of a column are encoded as they are, which is faster.
+_PLAIN_IDS_MAX: Final = 64  # drawn: 0..2
 _ON_RELATIONSHIPS: Final = (
     one.NewRelationship,
     one.RelationshipDeleted,
@@ -34,11 +38,23 @@ _DELETIONS: Final = (one.NodeDeleted, one.RelationshipDeleted, w.DeleteNodes, w.
 
 
 class Column(NamedTuple):
-    """A property key of nodes or of relationships, or a label. Without a name: their existence."""
+    """What a commit has named of some entities: a property, a label, or the entities as a whole."""
 
     of_nodes: bool
-    name: str | None = None
-    is_label: bool = False
+    kind: Literal["property", "label", "deleted", "matched"]
+    name: str = ""
+
+
+class _Record(NamedTuple):
+    """The form in which ``Assignments`` are stored."""
+
+    columns: list[tuple[Column, list[int] | bytes]]  # the ids, or their compressed differences
+    confirmed: list[tuple[Confirmation, list[int]]]  # each with its bounds
+    identities: set[Identity]
+    rules: set[str]
+
+
+_RECORDS: Final = msgpack.Decoder(_Record)
 
 
 class _Ranges:
@@ -64,45 +80,76 @@ class Assignments:
 
     def __init__(self, write_sets: Iterable[w.WriteSet] = ()) -> None:
         self.is_incomplete = False
-        self._confirmed: dict[Confirmation, _Ranges] = {}  # the keys have no bounds
+        self.identities: set[Identity] = set()
+        self.rules: set[str] = set()  # the names or targets of indexes and constraints
+        self._confirmed = defaultdict[Confirmation, _Ranges](_Ranges)  # the keys have no bounds
         self._gathered: dict[Column, array[int]] = {}
         self._ids: dict[Column, IntArray] = {}  # ascending, and without those that are gathered
         for write_set in write_sets:
             self.add(write_set)
 
+    @property
+    def is_empty(self) -> bool:
+        return not (self._gathered or self._ids or self._confirmed or self.identities or self.rules)
+
     def add(self, write_set: w.WriteSet) -> None:
-        self.confirm(write_set.confirmations or ())
+        if write_set.confirmed:
+            self.add_encoded(write_set.confirmed)
         steps: list[Any] = write_set.steps
         for step in steps:
             if (column := _column_of(step)) is not None:
-                self._add(column, step.id if type(step) in one.ENTITY_CHANGES else step.ids)
+                self.assign(column, [step.id] if type(step) in one.ENTITY_CHANGES else step.ids)
+            elif isinstance(step, w.DropIndex | w.DropConstraint):
+                self.rules.add(step.name)
 
-    def confirm(self, confirmations: Iterable[Confirmation]) -> None:
-        for each in confirmations:
-            self._confirmed.setdefault(structs.replace(each, bounds=()), _Ranges()).add(each.bounds)
+    def add_findings(self, findings: Iterable[Finding]) -> None:
+        matched = defaultdict[tuple[Any, ...], array[int]](lambda: array("q"))
+        for each in findings:
+            if isinstance(each, Match):
+                _append(matched[each[:-1]], each.ids)
+            elif isinstance(each, Identity):
+                self.identities.add(each)
+            elif isinstance(each, str):
+                self.rules.add(each)
+            else:
+                self._confirmed[structs.replace(each, bounds=())].add(each.bounds)
+        for (of_nodes, labels, keys), ids in matched.items():
+            columns = [Column(of_nodes, "label", label) for label in labels]
+            columns += [Column(of_nodes, "property", key) for key in keys]
+            for column in columns or [Column(of_nodes, "matched")]:
+                self.assign(column, ids)
 
     def extend(self, other: Assignments) -> None:
         self.is_incomplete |= other.is_incomplete
-        for each, ranges in other._confirmed.items():
-            self._confirmed.setdefault(each, _Ranges()).add(ranges.bounds)
-        for column, ids in other._columns():
-            self._add(column, ids)
+        self.add_encoded(other.encode())
 
     def encode(self) -> bytes:
-        """Encode the cells. Ids that follow one another take hardly any space."""
-        gaps = [(column, np.diff(ids, prepend=0).astype("<i8")) for column, ids in self._columns()]
-        return msgpack.encode([(column, zlib_ng.compress(own.data, 1)) for column, own in gaps])
+        """Encode all but ``is_incomplete``. Ids that follow one another take hardly any space."""
+        columns = [(column, self._encoded(column)) for column in self._ids | self._gathered]
+        confirmed = [(each, ranges.bounds.tolist()) for each, ranges in self._confirmed.items()]
+        return msgpack.encode(_Record(columns, confirmed, self.identities, self.rules))
+
+    def _encoded(self, column: Column) -> list[int] | bytes:
+        if column not in self._ids and len(self._gathered[column]) <= _PLAIN_IDS_MAX:
+            return self._gathered[column].tolist()
+        return zlib_ng.compress(np.diff(self._of(column), prepend=0).astype("<i8").data, 1)
 
     def add_encoded(self, encoded: bytes) -> None:
-        for column, gaps in msgpack.decode(encoded, type=list[tuple[Column, bytes]]):
-            self._add(column, np.frombuffer(zlib_ng.decompress(gaps), "<i8").cumsum())
+        record = _RECORDS.decode(encoded)
+        for column, ids in record.columns:
+            if isinstance(ids, bytes):
+                self.assign(column, np.frombuffer(zlib_ng.decompress(ids), "<i8").cumsum())
+            else:
+                self.assign(column, ids)
+        for each, bounds in record.confirmed:
+            self._confirmed[each].add(bounds)
+        self.identities |= record.identities
+        self.rules |= record.rules
 
-    def _add(self, column: Column, ids: IntArray | int) -> None:
-        gathered = self._gathered.setdefault(column, array("q"))
-        if isinstance(ids, np.ndarray):
-            gathered.frombytes(ids.astype(np.int64).tobytes())
-        else:
-            gathered.append(ids)
+    def assign(self, column: Column, ids: IntArray | Sequence[int]) -> None:
+        if not len(ids):
+            return
+        _append(gathered := self._gathered.setdefault(column, array("q")), ids)
         if len(gathered) > _COMPACTED_IDS_MIN + len(self._ids.get(column, ())):
             self._of(column)
 
@@ -119,7 +166,7 @@ class Assignments:
         """Whether each entity's cell in a column was assigned. ``root`` has the entities."""
         found = among(ids, self._of(column))
         for each, ranges in self._confirmed.items():
-            names = (each.name,) if column.is_label else each.keys
+            names = (each.name,) if column.kind == "label" else each.keys
             if each.of_nodes == column.of_nodes and column.name in names:
                 found |= ranges.cover(ids) & _has_name(root, ids, each)
         return found
@@ -128,12 +175,14 @@ class Assignments:
         """Whether each entity was confirmed, or has an assigned property or label in ``root``."""
         found = np.zeros(len(ids), dtype=np.bool_)
         for column, assigned in self._columns():
-            if column.of_nodes != of_nodes or column.name is None:
+            if column.of_nodes != of_nodes or column.kind == "deleted":
                 continue
             rows = np.flatnonzero(among(ids, assigned) & ~found)
             if not len(rows):
                 continue
-            if column.is_label:
+            if column.kind == "matched":
+                found[rows] = True
+            elif column.kind == "label":
                 found[rows] = root.has_label(ids[rows], column.name)
             else:
                 found[rows] = ~values(root, ids[rows], column.name, of_nodes).null_mask()
@@ -143,7 +192,7 @@ class Assignments:
         return found
 
     def were_deleted(self, ids: IntArray, of_nodes: bool) -> BoolArray:
-        return among(ids, self._of(Column(of_nodes)))
+        return among(ids, self._of(Column(of_nodes, "deleted")))
 
     def were_ruled_out(self, root: Root, ids: IntArray, of_nodes: bool) -> BoolArray:
         """Whether each entity of ``root`` has a label or type that was confirmed as a whole."""
@@ -153,16 +202,33 @@ class Assignments:
                 found |= _has_name(root, ids, each)
         return found
 
-    def may_concern(self, write_sets: Iterable[w.WriteSet]) -> bool:
-        """Whether the commits may have named an entity that these write sets write."""
-        if self.is_incomplete or self._confirmed:
+    def names_rule(self, rule: Rule) -> bool:
+        return not self.rules.isdisjoint((rule.name, rule_target(rule.label, rule.properties)))
+
+    def may_concern(self, write_sets: Sequence[w.WriteSet]) -> bool:
+        """Whether the commits may have named an entity or a rule that these write sets write."""
+        if self.is_incomplete or self.identities or any(each.is_whole for each in self._confirmed):
             return True
-        for column, assigned in self._columns():
-            for step in (step for each in write_sets if each.has_data for step in each):
-                is_alike = isinstance(step, _ON_RELATIONSHIPS) != column.of_nodes
-                if is_alike and among(step.ids, assigned).any():  # type: ignore[union-attr]
-                    return True
-        return False
+        if self.rules and any(each.has_schema for each in write_sets):
+            return True
+        if self.is_empty:
+            return False
+        steps: list[Any] = [step for each in write_sets if each.has_data for step in each]
+        return any(self._names_any(s.ids, not isinstance(s, _ON_RELATIONSHIPS)) for s in steps)
+
+    def _names_any(self, ids: IntArray, of_nodes: bool) -> bool:
+        cells = (among(ids, own) for one, own in self._columns() if one.of_nodes == of_nodes)
+        rows = (own.cover(ids) for one, own in self._confirmed.items() if one.of_nodes == of_nodes)
+        return any(map(np.any, chain(cells, rows)))
+
+
+def _append(gathered: array[int], ids: IntArray | Sequence[int] | int) -> None:
+    if isinstance(ids, np.ndarray):
+        gathered.frombytes(ids.astype(np.int64).tobytes())
+    elif isinstance(ids, int):
+        gathered.append(ids)
+    else:
+        gathered.extend(ids)
 
 
 def _has_name(root: Root, ids: IntArray, confirmation: Confirmation) -> BoolArray:
@@ -176,7 +242,7 @@ def _has_name(root: Root, ids: IntArray, confirmation: Confirmation) -> BoolArra
 def _column_of(step: object) -> Column | None:
     of_nodes = not isinstance(step, _ON_RELATIONSHIPS)
     if isinstance(step, w.PROPERTY_STEPS):
-        return Column(of_nodes, step.key)
+        return Column(of_nodes, "property", step.key)
     if isinstance(step, w.LABEL_STEPS):
-        return Column(True, step.label, is_label=True)
-    return Column(of_nodes) if isinstance(step, _DELETIONS) else None
+        return Column(True, "label", step.label)
+    return Column(of_nodes, "deleted") if isinstance(step, _DELETIONS) else None

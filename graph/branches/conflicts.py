@@ -83,7 +83,7 @@ _IN_REVERTS: Final = {
         "usedLater",
         "a later commit has written or connected what the revert would delete",
     ),
-    Reason.SCHEMA: ("schema", "a later commit has defined an index or constraint in its place"),
+    Reason.SCHEMA: ("schema", "a later commit has defined or dropped it, or one in its place"),
     Reason.DUPLICATE: ("duplicate", "a later commit has given this unique key to another entity"),
     Reason.CONSTRAINT: ("constraint", "the reverted data would break the constraint"),
     Reason.RECREATED: ("recreated", "a later commit has created another one in its place"),
@@ -127,7 +127,8 @@ class Describer:
     def _of_schema(self, conflict: Conflict) -> dict[str, Any]:
         assert conflict.name is not None and conflict.rule is not None
         base, _, branch = (rules.get(conflict.name) for rules in self._rules)
-        states = (rule and definition(rule) for rule in (base, conflict.rule, branch))
+        parent = self._rules[1].get(conflict.rule.name)
+        states = (rule and definition(rule) for rule in (base, parent, branch))
         row: dict[str, Any] = dict(zip(Sides._fields, states, strict=True))
         if conflict.rule.name != conflict.name:
             row["reason"] = _EXCLUDED

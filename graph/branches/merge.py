@@ -24,7 +24,7 @@ revert has more conflicts, and so has the merge of a branch that holds one:
 * what the parent has *assigned* counts as changed, even if its value is the same. If the
   assignments are incomplete, so does all that the merge would overwrite or delete;
 * an entity does not come back if the parent has deleted it again, or has ruled it out;
-* nor does it come back beside a rival (``rivals.py``, ``rival_nodes.py``).
+* nor does it come back, or get back a key or label, beside a rival (``rivals.py``).
 
 Conversely, a relationship that any branch has created conflicts with a rival that the parent has
 restored since.
@@ -36,7 +36,7 @@ from itertools import islice
 from typing import NamedTuple
 
 import numpy as np
-from msgspec import Struct, field
+from msgspec import Struct, field, structs
 
 from rayft.graph.authorization.privileges import Restrictions
 from rayft.graph.branches import copies
@@ -53,7 +53,7 @@ from rayft.graph.branches.diff import (
     same_property,
     values,
 )
-from rayft.graph.branches.rival_nodes import node_rivals
+from rayft.graph.branches.rival_nodes import RevertedNodes
 from rayft.graph.branches.rivals import Restoration
 from rayft.graph.branches.visible_changes import VisibleChanges
 from rayft.graph.errors import GraphError
@@ -91,6 +91,8 @@ class BranchMerge(Struct):
     conflict_count: int = 0
     is_revert: bool = False
     restoration: Restoration | None = None  # set if rivals win
+    # What the parent's past is to record, such as the changes that both sides have made.
+    confirmed: Assignments | None = None
 
     @property
     def write_sets(self) -> list[WriteSet]:
@@ -145,6 +147,11 @@ def merge(
     work.change(relationships, False, left_out_relationships)
     work.change(nodes, True, left_out_nodes)
     work.delete(nodes.deleted, relationships.deleted)
+    confirmed = work.shared
+    if assigned is not None:  # the revert of this revert will need the same identities
+        confirmed = Assignments()
+        confirmed.add_findings(assigned.identities if planned.write_sets else ())
+    planned.confirmed = None if confirmed.is_empty else confirmed
     return planned
 
 
@@ -165,6 +172,7 @@ class _Merger:
         self._has_undone = has_undone
         self._is_revert = planned.is_revert
         self._assigned = assigned
+        self.shared = Assignments()  # the changes that both sides have made
         self._base, self._parent, self._branch = planned.sides
         self._planned, self._check, self._data = planned, planned.check, planned.data
         self._branch_wins = planned.winner is not None and planned.winner.side is Side.BRANCH
@@ -198,9 +206,12 @@ class _Merger:
         kept, defined = dict(parent), []
         for name in base | branch:
             old, ours, theirs = base.get(name), parent.get(name), branch.get(name)
+            if theirs == ours != old:
+                self.shared.rules.add(name)
             if theirs in (old, ours):
                 continue
             rivals = [rule for rule in added if rule.name == name or _excludes(rule, theirs)]
+            rivals += [rule for rule in (ours, theirs) if rule and self._assigned.names_rule(rule)]
             if not planned.visible.admits_rules(old, theirs, *rivals):
                 continue
             if rivals and planned.winner is None:
@@ -235,7 +246,10 @@ class _Merger:
         branch = self._branch
         new_nodes = nodes.created[~parent.nodes_alive(nodes.created)]
         unwanted = self._unwanted(new_nodes, True)
-        unwanted = _union(unwanted, self._nodes_with_rivals(_without(new_nodes, unwanted)))
+        wanted = structs.replace(nodes, created=_without(new_nodes, unwanted))
+        reverted = RevertedNodes(branch, self._base, wanted, self._assigned.identities)
+        rivalled = self._nodes_with_rivals(reverted)
+        unwanted = _union(unwanted, rivalled[np.isin(rivalled, new_nodes)])
         new_nodes = _without(new_nodes, unwanted)
         for ids in pages(new_nodes):
             copies.create_nodes(self._data, branch, ids)
@@ -251,7 +265,7 @@ class _Merger:
         else:
             left_out = new[np.isin(ends, _union(gone_nodes, unwanted)).any(axis=0)]
         if self._is_revert:
-            taken = self._with_rivals(_without(new, left_out), relationships, new_nodes)
+            taken = self._with_rivals(_without(new, left_out), relationships, reverted)
             left_out = _union(left_out, taken)
             left_out = _union(left_out, self._unwanted(_without(new, left_out), False))
             self._data.restores_relationships |= len(left_out) < len(new)
@@ -260,7 +274,7 @@ class _Merger:
         for ids in pages(_without(new, left_out)):
             self._check()
             copies.create_relationships(self._data, branch, ids, ids, branch.relationship_ends(ids))
-        return unwanted, left_out
+        return _union(unwanted, rivalled), left_out
 
     def _unwanted(self, ids: IntArray, of_nodes: bool) -> IntArray:
         """Return the entities that a revert must not restore, and record them as conflicts."""
@@ -274,25 +288,27 @@ class _Merger:
         return unwanted
 
     def _have_taken_keys(self, nodes: IntArray) -> BoolArray:
-        """Whether the parent has a unique key of each of the branch's nodes."""
+        """Whether another node of the parent has a unique key of each of the branch's nodes."""
         found = np.zeros(len(nodes), dtype=np.bool_)
         for index in self._parent.indexes():
             if index.constraint is not None and index.entity == NODE:
                 for rows in pages(np.flatnonzero(self._branch.members(index, nodes))):
                     self._check()
                     keys = self._branch.values_of(index, nodes[rows])
-                    found[rows[self._parent.index_lookup_rows(index, keys)[0]]] = True
+                    places, holders = self._parent.index_lookup_rows(index, keys)
+                    found[rows[places[holders != nodes[rows[places]]]]] = True
         return found
 
-    def _nodes_with_rivals(self, restored: IntArray) -> IntArray:
+    def _nodes_with_rivals(self, reverted: RevertedNodes) -> IntArray:
         """Return the nodes whose place is taken, unless by a duplicate. Record the conflicts."""
-        if self._branch_wins or not (self._is_revert and len(restored)):
+        if self._branch_wins or not self._is_revert:
             return _union()
         visible = self._planned.visible.views.parent
         new = diff(self._base, self._parent, self._check, keys=()).nodes.created
         new = new[visible.nodes_alive(new)]
-        rivals = node_rivals(self._branch, restored, visible, new, self._check)
+        rivals = reverted.rivals_among(visible, new, self._check)
         ids = np.array(list(rivals), dtype=np.int64)
+        ids = ids[self._parent.nodes_alive(ids) | np.isin(ids, reverted.changed.created)]
         ids = ids[~self._have_taken_keys(ids)]
         return self._rivalled({id: rivals[id] for id in ids.tolist()}, True)
 
@@ -302,7 +318,9 @@ class _Merger:
             self._planned.add_conflicts(found, len(rivals))
         return np.array(list(rivals), dtype=np.int64)
 
-    def _with_rivals(self, restored: IntArray, changed: EntityDiff, nodes: IntArray) -> IntArray:
+    def _with_rivals(
+        self, restored: IntArray, changed: EntityDiff, nodes: RevertedNodes
+    ) -> IntArray:
         """Return the relationships whose place is taken, and record them as conflicts."""
         if self._branch_wins:
             return _union()
@@ -320,7 +338,7 @@ class _Merger:
             return _union()
         planned = self._planned
         id_limit = self._base.next_relationship_id
-        created = Restoration(self._branch, self._base, new, _union(), _union(), id_limit)
+        created = Restoration(self._branch, self._base, new, _union(), None, id_limit)
         rivals = created.rivals_in(planned.visible.views.parent, self._check)
         # The merge of another branch can also bring ids that are older than the base.
         left_out = self._rivalled(rivals if rivals and self._has_undone() else {}, False)
@@ -356,9 +374,12 @@ class _Merger:
         base, parent, branch, data = self._base, self._parent, self._branch, self._data
         for label, ids in changed.labels.items():
             has = branch.has_label(ids, label)
-            differs = (has != parent.has_label(ids, label)) & parent.nodes_alive(ids)
+            column = Column(True, "label", label)
+            differs = has != parent.has_label(ids, label)
+            self.shared.assign(column, ids[~differs & parent.nodes_alive(ids)])
+            differs &= parent.nodes_alive(ids) & ~np.isin(ids, left_out)
             if not self._branch_wins:
-                differs &= ~self._assigned.in_column(parent, ids, Column(True, label, True))
+                differs &= ~self._assigned.in_column(parent, ids, column)
                 differs &= ~np.isin(ids, self._unrecorded(ids[differs], True))
             for page in pages(ids[differs & has]):
                 data.add_label(page, label)
@@ -367,10 +388,13 @@ class _Merger:
         put = data.set_node_property if of_nodes else data.set_relationship_property
         for key, all_ids in changed.properties.items():
             ids = _without(all_ids[~self._deleted_in_parent(all_ids, of_nodes)], left_out)
-            ids = ids[~same_property(parent, branch, ids, key, of_nodes, self._check)]
+            column = Column(of_nodes, "property", key)
+            is_shared = same_property(parent, branch, ids, key, of_nodes, self._check)
+            self.shared.assign(column, ids[is_shared])
+            ids = ids[~is_shared]
             both = ~same_property(parent, base, ids, key, of_nodes, self._check)
             if self._is_revert:
-                assigned = self._assigned.in_column(parent, ids, Column(of_nodes, key))
+                assigned = self._assigned.in_column(parent, ids, column)
                 both |= assigned & alive(parent, ids, of_nodes)
             self._conflicts(Reason.PROPERTY, ids[both], of_nodes, key)
             if not self._branch_wins:
@@ -380,6 +404,8 @@ class _Merger:
 
     def delete(self, nodes: IntArray, relationships: IntArray) -> None:
         parent = self._parent
+        for of_nodes, ids in ((True, nodes), (False, relationships)):
+            self.shared.assign(Column(of_nodes, "deleted"), ids[~alive(parent, ids, of_nodes)])
         nodes = nodes[parent.nodes_alive(nodes)]
         relationships = relationships[parent.relationships_alive(relationships)]
         if not self._branch_wins:

@@ -22,7 +22,7 @@ from typing import Any, Final
 import numpy as np
 
 from rayft.graph.branches.conflicts import Conflict, Reason, Side
-from rayft.graph.branches.copies import copy_relationships
+from rayft.graph.branches.copies import Ends, copy_relationships
 from rayft.graph.branches.diff import Diff, alive, diff, pages
 from rayft.graph.branches.merge import BranchMerge, Winner, drop_rule, merge
 from rayft.graph.storage.base.distinct import among, distinct
@@ -171,6 +171,11 @@ def _shared_keys(
                 yield Conflict(reason, of_nodes, each, rule.name, other, rule)
 
 
+def _shapes(root: Root, ids: IntArray, ends: Ends) -> Iterator[tuple[int, ...]]:
+    """Yield the number of each relationship's type, with its ``ends``."""
+    return map(tuple, np.column_stack((root.relationship_types(ids), *ends)).tolist())
+
+
 class _Resolution:
     """Builds a write set that resolves duplicate unique keys in ``merged``.
 
@@ -225,6 +230,15 @@ class _Resolution:
         for label in going.labels:
             self._labels.setdefault((True, label), []).append(target)
 
+    def _rivals(self, nodes: IntArray) -> set[tuple[int, ...]]:
+        """The shapes of the later relationships at some nodes, if they win against a revert."""
+        if not self._planned.is_revert or self._winner.side is Side.BRANCH:
+            return set()
+        base, _, branch = self._planned.sides
+        ids = self._merged.expand(nodes, "both")[1]
+        ids = ids[~base.relationships_alive(ids) & ~branch.relationships_alive(ids)]
+        return set(_shapes(self._merged, ids, self._merged.relationship_ends(ids)))
+
     def _write_set(self) -> WriteSet:
         data, merged = WriteSet(allows_nested=True), self._merged
         for (of_nodes, key), given in self._values.items():
@@ -236,12 +250,15 @@ class _Resolution:
             data.delete_relationships(np.array(sorted(self._deleted)))
         if self._folded:
             sources, targets = map(np.array, zip(*sorted(self._folded.items()), strict=True))
+            taken = self._rivals(targets)
+            allocator = self._winner.ids
             for ids in pages(distinct(merged.expand(sources, "both")[1])):
                 starts, ends = (each.copy() for each in merged.relationship_ends(ids))
                 for nodes_at in (starts, ends):
                     moved = among(nodes_at, sources)
                     nodes_at[moved] = targets[np.searchsorted(sources, nodes_at[moved])]
-                copy_relationships(data, merged, ids, (starts, ends), self._winner.ids)
+                rows = np.array([one not in taken for one in _shapes(merged, ids, (starts, ends))])
+                copy_relationships(data, merged, ids[rows], (starts[rows], ends[rows]), allocator)
                 data.delete_relationships(ids)
             data.delete_nodes(sources)
         return data

@@ -10,6 +10,7 @@ parent's few changes are applied to the merged root instead, as for any long wri
 import numpy as np
 from msgspec import Struct
 
+from rayft.graph.branches.assignments import Assignments
 from rayft.graph.branches.merge import merge
 from rayft.graph.branches.rivals import Restoration
 from rayft.graph.errors import LimitError
@@ -32,6 +33,7 @@ class PreparedMerge(Struct):
     write_sets: list[WriteSet]
     keys: list[ConflictKeys]  # the conflict keys of each write set
     restoration: Restoration | None = None
+    confirmed: Assignments | None = None
     merged: Root | None = None
     encoded: tuple[bytes, ...] = ()  # the encoded write sets, if ``merged`` is given
 

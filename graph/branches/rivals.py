@@ -3,7 +3,8 @@
 A *rival* has the type and both ends of a restored relationship: the client that created it saw
 none, and would not want two. One end is enough if the reverted commits have moved the relationship
 at that end, and later commits have moved it again. Likewise the ends are enough if both have
-changed its type.
+changed its type, and the direction does not count for a type that a later MERGE has created without
+one.
 """
 
 from collections.abc import Iterator
@@ -13,7 +14,7 @@ import numpy as np
 
 from rayft.graph.branches.cells import Check
 from rayft.graph.branches.diff import pages
-from rayft.graph.branches.rival_nodes import node_rivals
+from rayft.graph.branches.rival_nodes import RevertedNodes
 from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.storage.store import Root
 from rayft.graph.values.vector import IntArray
@@ -23,7 +24,7 @@ _Shape = tuple[str | None, int | None, int | None]
 
 
 class Restoration(NamedTuple):
-    """The relationships ``restored``, and the ``nodes``, that come back from ``before``.
+    """The relationships ``restored`` that come back from ``before``, and a revert's ``nodes``.
 
     ``replaced`` are those of ``after`` that the revert would delete if they still existed.
     If ``id_limit`` is given, only relationships with lower ids are rivals.
@@ -33,12 +34,19 @@ class Restoration(NamedTuple):
     after: Root
     restored: IntArray
     replaced: IntArray
-    nodes: IntArray
+    nodes: RevertedNodes | None
     id_limit: int | None = None
+
+    @property
+    def _undirected(self) -> set[str]:
+        identities = () if self.nodes is None else self.nodes.identities
+        return {each.names[0] for each in identities if not each.of_nodes}
 
     def rivals_in(self, present: Root, check: Check) -> dict[int, int]:
         """Map each restored relationship that has a rival in ``present`` to that rival."""
         sources, targets = self.before.relationship_ends(self.restored)
+        if self._undirected:
+            sources = np.concatenate([sources, targets])
         targets = targets[np.isin(targets, self.after.relationship_ends(self.replaced)[1])]
         found = [self.restored[:0]]
         for nodes, direction in ((distinct(sources), "out"), (distinct(targets), "in")):
@@ -50,7 +58,7 @@ class Restoration(NamedTuple):
 
     def has_rivals(self, present: Root, nodes: IntArray, relationships: IntArray) -> bool:
         """Whether any of these new entities of ``present`` is a rival."""
-        found = node_rivals(self.before, self.nodes, present, nodes, lambda: None)
+        found = self.nodes and self.nodes.rivals_among(present, nodes, lambda: None)
         return bool(found or self._rivals_among(present, relationships, lambda: None))
 
     def _rivals_among(self, present: Root, new: IntArray, check: Check) -> dict[int, int]:
@@ -68,6 +76,12 @@ class Restoration(NamedTuple):
             for key in own
             if key is own[0] or key in moved
         }
+        if types := self._undirected:
+            later = {
+                (name, target, source): id
+                for (name, source, target), id in later.items()
+                if None not in (name, source, target) and (name in types or "" in types)
+            } | later
         restored = _shapes(self.before, self.restored, nodes, check)
         return {id: later[key] for id, own in restored for key in own[::-1] if key in later}
 

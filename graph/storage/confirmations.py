@@ -1,10 +1,10 @@
-"""Confirmations: what a load has found to be right already, and therefore has not written.
+"""What statements and loads have asked for, and found to be right already.
 
-A confirmation changes nothing in the graph. A database that keeps its past records it, and a revert
-takes it for a later write (``branches/assignments.py``).
+Such a *finding* changes nothing in the graph. A database that keeps its past records those of each
+commit, and a revert takes them for later writes (``branches/assignments.py``).
 """
 
-from typing import Annotated, Final
+from typing import Annotated, Final, NamedTuple
 
 import numpy as np
 from msgspec import Meta, Struct
@@ -12,7 +12,7 @@ from msgspec import Meta, Struct
 from rayft.graph.values.vector import IntArray
 
 # Ids are named by at most this many ranges. The closest are joined, which only confirms more.
-RANGES_MAX: Final = 64
+RANGES_MAX: Final = 50_000
 
 _Id = Annotated[int, Meta(ge=0, le=2**62)]
 
@@ -23,9 +23,39 @@ class Confirmation(Struct, frozen=True, array_like=True):
     of_nodes: bool
     name: str
     keys: tuple[str, ...]
-    # The ascending bounds of the half-open ranges in which the entities' ids lie.
+    # The ascending bounds of the half-open ranges in which the entities' ids lie. Without any, they
+    # are the entities that the same batch of an import updates.
     bounds: Annotated[tuple[_Id, ...], Meta(max_length=2 * RANGES_MAX)]
     is_whole: bool  # whether no other entity of that label or type is wanted
+
+
+class Match(NamedTuple):
+    """The entities that a MERGE has found by some labels and keys."""
+
+    of_nodes: bool
+    labels: tuple[str, ...]
+    keys: tuple[str, ...]
+    ids: IntArray | int
+
+
+class Identity(NamedTuple):
+    """How a MERGE that has created an entity would have known an equal one.
+
+    For nodes, that is by the labels ``names`` and the ``keys``. For relationships, it is by their
+    ends in either direction, and by the type ``names[0]``, which is empty if it was computed.
+    """
+
+    of_nodes: bool
+    names: tuple[str, ...]
+    keys: tuple[str, ...] = ()
+
+
+# A string is the name or the ``rule_target`` of an index or constraint that was to exist, or not.
+type Finding = Confirmation | Match | Identity | str
+
+
+def rule_target(label: str, keys: tuple[str, ...]) -> str:
+    return f":{label}({', '.join(keys)})"
 
 
 def bounds_of(ids: IntArray) -> tuple[int, ...]:

@@ -45,7 +45,6 @@ from rayft.graph.storage.base.layers import SLICE_KEYS
 from rayft.graph.storage.base.nested_values import is_path
 from rayft.graph.storage.base.property_types import MAP
 from rayft.graph.storage.cells.list_cells import is_plain_lists
-from rayft.graph.storage.confirmations import Confirmation
 from rayft.graph.storage.entity_changes import (
     ENTITY_CHANGES,
     EntityChange,
@@ -272,9 +271,9 @@ class WriteSet:
     # Whether relationships may come back with their ids. A release that would list them twice at
     # their nodes cannot decode this, and so its standby stops.
     restores_relationships: bool = False
-    # What the client has found to be right. A past records the commit, even if this is an empty
-    # tuple and there are no steps. The log has it in the author's metadata.
-    confirmations: tuple[Confirmation, ...] | None = field(default=None, compare=False)
+    # The encoded ``Assignments`` of what a log entry's commits have found to be right. Such a write
+    # set has nothing else, and only a past keeps it.
+    confirmed: bytes = b""
     # Set if the leader has already applied this write set to an identical graph. Constraints then
     # need no second check.
     is_checked: bool = field(default=False, compare=False)
@@ -284,7 +283,7 @@ class WriteSet:
 
     @property
     def empty(self) -> bool:
-        return not (self.steps or self.projections or self.triggers) and self.confirmations is None
+        return not (self.steps or self.projections or self.triggers)
 
     @property
     def operations(self) -> Sequence[Operation]:
@@ -344,8 +343,6 @@ class WriteSet:
         self.merged += other.merged
         self.projections += other.projections
         self.triggers += other.triggers
-        if other.confirmations is not None:
-            self.confirmations = (self.confirmations or ()) + other.confirmations
         if len(self.steps) > WRITE_SET_OPERATIONS_MAX:
             raise _too_many_steps()
 

@@ -149,6 +149,9 @@ _CAPTURE, _LOG_SETTINGS, _CATALOG_CHANGE = 16, 17, 18
 _TRIGGER_CHANGE = 24
 _DEPENDENT_CONSTRAINT = 25
 _RESTORES_RELATIONSHIPS = 26
+_CONFIRMED = 27
+# The first bytes of a write set that has only ``confirmed``.
+CONFIRMED_PREFIX = _HEADER.pack(_MAGIC, VERSION, 0, 1) + bytes([_CONFIRMED])
 _TYPES = {
     **{tag: kind for kind, tag in _TAGS.items()},
     _LATER_INDEX: CreateIndex,
@@ -179,6 +182,8 @@ def encoded_pieces(write_set: WriteSet, *, matrices: bool = False) -> list[_Piec
         annexes.append((_LOG_SETTINGS, write_set.log_settings))
     if write_set.restores_relationships:
         annexes.append((_RESTORES_RELATIONSHIPS, b"\x01"))
+    if write_set.confirmed:
+        annexes.append((_CONFIRMED, write_set.confirmed))
     for change in write_set.projections:
         annexes.append((_CATALOG_CHANGE, change.encode()))  # noqa: PERF401 - mostly there is none
     if write_set.triggers:
@@ -569,6 +574,8 @@ def _read_other(reader: ByteReader, write_set: WriteSet) -> int:
         write_set.log_settings = reader.raw(reader.u32())
     elif tag == _RESTORES_RELATIONSHIPS:
         write_set.restores_relationships = any(reader.raw(reader.u32()))
+    elif tag == _CONFIRMED:
+        write_set.confirmed = reader.raw(reader.u32())
     elif tag == _CATALOG_CHANGE:
         write_set.projections += (CatalogChange.decode(reader.raw(reader.u32())),)
     elif tag == _TRIGGER_CHANGE:

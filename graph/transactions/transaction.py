@@ -556,7 +556,12 @@ class Transaction:
             step = graph_types.graph_type_write_set(command, root.schema, nested)
         else:
             step = schema_commands.schema_write_set(
-                command, root, parameters, given, allows_nested=nested
+                command,
+                root,
+                parameters,
+                given,
+                allows_nested=nested,
+                findings=self.limits.findings,
             )
         execution.budget.admit(memory_growth_bytes(root, step))
         counters = self.root.apply(step) if not step.empty else Counters()

@@ -549,15 +549,16 @@ def _write_set(
 
 
 def _confirmations(work: _BatchWork, old: IntArray) -> tuple[Confirmation, ...]:
-    """Name the entities of the rows ``old``, if these have no value to write."""
+    """Name the entities of the rows ``old``, with the keys by which they were found."""
     batch = work.batch
-    if batch.match_by is not None and batch.properties.keys() - set(batch.match_by):
-        return ()
+    keys = tuple(batch.properties) if batch.match_by is None else batch.match_by
+    is_updated = bool(batch.properties.keys() - set(keys))
     kinds = batch.kinds[old]
+    ids = work.matches.ids[old]
     return tuple(
-        Confirmation(not batch.ends, name, tuple(batch.properties), bounds_of(ids), False)
+        Confirmation(not batch.ends, name, keys, bounds, False)
         for kind in distinct(kinds).tolist()
-        for ids in [distinct(work.matches.ids[old[kinds == kind]])]
+        for bounds in [() if is_updated else bounds_of(distinct(ids[kinds == kind]))]
         for name in batch.names[kind]
     )
 

@@ -119,7 +119,6 @@ class Binder:
             authorize=partial(self.guard.authorize, user, record),
             restrictions=self.guard.restrictions(user, record),
             nested_properties=self.settings.allows_nested(record),
-            keeps_unchanged=bool(record.past_seconds),
         )
         if len(self._contexts) >= BINDINGS_MAX:
             self._contexts = {}  # cachetools would need a lock between threads

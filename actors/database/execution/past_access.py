@@ -11,13 +11,7 @@ from typing import Any, Final, NamedTuple
 
 from rayft.actors.database.databases.positions import position_of
 from rayft.actors.database.execution.rights import PrivilegeGuard
-from rayft.actors.database.past.authors import (
-    CONFIRMED,
-    OPERATION,
-    Author,
-    client_metadata,
-    decode_authors,
-)
+from rayft.actors.database.past.authors import OPERATION, Author, client_metadata, decode_authors
 from rayft.actors.database.past.pasts import Pasts
 from rayft.actors.database.past.states import RetentionWindow, listed_states
 from rayft.actors.database.past.undoing import Undoings
@@ -112,7 +106,6 @@ class PastAccess(NamedTuple):
         """The columns ``user``, ``operation``, ``metadata`` and ``connection``."""
         metadata = client_metadata(author.metadata)
         operation = metadata.pop(OPERATION, "ttl" if "rayft.ttl" in metadata else None)
-        metadata.pop(CONFIRMED, None)
         user = self.guard.users.name_of(author.identity)
         return user or None, operation, metadata, author.connection or None
 
@@ -130,7 +123,7 @@ class PastAccess(NamedTuple):
 
 def _client_of(author: Author) -> tuple[str, str, str]:
     metadata = client_metadata(author.metadata)
-    own = sorted((key, shown(metadata[key])) for key in metadata.keys() - {OPERATION, CONFIRMED})
+    own = sorted((key, shown(metadata[key])) for key in metadata.keys() - {OPERATION})
     return author.identity, repr(own), author.connection
 
 

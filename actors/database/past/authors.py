@@ -21,7 +21,6 @@ from rayft.graph.errors import CorruptionError
 
 OPERATION: Final = "rayft.operation"
 JOB: Final = "rayft.job"  # is the same for all imports of one process
-CONFIRMED: Final = "rayft.confirmed"  # a commit's ``Confirmation``s, each as a list
 # The ranges that a merged branch had reverted, each as the bookmarks before and after it.
 REVERTS: Final = "rayft.reverts"
 OMITTED: Final = "rayft.omitted"  # is all that remains of too much metadata

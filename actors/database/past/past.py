@@ -225,8 +225,7 @@ class Past:
         ):
             changes = write_set.triggers if with_triggers else ()
             changes = changes and tuple(change for change in changes if type(change) is not Fail)
-            # An empty write set stands for a commit that only its metadata describes.
-            if write_set.steps or changes or (authors and write_set.empty):
+            if write_set.steps or changes or write_set.confirmed:
                 work += _work(write_set, root)
                 has_more = write_set.capture or write_set.projections or write_set.triggers
                 # Re-encode write sets with matrices too: the journal may move to a group whose

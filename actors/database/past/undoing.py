@@ -18,7 +18,6 @@ _BEGINNING: Final = PastPosition(-(2**62), True, "")
 class VisitedState(NamedTuple):
     """What the metadata says about the commits of one state."""
 
-    metadata: list[dict[str, Any]]  # of each author
     undone_by: int | None  # the log index of the revert or reset that has undone them
     undoes: bool  # whether they are a revert or a reset
 
@@ -41,7 +40,7 @@ class Undoings:
         ranges = [found for one in metadata for found in _ranges_in(one, own)]
         if undone_by is None:
             self._add(ranges, mark.log_index)
-        return VisitedState(metadata, undone_by, bool(ranges))
+        return VisitedState(undone_by, bool(ranges))
 
     def _add(self, ranges: Iterable[Sequence[str]], index: int) -> None:
         window = self._window

@@ -12,6 +12,7 @@ from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.triggers import TriggerChange
 from rayft.graph.storage.write_set import Step, WriteSet
+from rayft.graph.storage.write_set_codec import CONFIRMED_PREFIX
 from rayft.graph.storage.writes.packed_changes import decode_logged, is_packed, unpack
 
 # The encoded size at which a batch of write sets is applied. Decoded, it is about ten times larger.
@@ -43,7 +44,8 @@ class PendingWriteSets:
 
 def apply_logged(root: Root, write_sets: Sequence[bytes]) -> None:
     """Apply write sets of the log to a root and its change log. Raises what ``Root.apply`` does."""
-    for are_packed, group in groupby(write_sets, is_packed):
+    changes = (one for one in write_sets if not one.startswith(CONFIRMED_PREFIX))
+    for are_packed, group in groupby(changes, is_packed):
         some = list(group)
         # Packed write sets never carry data for the change log.
         if not (are_packed and _apply_as_one(root, map(unpack, some))):

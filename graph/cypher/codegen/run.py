@@ -18,6 +18,7 @@ from msgspec import Struct
 from rayft.graph.cypher.expressions.basic import property_of
 from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
 from rayft.graph.cypher.runtime.evaluation import Context, large_bytes
+from rayft.graph.storage.confirmations import Finding
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values import Path
 from rayft.graph.values.lazy_driver import driver
@@ -105,6 +106,10 @@ class FunctionRun(Struct, eq=False):
     def __post_init__(self) -> None:
         if self._limits.memory_bytes_max < self._steps_max * _STEP_BYTES:
             self._steps_max = self._limits.memory_bytes_max // _STEP_BYTES
+
+    @property
+    def findings(self) -> list[Finding] | None:
+        return self._limits.findings
 
     @property
     def work(self) -> Work:

@@ -19,6 +19,7 @@ from rayft.graph.cypher.operators.writes.create import one_type
 from rayft.graph.cypher.operators.writes.statement_writer import map_of
 from rayft.graph.cypher.syntax import Expression, MapLiteral
 from rayft.graph.storage.base.nested_values import has_null_inside
+from rayft.graph.storage.confirmations import Identity, Match
 from rayft.graph.storage.overlay import Overlay
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
@@ -136,11 +137,33 @@ def _merge(g: Generator, plan: p.Merge, enclosing: Enclosing) -> Iterator[Row]:
         merged = {name: Value(g.local(), new[name].kind, nullable=False) for name in names}
         assert all(match[name].kind is value.kind for name, value in merged.items())
         with g.plain_loop(tuple_of(value.code for value in merged.values()), found):
+            with g.where(f"{g.hoisted('run.findings')} is not None"):
+                _note_findings(g, plan, {**row, **merged}, maps, matched)
             with g.where(matched):
                 _update_row(g, plan.on_match, {**row, **merged})
             after.append({**row, **merged})
     with after.rows(enclosing.stops) as row:
         yield row
+
+
+def _note_findings(
+    g: Generator, plan: p.Merge, row: Row, maps: dict[str, str], matched: str
+) -> None:
+    """Generate code that does for one row what ``MergeOperator._findings`` does."""
+    entities: tuple[p.CreateNode | p.CreateRelationship, ...] = (*plan.nodes, *plan.relationships)
+    for each in entities:
+        keys = g.call(tuple, maps[each.variable])
+        if isinstance(each, p.CreateNode):
+            pattern = "True", _names(g, each.labels, each.names, row), keys
+            identity = None if plan.relationships else g.call(Identity, *pattern)
+        else:
+            pattern = "False", "()", keys
+            identity = g.constant(Identity(False, (each.type,))) if plan.undirected else None
+        with g.where(matched):
+            g.line(f"run.findings.append({g.call(Match, *pattern, row[each.variable].code)})")
+        if identity is not None:
+            with g.where(f"not {matched}"):
+                g.line(f"run.findings.append({identity})")
 
 
 def _refuse_unequal(properties: Mapping[str, Any]) -> None:

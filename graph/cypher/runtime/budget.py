@@ -30,6 +30,7 @@ from rayft.graph.authorization.rights import Authorize, Right
 from rayft.graph.cypher.runtime.temporary_files import StatementFiles, TemporaryFile, TemporaryFiles
 from rayft.graph.cypher.runtime.workers import Workers
 from rayft.graph.errors import ErrorText, GraphError, LimitError
+from rayft.graph.storage.confirmations import Finding
 from rayft.graph.values.temporal.values import Moment
 from rayft.graph.values.vector import CHUNK_ROWS, Chunk, Kind, Vector
 
@@ -151,8 +152,9 @@ class QueryLimits(Struct, eq=False, frozen=True):
     restrictions: Restrictions | None = None
     # Whether the statement may store maps and nested lists as property values.
     nested_properties: bool = False
-    # Whether a write set must also name the values that are stored already, for later reverts.
-    keeps_unchanged: bool = False
+    # If the past is kept: the transaction's list of what it has found to be right, for later
+    # reverts. Its write sets must then also name the values that are stored already.
+    findings: list[Finding] | None = None
     # The workers for a parallel read (``division.py``). With None, reads run serially.
     workers: Workers | None = None
     # The files and the disk limit for spilling. If either is missing, rows must fit in memory.
@@ -193,8 +195,8 @@ class Budget:
         "_time",
         "_written",
         "advice",
+        "findings",
         "holdings",
-        "keeps_unchanged",
         "lent_bytes",
         "loan",
         "may_spill",
@@ -219,7 +221,7 @@ class Budget:
         self._memory = limits.memory
         self._owner = limits.owner
         self.nested_properties = limits.nested_properties
-        self.keeps_unchanged = limits.keeps_unchanged
+        self.findings = limits.findings
         self.write_bytes_max = limits.write_bytes_max
         # The writes that are left to the caller; None if it takes none.
         self.write_parts: list[WritePart] | None = [] if limits.may_split else None
@@ -239,6 +241,10 @@ class Budget:
     def caller(self) -> StatementCaller:
         """The user and the database that the statement runs for."""
         return StatementCaller() if self._caller is None else self._caller(self._owner)
+
+    def note_finding(self, finding: Finding) -> None:
+        if self.findings is not None:
+            self.findings.append(finding)
 
     def seconds(self) -> float:
         """The time on the statement's clock, for measuring durations; 0 if it has none."""
@@ -380,7 +386,7 @@ class Budget:
                 memory=memory,
                 caller=lambda _: self.caller,
                 nested_properties=self.nested_properties,
-                keeps_unchanged=self.keeps_unchanged,
+                findings=self.findings,
                 temporary_files=self._disk,
                 disk_bytes_max=self._files.left_bytes if self._files else self._disk_bytes_max,
             )

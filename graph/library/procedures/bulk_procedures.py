@@ -18,6 +18,7 @@ import numpy as np
 from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures
 from rayft.graph.errors import CorruptionError, CypherArgumentError, GraphError
 from rayft.graph.library.procedures.key_checks import KeyCheck, index_ranks, outdated
+from rayft.graph.storage.confirmations import Confirmation, Finding, Match
 from rayft.graph.storage.entity_changes import NewNode, NewRelationship
 from rayft.graph.storage.write_set import (
     AddLabel,
@@ -62,8 +63,8 @@ def _merge(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
     if arguments[1] is not None:
         check = KeyCheck.parse(arguments[1])
         _check_lookups(call, check, given)
-        if check.confirmations and call.budget.caller.past is not None:
-            step.confirmations = check.confirmations
+        for each in check.confirmations:
+            call.budget.note_finding(_finding(each, given))
     first = _add_nodes(call, given, step)
     first_relationship = _add_relationships(call, given, step)
     for op in _updates(given):
@@ -81,6 +82,15 @@ def _merge(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
             else:
                 step.set_relationship_property(op.ids, op.key, op.values)
     yield _applied(call, step, first if first_relationship is None else first_relationship)
+
+
+def _finding(confirmation: Confirmation, given: WriteSet) -> Finding:
+    if confirmation.bounds or confirmation.is_whole:
+        return confirmation
+    of_nodes = confirmation.of_nodes
+    kind = SetNodeProperty if of_nodes else SetRelationshipProperty
+    ids = next((op.ids for op in _updates(given) if isinstance(op, kind)), _array([]))
+    return Match(of_nodes, (confirmation.name,) if of_nodes else (), confirmation.keys, ids)
 
 
 def _check_lookups(call: Call, check: KeyCheck, given: WriteSet) -> None:

@@ -17,10 +17,10 @@ here.
 
 from collections.abc import Callable
 from itertools import chain
+from typing import TYPE_CHECKING
 
-from msgspec import to_builtins
-
-from rayft.actors.base import limits
+from rayft._lazy_modules import LazyModule
+from rayft.actors.base import formats, limits
 from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.database.databases.quota import check_names
 from rayft.actors.database.execution.context import RequestContext
@@ -29,7 +29,6 @@ from rayft.actors.database.execution.isolation.conflicts import write_conflict
 from rayft.actors.database.execution.isolation.key_set import KeySet
 from rayft.actors.database.execution.isolation.missed_writes import MissedWrites
 from rayft.actors.database.execution.scheduler import Overran
-from rayft.actors.database.past.authors import CONFIRMED
 from rayft.actors.database.state_machine.commit.cdc import Capture
 from rayft.actors.database.state_machine.commit.entry import DraftEntry
 from rayft.actors.database.state_machine.commit.long_writes import LongWrites
@@ -41,6 +40,7 @@ from rayft.graph.errors import ErrorText, GraphError, LimitError
 from rayft.graph.gds.writing import is_blind
 from rayft.graph.storage.capture.change_capture import changes_ends, shows_ends
 from rayft.graph.storage.cdc.change_log import OFF
+from rayft.graph.storage.confirmations import Finding
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import Step, WriteSet
 from rayft.graph.storage.write_set_codec import encode
@@ -49,6 +49,11 @@ from rayft.graph.storage.writes.constraints import Claims
 from rayft.graph.storage.writes.graph_type_checks import removes_labels
 from rayft.graph.storage.writes.packed_changes import is_packed, pack
 from rayft.graph.storage.writes.validate import check_outcome
+
+if TYPE_CHECKING:
+    from rayft.graph.branches import assignments
+else:
+    assignments = LazyModule("rayft.graph.branches.assignments")
 
 
 class BlockedByLongWrite(Exception):  # a signal to submit the write again later
@@ -79,6 +84,7 @@ class CommitPipeline:
         room: RoomWatch,
         long_writes: LongWrites,
         would_stage: Callable[[ServerDatabase, int], bool],
+        format: int,
     ) -> None:
         self.database = database
         self.entered = entry.written.setdefault(database, [])  # the write sets for the log
@@ -96,6 +102,8 @@ class CommitPipeline:
         self._room = room
         self.long_writes = long_writes
         self._would_stage = would_stage
+        self._keeps_findings = bool(database.record.past_seconds) and format >= formats.FINDINGS
+        self._findings: list[Finding] = []  # of the transactions that commit
 
     def newest(self) -> Root:
         """The graph with all accepted writes. It is read-only, and valid until the next write."""
@@ -142,9 +150,30 @@ class CommitPipeline:
                 entered.append(encoded)
         self.base = base
 
-    def finish(self) -> None:
-        """Make the graph with all accepted writes the database's head."""
-        self.database.head = self.newest()
+    def take_findings(self, context: RequestContext) -> None:
+        """Add to the log entry what a committing transaction has found to be right."""
+        if context.transaction is None or not (findings := context.transaction.findings):
+            return
+        taken = findings.copy()
+        del findings[: len(taken)]
+        if self._keeps_findings:
+            self._findings += taken
+            if context not in (authors := self.entry.authors.setdefault(self.database, [])):
+                authors.append(context)
+
+    def finish(self, confirmed: assignments.Assignments | None = None) -> None:
+        """Make the graph with all accepted writes the database's head, and enter the findings.
+
+        ``confirmed`` has those of a merge. The past gets a state for it, even if it is empty.
+        """
+        database = self.database
+        database.head = self.newest()
+        if self._keeps_findings and (self._findings or confirmed is not None):
+            confirmed = confirmed or assignments.Assignments()
+            confirmed.add_findings(self._findings)
+            record = WriteSet(confirmed=confirmed.encode())
+            self.entered.append(encode(record))
+            database.uncommitted.append((database.version + 1, record))
 
     def commit(self, write: Write) -> None:
         """Validate a write, and add it to the log entry.
@@ -195,10 +224,7 @@ class CommitPipeline:
         database = self.database
         write_sets = [part.write_set for part in write.parts]
         database.uncommitted += [(database.version + 1, each) for each in write_sets]
-        for each in write_sets:
-            if each.confirmations and write.author is not None:
-                write.author.add_metadata({CONFIRMED: to_builtins(each.confirmations)})
-        if any(one.steps or one.triggers or one.confirmations is not None for one in write_sets):
+        if any(one.steps or one.triggers for one in write_sets):
             authors = self.entry.authors.setdefault(database, [])
             authors += write.authors or filter(None, [write.author])
 
@@ -251,8 +277,7 @@ class CommitPipeline:
         fork, size = None, 0
         for part in write.parts:
             write_set = part.write_set
-            is_mere_record = write_set.confirmations is not None and not write_set.steps
-            if author is not None and not (part.is_captured or is_mere_record):
+            if author is not None and not part.is_captured:
                 # The transaction keeps its own write set, which it may submit again.
                 part.write_set = write_set = write_set.copy()
                 self._capture(fork or self._graph_before(write), write_set, author)

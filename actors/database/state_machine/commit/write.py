@@ -1,6 +1,9 @@
 """Describes the changes that a request would make, without applying them to any shared state."""
 
+from __future__ import annotations
+
 from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
@@ -10,6 +13,9 @@ from rayft.graph.engine import Result
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.writes.conflict_keys import ConflictKeys, conflict_keys, unique_keys
+
+if TYPE_CHECKING:
+    from rayft.graph.branches.assignments import Assignments
 
 
 class WritePart(Struct):
@@ -61,6 +67,7 @@ class Write(Struct):
     may_become_long: bool = False
     # The requests that the past names as authors, if they are not just ``author``.
     authors: Sequence[RequestContext] = ()
+    confirmed: Assignments | None = None  # what a merge need not write, as in ``BranchMerge``
 
     @property
     def is_transaction(self) -> bool:

@@ -476,6 +476,7 @@ class Writer:
             self.room,
             self.long_writes,
             self._would_stage,
+            self._replica.format,
         )
 
     def exchange(self, database: ServerDatabase, root: Root) -> None:
@@ -490,7 +491,7 @@ class Writer:
         """
         pipeline = self._pipeline(database, DraftEntry())
         pipeline.commit(write)
-        pipeline.finish()
+        pipeline.finish(write.confirmed)
         return pipeline.entered
 
     def propose_alone(self, database: ServerDatabase, write: Write) -> None:

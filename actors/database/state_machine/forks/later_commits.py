@@ -23,6 +23,7 @@ class LaterCommits:
     """The commits of ``database`` after the log index ``since``, which is None if they are unknown.
 
     The ranges in ``reverts`` do not count. ``window_of`` gives a database's past, if it has one.
+    Those ranges, and the commits after the log index ``first``, tell what identifies a node.
     """
 
     def __init__(
@@ -31,11 +32,13 @@ class LaterCommits:
         database: ServerDatabase,
         since: int | None,
         reverts: BranchReverts | None,
+        first: int | None = None,
     ) -> None:
         self._window_of = window_of
         self._database = database
         self._window = window_of(database)
         self._since = since
+        self._first = (since or 0) if first is None else first
         self._reverted = () if reverts is None else kept_ranges(self._window, reverts)
         self._until = 0 if self._window is None else self._window.past.latest.log_index
         self._assigned = Assignments()
@@ -46,7 +49,8 @@ class LaterCommits:
         if self._window is None or self._since is None:
             self._assigned.is_incomplete = True
         else:
-            self._assigned = assigned_after(self._window, self._since, check, self._reverted)
+            first = min([self._first, *_starts(self._window, self._reverted)])
+            self._assigned = assigned_after(self._window, self._since, check, self._reverted, first)
         return self._assigned
 
     def missed(self) -> Assignments:
@@ -59,12 +63,19 @@ class LaterCommits:
             missed = assigned_after(window, self._until, lambda: None)
         for _, write_set in self._database.uncommitted:
             missed.add(write_set)
+        missed.identities -= self._assigned.identities
         return missed
 
     def up_to_head(self) -> Assignments:
         """What all later commits have assigned. ``read`` must have returned."""
         self._assigned.extend(self.missed())
         return self._assigned
+
+
+def _starts(window: RetentionWindow, ranges: Ranges) -> list[int]:
+    """The log indexes after which some ranges begin."""
+    positions = (window.past.translated(position_of(one), window.group) for one, _ in ranges)
+    return [position.value for position in positions if position is not None]
 
 
 def checked_index(window: RetentionWindow | None, reverts: BranchReverts) -> int | None:

@@ -102,8 +102,9 @@ class MergePreparer:
             )
         if planned.is_revert:  # an open transaction whose MERGE has not seen it must conflict
             planned.data.note_merged()
+        keys = list(map(conflict_keys, write_sets))
         prepared = prepared_merge.PreparedMerge(
-            ours, write_sets, list(map(conflict_keys, write_sets)), planned.restoration
+            ours, write_sets, keys, planned.restoration, planned.confirmed
         )
         # Change capture needs the head as of the commit, so no fork can be prepared for it.
         is_captured = ours.changes.mode != OFF
@@ -143,7 +144,7 @@ def write_of(
         WritePart(write_set, keys, set(), encoded or b"")
         for write_set, keys, encoded in zip_longest(merge.write_sets, merge.keys, merge.encoded)
     ]
-    return Write(context, parts, merge.merged, restrictions=restrictions)
+    return Write(context, parts, merge.merged, restrictions=restrictions, confirmed=merge.confirmed)
 
 
 @contextmanager

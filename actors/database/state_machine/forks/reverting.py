@@ -212,8 +212,8 @@ class Reverting:
         present = target.view()
         sides = Sides(task.after.root, task.database.view(), task.before.root)
         fork = None if target is task.database else target.base
-        since = task.after.start.log_index
-        later = LaterCommits(self._states.window_of, task.database, since, reverts)
+        first, since = (state.start.log_index for state in (task.before, task.after))
+        later = LaterCommits(self._states.window_of, task.database, since, reverts, first)
 
         def run() -> None:
             check = self._side_work.limits_check(context)
@@ -298,7 +298,7 @@ class Reverting:
             planned.write_sets or is_undone(task.past.window, first, last, planned.check)
         ):
             # The range has changed no value. The past must still record that it no longer counts.
-            planned.data.confirmations = ()
+            planned.confirmed = Assignments()
         request = task.context.request
         return self._preparer.prepare(request, task.target.record, planned, task.restrictions)
 
@@ -317,7 +317,7 @@ class Reverting:
             if target is not task.database:
                 encoded = self._writer.commit_alone(target, write)
                 self._propose_in_branch(task, (before, after), encoded)
-            elif write.parts:
+            elif write.parts or write.confirmed is not None:
                 self._writer.propose_alone(target, write)
             else:
                 self._answer(context, "unchanged")

@@ -44,6 +44,7 @@ from rayft.graph.cypher.plan.walk import steps_of
 from rayft.graph.cypher.syntax.variables import written_name
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.storage.base.nested_values import has_null_inside
+from rayft.graph.storage.confirmations import Finding, Identity, Match
 from rayft.graph.storage.reading.accesses import LABEL, Access, Action, OutOfOrderError
 from rayft.graph.storage.reading.recorded import searches_for
 from rayft.graph.storage.schema import NODE, RELATIONSHIP
@@ -79,12 +80,35 @@ class MergeOperator(WriteOperator, kw_only=True):
         mark = self._mark(values)
         with _searching(execution, (each._replace(merge=mark) for each in self._searches(values))):
             joined, created = self._joined(unrecorded(execution), rows, values, mark)
+        if execution.budget.findings is not None:
+            execution.budget.findings += self._findings(execution, joined, created, values)
         if self.plan.path is not None:
             joined = joined.with_columns({self.plan.path[0]: _paths(joined, *self.plan.path[1:])})
         for action, mask in zip(self.actions, (created, ~created), strict=True):
             if action is not None and len(places := mask.nonzero()[0]):
                 action.write(execution, joined.take(places, len(places)))
         return [joined]
+
+    def _findings(
+        self, execution: Execution, joined: Chunk, created: BoolArray, values: _Values
+    ) -> Iterator[Finding]:
+        """Say what the rows have matched, and how they would have known what they have created."""
+        nodes, relationships = self.blueprint.nodes, self.blueprint.relationships
+        for node, wanted in zip(nodes, values, strict=False):
+            groups = {node.labels: arange(joined.length)}
+            if node.names:
+                groups = rows_by_names(node.labels_of(joined, unrecorded(execution)))
+            for labels, rows in groups.items():
+                found = joined.columns[node.variable].data[rows[~created[rows]]]
+                if len(found):
+                    yield Match(True, labels, tuple(wanted.columns), found)
+                if len(found) < len(rows) and not relationships:
+                    yield Identity(True, labels, tuple(wanted.columns))
+        for link, wanted in zip(relationships, values[len(nodes) :], strict=True):
+            if len(found := joined.columns[link.variable].data[~created]):
+                yield Match(False, (), tuple(wanted.columns), found)
+            if len(found) < len(created) and self.plan.undirected:
+                yield Identity(False, (link.type,))
 
     def _values(self, execution: Execution, rows: Chunk) -> _Values:
         """Evaluate the pattern for all rows. Raises for null or NaN."""

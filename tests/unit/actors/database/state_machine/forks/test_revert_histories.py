@@ -361,6 +361,58 @@ def test_only_what_the_last_release_cannot_apply_waits_for_the_upgrade(bench):
 # --------------------------------------------------------------------- drawn histories
 
 
+class Merging(Model):
+    """A model with MERGE, whose steps are what it did: it found an entity, or it created one.
+
+    Without the reverted steps, each MERGE must still find its entity. One that has created an
+    entity may now find another, but then both must not stay.
+    """
+
+    def __init__(self):
+        super().__init__()
+        self.twins = []
+
+    def found(self, key, value):
+        """The entities that a MERGE finds: nodes by ``key``, or links by their ends."""
+        if key == "key":
+            return {uid for uid, node in self.nodes.items() if node.get(key) == value}
+        return {uid for uid, one in self.links.items() if {one["from"], one["to"]} == {key, value}}
+
+    def draw_merge(self, random, uid):
+        pattern = "key", random.randrange(4)
+        if self.nodes and random.random() < 0.5:
+            pattern = random.choices([*self.nodes][:3], k=2)
+        found = self.found(*pattern)
+        return ("match", min(found), *pattern) if found else ("merge", uid, *pattern)
+
+    def apply(self, step):
+        kind, uid, key, value = step
+        if kind == "match":
+            assert uid in self.found(key, value)
+        elif kind == "merge":
+            self.twins += [({uid, other}, key, value) for other in self.found(key, value)]
+            kind = "node" if key == "key" else "link"
+        super().apply((kind, uid, key, value))
+
+    def has_twins(self):
+        return any(uids <= self.found(key, value) for uids, key, value in self.twins)
+
+    def statement(self, step):
+        kind, uid, key, value = step
+        if kind not in ("match", "merge"):
+            return super().statement(step)
+        pattern = f"MATCH (a {{uid: {key}}}), (b {{uid: {value}}}) MERGE (a)-[e:R]-(b)"
+        if key == "key":
+            pattern = f"MERGE (e:N {{key: {value}}})"
+        return f"{pattern} ON CREATE SET e.uid = {uid}"
+
+    def concerned(self, step):
+        kind, uid, key, value = step
+        if kind in ("match", "merge") and key != "key":
+            return super().concerned(("link", uid, key, value)) | self.found(key, value)
+        return super().concerned(step)
+
+
 class DrawnHistory:
     """A database, and the steps that should be in force in it."""
 
@@ -368,7 +420,8 @@ class DrawnHistory:
         self.random = Random(seed)
         self.monkeypatch = monkeypatch
         self.bench = Histories()
-        self.bench.do("one", "CREATE CONSTRAINT FOR (n:N) REQUIRE n.key IS UNIQUE")
+        if seed % 2:
+            self.bench.do("one", "CREATE CONSTRAINT FOR (n:N) REQUIRE n.key IS UNIQUE")
         self.uids = iter(range(100, 9_999))
         self.steps = []
         self.undone = set()  # places in ``steps``
@@ -378,7 +431,7 @@ class DrawnHistory:
         self.has_gaps = self.random.random() < 0.2
 
     def model(self):
-        model = Model()
+        model = Merging()
         for place, step in enumerate(self.steps):
             if place not in self.undone:
                 model.apply(step)
@@ -388,7 +441,7 @@ class DrawnHistory:
         random = self.random
         record(self.monkeypatch, random.choice([*RECORDS][: 2 + self.has_gaps]))
         model = self.model()
-        step = model.draw(random, next(self.uids))
+        step = (model.draw if random.random() < 0.65 else model.draw_merge)(random, next(self.uids))
         if step[0] == "set" and step[2] in "xy" and step[3] is not None:
             step = *step[:3], random.randrange(2)  # often the value that is there
         span = self.bench.span(model.statement(step))
@@ -449,6 +502,7 @@ class DrawnHistory:
             if self.random.random() < 0.1:
                 self.bench.restart()
             assert graph_of(self.bench, "one") == entities_of(self.model())
+            assert not self.model().has_twins()
         assert len(self.bench.digests()) == 1
         return outcomes
 
