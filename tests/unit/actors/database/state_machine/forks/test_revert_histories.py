@@ -364,7 +364,7 @@ def test_only_what_the_last_release_cannot_apply_waits_for_the_upgrade(bench):
 class Merging(Model):
     """A model with MERGE, whose steps are what it did: it found an entity, or it created one.
 
-    Without the reverted steps, each MERGE must still find its entity. One that has created an
+    Without the reverted steps, a MERGE that misses its entity creates it. One that has created an
     entity may now find another, but then both must not stay.
     """
 
@@ -387,9 +387,7 @@ class Merging(Model):
 
     def apply(self, step):
         kind, uid, key, value = step
-        if kind == "match":
-            assert uid in self.found(key, value)
-        elif kind == "merge":
+        if kind == "merge" or (kind == "match" and uid not in self.found(key, value)):
             self.twins += [({uid, other}, key, value) for other in self.found(key, value)]
             kind = "node" if key == "key" else "link"
         super().apply((kind, uid, key, value))
