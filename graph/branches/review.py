@@ -13,6 +13,7 @@ from rayft.graph.authorization.privileges import Restrictions
 from rayft.graph.branches.cells import Check
 from rayft.graph.branches.diff import Diff, DiffRow, Rule, rules_of
 from rayft.graph.storage.base.value_codec import write_value
+from rayft.graph.storage.progress_notes import is_bookkeeping, note_count
 from rayft.graph.values import Node, Relationship
 
 # The state of a diff without rows.
@@ -33,12 +34,14 @@ class Reviewer(NamedTuple):
         for number, row in enumerate(changed.changes(self.restrictions)):
             if number % _ROWS_PER_CHECK == 0:
                 self.check()
-            if self.sees_schema or not isinstance(row.before or row.after, Rule):
+            is_shown = self.sees_schema or not isinstance(row.before or row.after, Rule)
+            if is_shown and not all(_is_note(side) for side in row if side is not None):
                 yield row
 
     def count(self, changed: Diff) -> int:
         """The number of ``rows``."""
-        if not self.sees_schema or (self.restrictions is not None and self.restrictions.hides):
+        hides = self.restrictions is not None and self.restrictions.hides
+        if hides or not self.sees_schema or note_count(changed.old) or note_count(changed.new):
             return sum(1 for _ in self.rows(changed))
         before, after = map(rules_of, (changed.old, changed.new))
         rules = sum(before.get(name) != after.get(name) for name in before | after)
@@ -52,6 +55,10 @@ class Reviewer(NamedTuple):
             digest.update(_encoded(row.before) + _encoded(row.after))
             is_empty = False
         return UNCHANGED if is_empty else digest.hexdigest()
+
+
+def _is_note(item: Node | Relationship | Rule) -> bool:
+    return isinstance(item, Node) and is_bookkeeping(item.labels, item.properties)
 
 
 def _encoded(item: Node | Relationship | Rule | None) -> bytearray:

@@ -1,11 +1,14 @@
 """Runs the statements of an import on a handle, each exactly once, even if a server fails."""
 
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
+from itertools import accumulate
+from secrets import token_hex
 from typing import TYPE_CHECKING, Any, Final
 
+from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.base.errors import RayftError
-from rayft.actors.database.past.authors import job_metadata
+from rayft.actors.database.past.authors import JOB, LOAD, job_metadata
 from rayft.client.cancellation import WORK
 from rayft.client.display.warned import warn_of
 from rayft.client.errors import NotReachable, QueryError
@@ -16,12 +19,16 @@ from rayft.graph.notifications import VECTOR_NOT_INDEXED
 
 if TYPE_CHECKING:
     from rayft.client.handle import Database
+    from rayft.transfer.mapping.model import TableMapping
 
 # The time limit for resending a statement. An import that stops after it can be started again.
 PATIENCE_SECONDS: Final = 120.0
 # The most warnings that are kept. A warning may name a vector's length, so each batch could add a
 # new one.
 _WARNINGS_MAX: Final = 20
+# The most bytes of a load's files, and of its labels or types, in the metadata of its commits.
+_FILES_BYTES_MAX: Final = 140
+_NAMES_BYTES_MAX: Final = 80
 
 
 class ImportStopped(Exception):
@@ -43,6 +50,37 @@ class ImportTarget:
         self._work = WORK.get()
         WORK.set(None)
         self.warnings: list[str] = []  # the server's warnings about the imported rows
+        self.before: str | None = None  # the state before the load's first write
+
+    def begin_load(self, files: str, mappings: Sequence[TableMapping] = ()) -> None:
+        """Name the writes that follow, so that the past shows them as one import or refresh."""
+        references = [one for mapping in mappings for one in (*mapping.ends, *mapping.references)]
+        labels = [label for mapping in mappings for label in mapping.labels]
+        load = {
+            "files": files.encode(errors="replace")[-_FILES_BYTES_MAX:].decode(errors="ignore"),
+            "labels": _first_names([*labels, *(one.label for one in references if one.create)]),
+            "types": _first_names([*(one.type for one in mappings), *(r.type for r in references)]),
+        }
+        self._runner.metadata = {**self._runner.metadata, JOB: token_hex(8), LOAD: load}
+        self.before = bookmark_of(self._runner.bookmark)
+
+    @property
+    def after(self) -> str | None:
+        """The state after the load's writes so far; None if no load has begun."""
+        return self.before and bookmark_of(self._runner.bookmark)
+
+    def claim(self, statement: str, parameters: dict[str, Any]) -> str:
+        """Run a statement that stores ``$token`` unless it finds one, and returns the stored one.
+
+        That is unique to a load. If it is an interrupted load's, this run counts as part of that.
+        """
+        own = f"{self._runner.metadata.get(JOB)}@{self.before}"
+        ((token,),) = self.run(statement, {**parameters, "token": own})
+        job, _, before = token.partition("@")
+        if before and token != own:
+            self._runner.metadata = {**self._runner.metadata, JOB: job}
+            self.before = before
+        return str(token)
 
     def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
         """Run a statement and return its rows.
@@ -94,6 +132,12 @@ class ImportTarget:
                 self.warnings.append(line)
 
 
+def _first_names(names: Sequence[str]) -> list[str]:
+    names = [name for name in dict.fromkeys(names) if name]
+    sizes = accumulate(len(name.encode(errors="replace")) + 2 for name in names)
+    return [name for name, size in zip(names, sizes, strict=True) if size <= _NAMES_BYTES_MAX]
+
+
 def _repeated[T](attempt: Callable[[], T]) -> T:
     pauses = retry_pauses(time.monotonic() + PATIENCE_SECONDS)
     while True:
@@ -132,6 +176,14 @@ def rows_if_allowed(database: ImportTarget, query: str) -> list[list[Any]]:
         if not error.code.endswith("Forbidden"):
             raise
         return []
+
+
+def keeps_past(database: ImportTarget) -> bool:
+    """Whether a database keeps its past, or its user may not ask."""
+    names = rows_if_allowed(database, "CALL db.info() YIELD name")
+    shown = "SHOW DATABASE $name YIELD options"
+    rows = [row for (name,) in names for row in database.run(shown, {"name": name})]
+    return not rows or any("pastRetention" in (options or {}) for (options,) in rows)
 
 
 def stores_nested(database: ImportTarget | None) -> bool:

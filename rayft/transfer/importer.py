@@ -20,7 +20,6 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import chain
 from typing import Any, Final
-from uuid import uuid4
 
 import numpy as np
 from msgspec import structs
@@ -237,8 +236,7 @@ class Importer:
         Raises:
             ImportStopped: too many rows had to be left out, or the cluster does not answer.
         """
-        start = {"import": self._name, "token": uuid4().hex, "files": self._files}
-        ((self._token,),) = self._cluster.run(_BEGIN, start)
+        self._token = self._cluster.claim(_BEGIN, {"import": self._name, "files": self._files})
         with IdTable() as table:
             nodes = chain.from_iterable(source.nodes() for source in sources)
             self._phase(_NODES, distinct_nodes(nodes, table) if tracks_ids else nodes, table)

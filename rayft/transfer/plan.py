@@ -309,6 +309,8 @@ def carried_out(
         plan.refuse_renamed(cluster, [one for one in plan.tables if one.table.source_table])
         plan.rehearse(cluster, show_progress, skipped_max, skips_existing)
     confirm(plan)
+    named = shown or found.shown(", ".join(map(str, found.scripts)))
+    cluster.begin_load(named, [one.mapping for one in plan.tables])
     constrain_keys(cluster, plan.tables)
     report = ImportReport()
     runs: list[Importer | ScriptRunner] = [*scripts]

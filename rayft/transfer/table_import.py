@@ -76,8 +76,9 @@ def import_tables(
         if not report.overlaps:  # a second lookup would find nothing either
             mapped = [MappedTable(table, mapping, append=True) for table, mapping in tables]
             mapped = fitted_to_graph_type(database, mapped)
-    constrain_keys(database, mapped)
     names = ", ".join(table.origin for table, _ in tables)[:200]
+    database.begin_load(names, [one.mapping for one in mapped])
+    constrain_keys(database, mapped)
     importer = Importer(database, uuid4().hex, names, skipped_max=0, progress=progress)
     try:
         return importer.run(sources_of(mapped), tracks_ids=tracks_ids)

@@ -7,11 +7,20 @@ SHOW TRANSACTIONS or in the captured changes.
 
 from collections import Counter
 from collections.abc import Callable, Iterator
+from functools import reduce
+from itertools import groupby
 from typing import Any, Final, NamedTuple
 
 from rayft.actors.database.databases.positions import position_of
 from rayft.actors.database.execution.rights import PrivilegeGuard
-from rayft.actors.database.past.authors import OPERATION, Author, client_metadata, decode_authors
+from rayft.actors.database.past.authors import (
+    JOB,
+    LOAD,
+    OPERATION,
+    Author,
+    client_metadata,
+    decode_authors,
+)
 from rayft.actors.database.past.pasts import Pasts
 from rayft.actors.database.past.states import RetentionWindow, listed_states
 from rayft.actors.database.past.undoing import Undoings
@@ -25,6 +34,27 @@ _CLIENTS_NAMED_MAX: Final = 10
 _METADATA_CHARS_MAX: Final = 200
 
 
+class _Listed(NamedTuple):
+    """A state, or the consecutive states of one load."""
+
+    row: tuple[Any, ...]  # as ``listed_states`` gives it
+    authors: list[tuple[Author, int]]
+    reverted_by: str | None
+
+    @property
+    def load(self) -> object:
+        """A value that is equal for the states which only one import or refresh has written."""
+        found = {_load_of(author) for author, _ in self.authors}
+        is_load = len(found) == 1 and None not in found and self.row[2] is not None
+        return (found, self.reverted_by) if is_load else self.row[1]
+
+    def joined(self, earlier: _Listed) -> _Listed:
+        changes = map(sum, zip(self.row[5:], earlier.row[5:], strict=True))
+        row = *self.row[:2], earlier.row[2], *self.row[3:5], *changes
+        commits = sum(count for _, count in (*self.authors, *earlier.authors))
+        return _Listed(row, [(self.authors[0][0], commits)], self.reverted_by)
+
+
 class PastAccess(NamedTuple):
     """The past of one database, for the user of ``request``. Any thread may use it."""
 
@@ -35,18 +65,23 @@ class PastAccess(NamedTuple):
     applied_index: int  # a log index that this server has applied
 
     def states(self, *, with_authors: bool, with_reverts: bool) -> Iterator[tuple[Any, ...]]:
-        """Yield the rows of ``rayft.past.states``: one for each state, or for each author of it."""
-        window = self.window
-        undoings = Undoings(window)
-        for mark, row, encoded in listed_states(window):
-            undoer = undoings.visit(mark, encoded).undone_by if with_reverts else None
-            reverted_by = None if undoer is None else window.past.bookmark(undoer, window.group)
-            authors = decode_authors(encoded) if with_authors else []
+        """Yield the rows of ``rayft.past.states``: one for each state or load, or each author."""
+        for _, states in groupby(self._listed(with_reverts), lambda state: state.load):
+            row, authors, reverted_by = reduce(_Listed.joined, states)
+            authors = authors if with_authors else []
             visible = [pair for pair in authors if self._may_see(pair[0])]
             for author, commits in visible:
                 yield *row, *self._described(author), commits, reverted_by
             if not visible or len(visible) < len(authors):
                 yield *row, *_UNKNOWN, reverted_by
+
+    def _listed(self, with_reverts: bool) -> Iterator[_Listed]:
+        window = self.window
+        undoings = Undoings(window)
+        for mark, row, encoded in listed_states(window):
+            undoer = undoings.visit(mark, encoded).undone_by if with_reverts else None
+            reverted_by = None if undoer is None else window.past.bookmark(undoer, window.group)
+            yield _Listed(row, decode_authors(encoded), reverted_by)
 
     def root_at(self, state: object, present: Root, check: Callable[[], None]) -> Root:
         """Find or build the graph of a state that a client names. Raises ``GraphError``."""
@@ -123,8 +158,14 @@ class PastAccess(NamedTuple):
 
 def _client_of(author: Author) -> tuple[str, str, str]:
     metadata = client_metadata(author.metadata)
-    own = sorted((key, shown(metadata[key])) for key in metadata.keys() - {OPERATION})
+    keys = metadata.keys() - {OPERATION, JOB, LOAD} or metadata.keys() & {JOB}
+    own = sorted((key, shown(metadata[key])) for key in keys)
     return author.identity, repr(own), author.connection
+
+
+def _load_of(author: Author) -> tuple[str, str] | None:
+    metadata = client_metadata(author.metadata) if LOAD.encode() in author.metadata else {}
+    return (author.identity, shown(metadata.get(JOB))) if LOAD in metadata else None
 
 
 def _counted(count: int, noun: str) -> str:

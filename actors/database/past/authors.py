@@ -2,10 +2,9 @@
 
 The leader puts the authors into the head of a log entry, only for databases that keep their past.
 Keys of the metadata that begin with ``rayft.`` are Rayft's own: a gateway removes those of a
-client, except the two by which an import names itself.
+client, except those by which an import names itself.
 """
 
-import os
 import secrets
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
@@ -20,14 +19,14 @@ from rayft.bolt.records import decode_parameters
 from rayft.graph.errors import CorruptionError
 
 OPERATION: Final = "rayft.operation"
-JOB: Final = "rayft.job"  # is the same for all imports of one process
+JOB: Final = "rayft.job"  # tells the commits of one import or refresh from those of others
+LOAD: Final = "rayft.load"  # the files, labels, types and part of an import or refresh
 # The ranges that a merged branch had reverted, each as the bookmarks before and after it.
 REVERTS: Final = "rayft.reverts"
 OMITTED: Final = "rayft.omitted"  # is all that remains of too much metadata
 CLIENT_OPERATIONS: Final = ("import", "refresh", "follow")
 # The authors are in the first piece of a log entry, which must not hold up a heartbeat.
 _ENTRY_BYTES_MAX: Final = 128 * 1024
-_PROCESS: Final = secrets.token_hex(4)
 _PACKER: Final = Packer()
 _OMITTED: Final = _PACKER.pack({OMITTED: True})
 
@@ -43,7 +42,7 @@ def job_metadata(operation: str, own: Mapping[str, Any]) -> dict[str, Any]:
     An import uses several connections. So unless the user's ``own`` metadata says that its commits
     belong together, it gets a name.
     """
-    return {**(own or {JOB: f"{_PROCESS}-{os.getpid()}"}), OPERATION: operation}
+    return {**(own or {JOB: secrets.token_hex(8)}), OPERATION: operation}
 
 
 # The metadata that does not tell one client from another.

@@ -13,6 +13,7 @@ from rayft.graph.storage.capture.change_capture import restated_change
 from rayft.graph.storage.capture.change_events import LoggedTransaction
 from rayft.graph.storage.cdc.change_log import FULL, OFF
 from rayft.graph.storage.cdc.change_metadata import ChangeMetadata
+from rayft.graph.storage.progress_notes import is_bookkeeping
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values import UUID
 from rayft.graph.values.references import objects
@@ -121,7 +122,7 @@ def _query(call: Call, arguments: Row) -> Iterator[Chunk]:
         metadata = _metadata(root, database, logged.metadata)
         whole = metadata["captureMode"] == FULL
         for seq, event in enumerate(_events(logged, whole)):
-            if transaction == number and seq <= place:
+            if (transaction == number and seq <= place) or _is_of_note(event):
                 continue
             if is_selected(selectors, (metadata, event)):
                 name = identifier(root, transaction, seq)
@@ -132,6 +133,15 @@ def _query(call: Call, arguments: Row) -> Iterator[Chunk]:
                 rows = []
         call.budget.check()
     yield _chunk(_CHANGE, rows)
+
+
+def _is_of_note(event: dict[str, Any]) -> bool:
+    """Whether an event shows only an import's progress. A state may list only what differs."""
+    labels = event.get("labels", ())
+    return is_bookkeeping(labels, ()) and all(
+        is_bookkeeping({*labels, *state["labels"]}, state["properties"])
+        for state in filter(None, event["state"].values())
+    )
 
 
 def _transactions(root: GraphReads, after: int) -> Iterator[tuple[int, bytes]]:

@@ -31,6 +31,7 @@ from rayft.graph.library.triggers.updates import (
 )
 from rayft.graph.storage.capture.touched import CREATE, DELETE, UPDATE, Kind, Touched
 from rayft.graph.storage.entity_changes import ENTITY_CHANGES
+from rayft.graph.storage.progress_notes import NOTE_KEYS, NOTE_LABELS, note_count
 from rayft.graph.storage.schema import NODE, RELATIONSHIP
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import LABEL_STEPS
@@ -53,23 +54,6 @@ _MANY_ROWS: Final = 128  # drawn: 1..4
 _ROWS_PER_NAME: Final = 32  # drawn: 0..1
 # The number of entities that are read between two checks of the budget.
 _PAGE: Final = 1_024  # drawn: 1..16
-# Imports and writes of Ray datasets record their progress in nodes (notes) that fire no triggers.
-# This maps the label of a note to its required and its optional property keys.
-_NOTE_KEYS: Final[dict[tuple[str, ...], tuple[set[str], set[str]]]] = {
-    ("RayftImport",): (
-        {"import", "phase"},
-        {"token", "files", "done", "digest"}
-        | {"place", "first", "count", "made", "found", "replaced", "merged", "reason"}
-        | {"position", "history", "owns"},
-    ),
-    ("RayftWrite",): ({"write", "task"}, {"batches"}),
-}
-_NOTE_LABELS: Final = tuple(label for (label,) in _NOTE_KEYS)
-
-
-def has_notes(root: Root) -> bool:
-    """Whether a graph may contain notes: nodes in which imports record their progress."""
-    return any(map(root.label_count, _NOTE_LABELS))
 
 
 def is_many(rows: int, names: int = 1) -> bool:
@@ -92,7 +76,7 @@ class EventFinder:
         self._after = after
         self._budget = budget
         self._creations_update = creations_update
-        self._has_notes = has_notes(before) or has_notes(after)
+        self._has_notes = bool(note_count(before) or note_count(after))
         self._disguised = self._disguises() if self._has_notes else {}
 
     def events(self, needs: Sequence[Kind], fired_by: Sequence[Kind]) -> Events | None:
@@ -231,7 +215,7 @@ class EventFinder:
         return disguised
 
     def _is_note(self, root: Root, entity: str, id: int) -> bool:
-        keys = _NOTE_KEYS.get(root.labels_of(id)) if self._has_notes and entity == NODE else None
+        keys = NOTE_KEYS.get(root.labels_of(id)) if self._has_notes and entity == NODE else None
         return keys is not None and root.node_properties(id).keys() - keys[1] == keys[0]
 
     def _are_notes(self, root: Root, entity: str, ids: IntArray) -> BoolArray:
@@ -244,7 +228,7 @@ class EventFinder:
 
 
 def _may_be_notes(root: Root, ids: IntArray) -> BoolArray:
-    mask: BoolArray = np.any([root.has_label(ids, label) for label in _NOTE_LABELS], axis=0)
+    mask: BoolArray = np.any([root.has_label(ids, label) for label in NOTE_LABELS], axis=0)
     return mask
 
 

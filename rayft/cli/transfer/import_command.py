@@ -30,7 +30,7 @@ from rayft.transfer.databases.copying import copy_database, source_among
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.file_import import FileImport
 from rayft.transfer.import_options import DEFAULTS, ImportOptions, WrongOptions
-from rayft.transfer.import_target import ImportStopped, ImportTarget, failure_text
+from rayft.transfer.import_target import ImportStopped, ImportTarget, failure_text, keeps_past
 from rayft.transfer.importer import ImportReport
 from rayft.transfer.mapping.options import ID_TYPES
 from rayft.transfer.refresh.summary import REMOVED_FRACTION_MAX
@@ -291,6 +291,9 @@ def import_files(files: tuple[Any, ...], address: str, database: str | None, **f
             is_complete = not summary.problems
         elif plan:
             report = job.run(plan)
+        if target and target.before != (after := target.after) and keeps_past(target):
+            span = f"BETWEEN '{target.before}' AND '{after}'"
+            output.note(f"REVERT DATABASE takes this {operation} back: {span}")
     if not is_complete or report.exceeds(job.bad_tolerance):
         raise click.exceptions.Exit(NOT_DONE_STATUS)
 

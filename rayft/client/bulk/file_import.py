@@ -68,7 +68,8 @@ def import_files(db: Database, paths: Paths, given: Mapping[str, Any]) -> FileIm
     output.issue_warnings(stacklevel=3)
     skipped = report.skipped_count - report.skipped_references
     counts = report.nodes, report.relationships, report.existing, skipped
-    return FileImportSummary(*counts, report="\n".join(output.lines), graph_type=graph_type)
+    lines = "\n".join(output.lines)
+    return FileImportSummary(*counts, lines, graph_type, before=target.before, after=target.after)
 
 
 def refresh_files(db: Database, paths: Paths, given: Mapping[str, Any]) -> RefreshSummary:

@@ -128,8 +128,8 @@ def import_relationships(
         table, mapping, count = _relationship_table(database, frame, kind, ends, key, missing_nodes)
         report = _import(database, [(table, mapping)], append, skip_existing)
     # ``report.matched`` is not used, because it also counts the end nodes that were found.
-    created = report.relationships_created
-    return ImportSummary(report.nodes_created, created, count - created, frame.row_count - count)
+    matched = count - report.relationships_created
+    return replace(report, matched=matched, rows_skipped=frame.row_count - count)
 
 
 def refresh_relationships(
@@ -477,7 +477,8 @@ def _import(
             tracks_ids=tracks_ids,
             progress=progress,
         )
-    return ImportSummary(report.nodes, report.relationships, report.existing)
+    counts = report.nodes, report.relationships, report.existing
+    return ImportSummary(*counts, before=database.before, after=database.after)
 
 
 def _check_names(what: str, names: Sequence[Any]) -> None:

@@ -12,13 +12,16 @@ class ImportSummary:
 
     ``matched`` counts the nodes and relationships that the graph had already; those that were found
     by a key have the new values now. ``rows_skipped`` counts rows whose start or end node was
-    missing.
+    missing. ``REVERT DATABASE ... BETWEEN $before AND $after`` takes the import back, if the
+    database keeps its past. These two bookmarks are None after a dry run.
     """
 
     nodes_created: int = 0
     relationships_created: int = 0
     matched: int = 0
     rows_skipped: int = 0
+    before: str | None = field(default=None, repr=False, compare=False, kw_only=True)
+    after: str | None = field(default=None, repr=False, compare=False, kw_only=True)
 
 
 @dataclass(frozen=True, slots=True)

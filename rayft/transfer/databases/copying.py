@@ -154,6 +154,7 @@ def _write(
     # The rows obey the source's constraints, so only those of the target can refuse one.
     if not unfinished(target) and read_constraints(target):
         check([graph], target).refuse_bad_rows(skipped_max)
+    target.begin_load(source)
     # Create constraints first, so that they check the imported rows. Create indexes last, because
     # building one from all rows is faster.
     refused = _create_all(target, schema.constraints, output)

@@ -117,6 +117,8 @@ def refresh_tables(
         return replace(summary, problems=problems, dry_run=True)
     if problems:
         raise FileProblem("\n".join([*problems, _NOT_DONE]))
+    files = ", ".join(dict.fromkeys(one.table.origin for one in tables))
+    database.begin_load(files, [one.mapping for one in tables])
     constrain_keys(database, tables)
     state = "no node or relationship was deleted"
     if difference.node_handovers.deleted or difference.relationship_handovers.deleted:
@@ -130,7 +132,7 @@ def refresh_tables(
                 raise ImportStopped("the graph or the input has changed during the refresh")
     with _writing("only deletions are left"):
         writer.remove()
-    return summary
+    return replace(summary, before=database.before, after=database.after)
 
 
 def _add_and_update(database: ImportTarget, difference: Difference) -> DifferenceWriter | None:

@@ -22,7 +22,8 @@ class RefreshSummary:
     and ``types`` have a summary with these four counts for each name. ``detached`` counts the other
     relationships that are deleted with removed nodes, and ``skipped`` the relationships that were
     left out because they lack a node. After a dry run, ``problems`` says why the refresh would be
-    refused. ``notes`` says what was assumed about files.
+    refused. ``notes`` says what was assumed about files. ``before`` and ``after`` are as in
+    ``ImportSummary``.
     """
 
     added: int = 0
@@ -36,6 +37,8 @@ class RefreshSummary:
     problems: tuple[str, ...] = ()
     notes: tuple[str, ...] = field(default=(), repr=False)
     dry_run: bool = False
+    before: str | None = field(default=None, repr=False, compare=False)
+    after: str | None = field(default=None, repr=False, compare=False)
 
     def __str__(self) -> str:
         lines = [f"(:{name}): {counts}" for name, counts in self.labels.items()]

@@ -27,7 +27,7 @@ from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.values.vector import IntArray
 from rayft.transfer.checked_writes import CheckedWrites, CreatedIds
 from rayft.transfer.entity_batches import Batch
-from rayft.transfer.import_target import ImportTarget, rows_if_allowed
+from rayft.transfer.import_target import ImportTarget, keeps_past
 from rayft.transfer.importer import BATCH_BYTES, check_size
 from rayft.transfer.refresh.difference import NEW, Difference, Handovers, RefreshRows
 from rayft.transfer.refresh.stored import joined_ids
@@ -68,7 +68,7 @@ class DifferenceWriter:
 
     def confirm(self) -> None:
         """Name the entities that the input has, so that no revert of earlier commits drops them."""
-        if self._difference.confirmations and _may_keep_past(self._database):
+        if self._difference.confirmations and keeps_past(self._database):
             check = KeyCheck(True, (), (), tuple(self._difference.confirmations))
             self._database.run(_CONFIRM, {"rows": encode(WriteSet()), "check": to_builtins(check)})
 
@@ -156,14 +156,6 @@ class DifferenceWriter:
 
     def _write(self, statement: str, **parameters: Any) -> list[list[Any]]:
         return self._database.run(statement, parameters, uuid4().hex)
-
-
-def _may_keep_past(database: ImportTarget) -> bool:
-    """Whether a database keeps its past, or its user may not ask."""
-    names = rows_if_allowed(database, "CALL db.info() YIELD name")
-    shown = "SHOW DATABASE $name YIELD options"
-    rows = [row for (name,) in names for row in database.run(shown, {"name": name})]
-    return not rows or any("pastRetention" in (options or {}) for (options,) in rows)
 
 
 def _components(pairs: list[tuple[int, int]]) -> tuple[IntArray, IntArray]:

@@ -184,7 +184,9 @@ def test_a_handle_sends_its_metadata_with_every_kind_of_write(db):
         (lambda: loader.refresh_nodes([{"id": 1}, {"id": 2}], "Row", key="id"), "refresh"),
     ]:
         write()
-        assert db.query(NEWEST).single().values() == [operation, own]
+        found, metadata = db.query(NEWEST).single()
+        assert found == operation
+        assert {key: metadata[key] for key in metadata if not key.startswith("rayft.")} == own
     with db.transaction(metadata={"by": "hand"}) as transaction:
         transaction.query("CREATE ()")
     assert db.query(NEWEST).single().values() == [None, {"by": "hand"}]
@@ -195,13 +197,16 @@ def test_a_handle_sends_its_metadata_with_every_kind_of_write(db):
             db.with_metadata(wrong)
 
 
-def test_an_import_names_itself_and_counts_as_one_client(cluster, db, tmp_path):
+def test_an_import_names_itself_and_counts_as_one_client(cluster, db, tmp_path, capsys):
     (tmp_path / "people.csv").write_text("id,name\n1,Ada\n")
-    before = db.bookmark
     assert import_files([str(tmp_path / "people.csv"), "-a", cluster.address()]) == 0
+    span = capsys.readouterr().err.partition("takes this import back: ")[2]
+    rows = db.import_nodes([{"id": 1}, {"id": 2}], "Row", key="id")
     assert db.query(NEWEST).single()[0] == "import"
-    db.import_nodes([{"id": 1}, {"id": 2}], "Row", key="id")
-    db.query("REVERT DATABASE neo4j BETWEEN $a AND $b", a=before, b=db.bookmark)
+    with pytest.raises(rayft.QueryError, match="of one client"):
+        db.query(f"REVERT DATABASE neo4j {span.partition(' AND ')[0]} AND $b", b=rows.after)
+    db.query(f"REVERT DATABASE neo4j {span}")
+    db.query("REVERT DATABASE neo4j BETWEEN $a AND $b", a=rows.before, b=rows.after)
     assert names(db) == ["old"] and not db.query("SHOW CONSTRAINTS").all()
     with cluster.driver() as driver, driver.session() as session:
         session.run(neo4j.Query("CREATE ()", {"rayft.operation": "merge"})).consume()

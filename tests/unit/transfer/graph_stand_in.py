@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from random import Random
 from typing import Any
+from uuid import uuid4
 
 from neo4j.time import DateTime
 
@@ -54,6 +55,12 @@ class Graph:
         rows = self._rows(text, parameters)
         self._committed(name)
         return rows
+
+    def begin_load(self, files: str, mappings: Any = ()) -> None:
+        self.before = self.after = None
+
+    def claim(self, statement: str, parameters: dict[str, Any]) -> str:
+        return str(self.run(statement, {**parameters, "token": uuid4().hex})[0][0])
 
     def run_once(self, text: str) -> None:
         self.run(text, {})

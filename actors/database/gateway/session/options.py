@@ -31,7 +31,7 @@ from rayft.actors.database.execution.query_settings import (
     QuerySettings,
 )
 from rayft.actors.database.gateway.session.failures import RequestFailed
-from rayft.actors.database.past.authors import CLIENT_OPERATIONS, JOB, OPERATION
+from rayft.actors.database.past.authors import CLIENT_OPERATIONS, JOB, LOAD, OPERATION
 from rayft.actors.database.rpc.requests import ANY_STALENESS, Begin, ReadPart, Statement
 from rayft.actors.database.state_machine.outcomes import NAME_BYTES_MAX
 from rayft.bolt import status as codes
@@ -89,7 +89,7 @@ def own_metadata(metadata: dict[str, Any]) -> bytes:
     """
     own = {key: value for key, value in metadata.items() if not key.startswith("rayft.")}
     if metadata.get(OPERATION) in CLIENT_OPERATIONS:
-        own |= {key: metadata[key] for key in (OPERATION, JOB) if key in metadata}
+        own |= {key: metadata[key] for key in (OPERATION, JOB, LOAD) if key in metadata}
     packed = _PACKER.pack(own) if own else b""
     return packed if len(packed) <= limits.METADATA_BYTES_MAX else b""
 

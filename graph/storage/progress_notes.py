@@ -1,0 +1,35 @@
+"""Progress notes: the nodes in which imports and writes of Ray datasets record how far they are.
+
+They fire no triggers, and appear in no diff and no stream of changes. A node is a note only with
+the label and the keys of one, so that nobody hides data there.
+"""
+
+from collections.abc import Iterable
+from typing import Final
+
+from rayft.graph.storage.store import Root
+
+# The keys of a subscriber's position, which programs read, and so may see change.
+_POSITION_KEYS: Final = {"position", "history", "owns"}
+# The required and the optional property keys of a note, by its labels.
+NOTE_KEYS: Final[dict[tuple[str, ...], tuple[set[str], set[str]]]] = {
+    ("RayftImport",): (
+        {"import", "phase"},
+        {"token", "files", "done", "digest"}
+        | {"place", "first", "count", "made", "found", "replaced", "merged", "reason"}
+        | _POSITION_KEYS,
+    ),
+    ("RayftWrite",): ({"write", "task"}, {"batches"}),
+}
+NOTE_LABELS: Final = tuple(label for (label,) in NOTE_KEYS)
+
+
+def note_count(root: Root) -> int:
+    """The number of a graph's nodes that have the label of a note."""
+    return sum(map(root.label_count, NOTE_LABELS))
+
+
+def is_bookkeeping(labels: Iterable[str], keys: Iterable[str]) -> bool:
+    """Whether a node with these labels and keys is a note, but not a subscriber's position."""
+    allowed = NOTE_KEYS.get(tuple(labels))
+    return allowed is not None and (allowed[0] | allowed[1] - _POSITION_KEYS).issuperset(keys)
