@@ -9,7 +9,6 @@ schema.
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
-from functools import partial
 from typing import Final
 
 from rayft.client.errors import QueryError
@@ -21,7 +20,6 @@ from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.model import TableMapping
 from rayft.transfer.tables.csv_columns import ImportColumn
 from rayft.transfer.tables.declared_columns import with_declared_type
-from rayft.transfer.tables.table import Table
 
 COLUMN_TYPES: Final = {
     "BOOLEAN": "boolean",
@@ -71,7 +69,7 @@ def without_undeclared(
 ) -> list[MappedTable]:
     """Leave out the tables and columns that a SQL source has gained since the schema was closed.
 
-    This is for proposed mappings. A table in ``named`` stays. Each omission gets a note.
+    This is for proposed mappings. A table in ``named`` stays. The tables list the omissions.
     """
     has_sql = any(one.table.source_table for one in tables)
     if not has_sql or (schema := _declared_schema(database)) is None or not schema.is_closed:
@@ -85,7 +83,7 @@ def without_undeclared(
         elif wanted & {table.name.lower(), table.source_table.lower()}:
             found.append(one)
         else:
-            table.notes.append("the closed schema does not declare this table, so it is left out")
+            table.omissions[table.name] = "the closed schema does not declare this table"
     return found
 
 
@@ -159,13 +157,11 @@ class _DeclaredSchema:
         # A name that a flag has given is refused instead, because it may be misspelled.
         new = [n for n, key in keys.items() if key == n and not (key in known or n in mapping.key)]
         references = tuple(one for one in mapping.references if one.type in types)
-        left_out = [
-            *map(repr, new),
-            *(f":{r.type}" for r in mapping.references if r not in references),
-        ]
-        table.table.notes += [
-            f"the closed schema does not declare {name}, so it is left out" for name in left_out
-        ]
+        left_out = {name: repr(name) for name in new}
+        left_out |= {r.columns[0]: f":{r.type}" for r in mapping.references if r not in references}
+        for name, what in left_out.items():
+            text = f"the closed schema does not declare {what}"
+            table.table.omissions[f"{table.table.name}.{name}"] = text
         columns = {name: replace(mapping.column(name), name="") for name in new}
         return replace(mapping, references=references, columns={**mapping.columns, **columns})
 
@@ -183,7 +179,7 @@ class _DeclaredSchema:
         # A graph type that was inferred from the data lacks the source's empty tables and columns.
         if table.table.source_table and not table.table.row_count:
             return
-        has_values = partial(_has_values, table.table)
+        has_values = table.table.has_values
         new = [one for one in mapping.references if one.type not in self._types[_RELATIONSHIP]]
         types = [one.type for one in new if all(map(has_values, one.columns))]
         yield from _undeclared("type", types, self._types[_RELATIONSHIP])
@@ -195,14 +191,6 @@ class _DeclaredSchema:
                 known = self._properties(entity, names)
                 used = [key for name, key in keys.items() if key not in known and has_values(name)]
                 yield from _undeclared(f"property of :{names[0]}", used, known)
-
-
-def _has_values(table: Table, column: str) -> bool:
-    """Whether a column may have a value. Only the columns of SQL tables are examined."""
-    if not table.source_table:
-        return True
-    place = table.header.index(column)
-    return any(cell is not None for block in table.blocks() for cell in block.columns[place])
 
 
 def _destinations(table: MappedTable) -> Iterator[tuple[str, Sequence[str], dict[str, str]]]:

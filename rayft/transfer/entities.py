@@ -41,6 +41,12 @@ class RelationshipRow:
     origin: Origin
 
 
+def keep_id(properties: dict[str, Any], text: str, other_name: str) -> None:
+    """Store the id that a file of a whole graph gives an entity, beside any property ``id``."""
+    if properties.setdefault("id", text) != text:
+        properties.setdefault(other_name, text)
+
+
 @dataclass(slots=True)
 class Skipped:
     """A row, or one foreign key of a row, that cannot be imported, with the reason."""

@@ -182,7 +182,8 @@ class Existing:
         stored = {found[0]: found[1] for found in self._database.run(query, {"ids": ids})}
         for row, entity, new in zip(rows.tolist(), ids, batch.take(rows).rows(), strict=True):
             for name, old in stored.get(entity, {}).items():
-                if name in names and _fingerprint({name: old}) != _fingerprint(new, [name]):
+                is_equal = name not in names or (type(old) in (int, str) and old == new.get(name))
+                if not is_equal and _fingerprint({name: old}) != _fingerprint(new, [name]):
                     return row, f"the value of {name!r}"
         return None
 

@@ -16,6 +16,7 @@ from rayft.transfer.mapping.description import describe
 from rayft.transfer.mapping.mapping_file import MappingFile, earlier_mapping
 from rayft.transfer.mapping.options import TOLERANCE, Choice, Question, encoding_question
 from rayft.transfer.mapping.proposal import Proposal
+from rayft.transfer.mapping.rounding import refuse_rounding
 from rayft.transfer.plan import ImportPlan, carried_out, propose_for, saved_proposal, unanswered
 from rayft.transfer.refresh.run import refresh_plan
 from rayft.transfer.refresh.summary import RefreshSummary
@@ -55,6 +56,8 @@ class FileImport(ExitStack):
             return None
         if saved:
             proposal = saved_proposal(files, saved)
+            for table, mapping in proposal.tables:
+                refuse_rounding(table, mapping, saved.rounding[table])
             tables = options.tables.of_files(saved.options)
         else:
             proposal = self._settled(files)
@@ -69,9 +72,9 @@ class FileImport(ExitStack):
         for table in plan.tables:
             if not any(":" in name for name in table.table.header) or proposal.is_guessed:
                 output.note("\n".join(describe(table, shows_values=output.shows_values)))
-        for note in (*plan.notes, *(doubt.as_note(self._spell) for doubt in plan.doubts)):
+        for note in (*plan.notes, *(doubt.as_note(self._spell) for doubt in proposal.doubts)):
             output.note(f"note: {note}")
-        for offer in plan.offers:
+        for offer in proposal.offers:
             output.note(f"note: to {offer.meaning}, add {self._spell(offer)}")
         if path := options.save_mapping:
             call = "rayft import " * output.has_flags + output.spell([("mapping", str(path))])
@@ -181,7 +184,7 @@ class FileImport(ExitStack):
         return self._options.bad_tolerance or 0
 
     def _confirm(self, plan: ImportPlan) -> None:
-        asks = plan.is_guessed and not self._options.yes
+        asks = plan.proposal.is_guessed and not self._options.yes
         if asks and not self._output.agrees("Import so?", default=True):
             raise FileProblem(
                 "nothing was imported. --save-mapping FILE writes this mapping for editing"

@@ -16,7 +16,7 @@ from rayft.actors.base.stray_files import is_stray, own_paths
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.graphml import GraphMLSource
 from rayft.transfer.json_lines import JsonLinesSource, is_graph_record
-from rayft.transfer.kuzu.schema import DeclaredTable, is_export, read_export
+from rayft.transfer.kuzu.schema import DERIVED_FILE, DeclaredTable, is_export, read_export
 from rayft.transfer.kuzu.tables import KuzuTable
 from rayft.transfer.mapping.options import (
     NODES,
@@ -67,7 +67,7 @@ _NO_DATA: Final = re.compile(
     r".*\.(md|rst|pdf|docx?|png|jpe?g|gif|svg|py|sh|ipynb|ya?ml|yaml\.bak|toml|log|crc|args)",
     re.IGNORECASE,
 )
-_DIGEST_BYTES: Final = 1 << 20
+_SCRATCH_FOLDER: Final = re.compile(r"\..*|_temporary|_spark_metadata|__pycache__")
 # Matches ``[NAMES=]URL``, where NAMES are labels or a type. The URL's query string may itself
 # contain equals signs and commas.
 _NAMED_ADDRESS: Final = re.compile(r"(?:([^=/]*)=)?([^=]*://.*)", re.DOTALL)
@@ -138,8 +138,7 @@ class Files:
             return
         paths = list(map(self.local_path, group))
         if len(paths) == 1 and not kind and paths[0].is_dir() and not lake_format(paths[0]):
-            exported = [[file] for file in self._export(paths[0])]
-            for files in exported or self._groups_in(paths[0]):
+            for files in self._groups_in(paths[0]):
                 self._add_files(files, options)
         else:
             self._add_files([file for one in paths for file in _parts(one)], options, kind, names)
@@ -150,8 +149,12 @@ class Files:
     def _groups_in(self, folder: Path) -> list[list[Path]]:
         others: list[Path] = []
         groups = _groups_in(folder, others)
+        if exported := self._export(folder):
+            rest = (one[-1] for one in groups if one[-1] not in exported)
+            others += (path for path in rest if not DERIVED_FILE.fullmatch(path.name))
+            groups = [[path] for path in exported]
         for path in others:
-            what = "a folder within the folder" if path.is_dir() else "of no known format"
+            what = "a folder within the folder" if path.is_dir() else "no part of a known format"
             self.omissions[path.name] = f"{path} is {what}"
         if not groups:
             raise FileProblem(f"{folder} has no files that can be imported")
@@ -189,9 +192,10 @@ class Files:
         assert self.external is not None
         if kind and address.is_database and len(request.names) != 1:
             raise FileProblem(f"--{kind} takes one table of {address}: name it with --table NAME")
-        tables, notes = self.external.tables_at(address, request, self.nested)
+        tables, notes, omissions = self.external.tables_at(address, request, self.nested)
         self.tables += [NamedTable(table, kind, tuple(names)) for table in tables]
         self.notes += notes
+        self.omissions |= omissions
 
     def local_path(self, location: Location) -> Path:
         if isinstance(location, Path):
@@ -241,16 +245,19 @@ class Files:
             opened = self._open(path, form, options)
             tables = _chosen(opened, path, options, is_named=bool(kind))
             for other in (one for one in opened if one not in tables):
-                if options.table:
-                    self.unchosen.append(other.name)
-                else:
-                    self.omissions[other.name] = f"{other.origin} is not the table of --{kind}"
+                self._omit(other.name, f"{other.origin} is not the table of --{kind}", options)
             if kind and not tables:
                 raise FileProblem(f"{path} is a whole graph, not a table: name it without --{kind}")
             self.tables += [
                 NamedTable(table) if table.is_aside else NamedTable(table, kind, tuple(names))
                 for table in tables
             ]
+
+    def _omit(self, table: str, text: str, options: MappingOptions) -> None:
+        if options.table:
+            self.unchosen.append(table)
+        else:
+            self.omissions[table] = text
 
     def _export(self, folder: Path) -> dict[Path, DeclaredTable]:
         """Return the tables of a Kuzu export folder, keyed by the path of their data file.
@@ -274,7 +281,11 @@ class Files:
         if form == "Parquet":
             return [ParquetTable([path], self.nested)]
         if form == "SQLite":
-            return sqlite_tables(path, options.encoding_of(path), self.queries.get(path, {}))
+            queries = self.queries.get(path, {})
+            tables, virtual = sqlite_tables(path, options.encoding_of(path), queries)
+            for name in virtual:
+                self._omit(name, f"{path}: the virtual table {name!r} cannot be read", options)
+            return tables
         if form == "workbook":
             return workbook_tables(path)
         if form == "Cypher":
@@ -287,7 +298,7 @@ class Files:
             is_empty_export = _form(path) == ".jsonl" and not path.stat().st_size
             if not (is_graph_record(first_object(file)) or is_empty_export):
                 return json_tables(file, self.nested, self._parsed)
-            self.graphs.append(JsonLinesSource(file))
+            self.graphs.append(JsonLinesSource(file, self.nested))
         return []
 
 
@@ -407,7 +418,8 @@ def _groups_in(path: Path, others: list[Path]) -> list[list[Path]]:
         return [parts]
     groups: list[list[Path]] = []
     for file in own_paths(path):
-        if file.name.endswith(HEADER_END) or _NO_DATA.fullmatch(file.name):
+        no_data = _SCRATCH_FOLDER if file.is_dir() else _NO_DATA
+        if file.name.endswith(HEADER_END) or no_data.fullmatch(file.name):
             continue
         if not file.is_dir():
             header = file.with_name(file.name.removesuffix(".gz").removesuffix(".csv") + HEADER_END)
@@ -437,13 +449,5 @@ def name_of(paths: Sequence[Path], flags: str) -> str:
     digest = hashlib.sha256(flags.encode())
     for path in paths:
         with path.open("rb") as file:
-            size = file.seek(0, 2)
-            digest.update(f"{path.name} {size} ".encode())
-            for place in (0, max(size - _DIGEST_BYTES, 0)):
-                file.seek(place)
-                digest.update(file.read(_DIGEST_BYTES))
-    for path in paths:
-        if path.stat().st_size > 2 * _DIGEST_BYTES:
-            with path.open("rb") as file:
-                digest.update(hashlib.file_digest(file, "sha256").digest())
+            digest.update(path.name.encode() + hashlib.file_digest(file, "sha256").digest())
     return digest.hexdigest()[:24]

@@ -8,11 +8,11 @@ key. TinkerPop uses the keys ``labelV`` and ``labelE`` instead.
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from functools import lru_cache
 from itertools import chain, repeat
 from pathlib import Path
-from typing import IO, Any, Final
-from xml.parsers import expat
+from typing import IO, Any, Final, NamedTuple
+from xml.etree.ElementTree import Element, ParseError, XMLPullParser, tostring
 from xml.sax.saxutils import escape, quoteattr
 
 from rayft.transfer.entities import (
@@ -21,6 +21,7 @@ from rayft.transfer.entities import (
     Origin,
     RelationshipRow,
     Skipped,
+    keep_id,
 )
 from rayft.transfer.entity_batches import Batch, batches_of
 from rayft.transfer.tables.csv_columns import is_type
@@ -43,6 +44,10 @@ _LABELS: Final = "label names"
 _UNNAMED: Final = "RELATED"  # the type of edges that have none
 _FORBIDDEN: Final = re.compile("[\\x00-\\x08\\x0b\\x0c\\x0e-\\x1f\\ufffe\\uffff]")
 _PIECE: Final = 1 << 20
+_LINE_BYTES: Final = 1 << 12  # a longer line is parsed in pieces, which keeps the tree small
+_PARTS: Final = frozenset({"graphml", "key", "graph", "node", "edge", "hyperedge"})
+# The attributes that are no data: those of GraphML, of APOC, and of other namespaces.
+_STRUCTURE: Final = re.compile(r"(id|source|target|labels?|edgedefault|directed)$|parse\.|\{")
 # The estimated memory of a file's nodes, and also of its relationships, for each byte of the file.
 _EXPANSION: Final = 2
 
@@ -117,108 +122,61 @@ def _allowed(text: str) -> str:
 # --- Reading --------------------------------------------------------------------------------------
 
 
-@dataclass(slots=True)
-class _Key:
+class _Key(NamedTuple):
     """A GraphML ``key``, which declares the name and type of ``data`` elements."""
 
     name: str
-    type: str
-    element: str = "all"  # "node", "edge" or "all"
-    default: str | None = None  # the value for elements that have no data for this key
+    type: str = "string"
 
 
-@dataclass(slots=True)
-class _Element:
-    """A parsed ``node`` or ``edge`` element of GraphML."""
+def _key(element: Element, origin: Origin) -> _Key:
+    if "id" not in element.attrib:
+        raise FileProblem(
+            f"{origin}: this <key> has no id. Add the id that its <data> elements refer to"
+        )
+    kind = element.get("attr.type", "string")
+    listed = element.get("attr.list")
+    kind = f"{_READ.get(listed, listed)}[]" if listed else _READ.get(kind, kind)
+    described = element.findtext("{*}desc", "")
+    if described in (_LABELS, "[]") or is_type(described):
+        kind = described
+    name = element.get("attr.name") or element.get("yfiles.type") or element.attrib["id"]
+    return _Key(_LABELS if kind == _LABELS else name, kind)
 
-    line: int
-    attributes: dict[str, str]
-    data: dict[str, str]  # the text for the id of each key
+
+def _elements(path: Path) -> Iterator[tuple[str, Element, Origin, str]]:
+    """Yield the keys, graphs, nodes and edges as they end, each with the id of the node it is in.
+
+    The file is fed line by line, because the parser tells no positions.
+    """
+    parser: Any = XMLPullParser(("start", "end"))
+    stack: list[tuple[Element, int]] = []
+    line = 1
+    with open_bytes(path) as file:
+        for piece in iter(lambda: file.readline(_LINE_BYTES), b""):
+            if not stack and b"<!ENTITY" in piece:
+                raise FileProblem(f"{path} declares XML entities, which are not allowed")
+            parser.feed(piece)
+            for event, element in parser.read_events():
+                name = _local_name(element.tag)
+                if not stack and name != "graphml":
+                    raise FileProblem(f"{path} is XML, but not GraphML: it begins with <{name}>")
+                if event == "start":
+                    stack.append((element, line))
+                elif name not in _PARTS:
+                    stack.pop()
+                else:
+                    origin = Origin(str(path), stack.pop()[1])
+                    yield name, element, origin, stack[-2][0].get("id", "") if stack[2:] else ""
+                    if stack:
+                        stack[-1][0].remove(element)
+            line += piece.endswith(b"\n")
+    parser.close()
 
 
-class _GraphmlParser:
-    """An incremental parser that yields the elements of one ``kind``: "node" or "edge"."""
-
-    def __init__(self, file: str, kind: str) -> None:
-        self._file = file
-        self._kind = kind
-        self.keys: dict[str, _Key] = {}
-        self.found: list[_Element] = []
-        self._element: _Element | None = None
-        self._key = ""
-        self._has_root = False
-        self._text: list[str] = []
-        self._parser = parser = expat.ParserCreate(namespace_separator="}")
-        parser.buffer_text = True
-        parser.EntityDeclHandler = self._entity
-        self._set_skipping(False)
-
-    def _set_skipping(self, is_skipping: bool) -> None:
-        """Ignore all but start tags, or stop doing so. Most of the time goes into the handlers."""
-        self._parser.StartElementHandler = self._skip if is_skipping else self._start
-        self._parser.EndElementHandler = None if is_skipping else self._end
-        self._parser.CharacterDataHandler = None if is_skipping else self._text.append
-
-    def _skip(self, tag: str, attributes: dict[str, str]) -> None:
-        if tag.endswith((self._kind, "key")):
-            self._set_skipping(False)
-            self._start(tag, attributes)
-
-    def feed(self, data: bytes) -> list[_Element]:
-        """Parse more bytes, and return the elements that they complete. Pass ``b""`` at the end."""
-        self.found = []
-        try:
-            self._parser.Parse(data, not data)
-        except expat.ExpatError as error:
-            raise FileProblem(f"{self._file}:{error.lineno}: this is not XML: {error}") from None
-        return self.found
-
-    def _entity(self, *_: object) -> None:
-        raise FileProblem(f"{self._file} declares XML entities, which are not allowed")
-
-    def _start(self, tag: str, attributes: dict[str, str]) -> None:
-        name = tag.rpartition("}")[2]
-        self._text.clear()
-        if not self._has_root:
-            if name != "graphml":
-                raise FileProblem(f"{self._file} is XML, but not GraphML: it begins with <{name}>")
-            self._has_root = True
-        elif name == "data":
-            self._key = attributes.get("key", "")
-        elif name == "key":
-            if "id" not in attributes:
-                raise FileProblem(
-                    f"{self._file}:{self._parser.CurrentLineNumber}: this <key> has no id. "
-                    "Add the id that its <data> elements refer to"
-                )
-            kind = attributes.get("attr.type", "string")
-            listed = attributes.get("attr.list")
-            kind = f"{_READ.get(listed, listed)}[]" if listed else _READ.get(kind, kind)
-            self._key = attributes["id"]
-            self.keys[self._key] = _Key(attributes.get("attr.name", self._key), kind)
-            self.keys[self._key].element = attributes.get("for", "all")
-        elif name in ("node", "edge"):
-            if self._element is not None:  # a node with a graph in it, as yEd writes groups
-                self.found.append(self._element)
-            if name == self._kind:
-                self._element = _Element(self._parser.CurrentLineNumber, attributes, {})
-            else:
-                self._element = None
-                self._set_skipping(True)
-
-    def _end(self, tag: str) -> None:
-        name = tag.rpartition("}")[2]
-        if name == "data" and self._element is not None:
-            self._element.data[self._key] = "".join(self._text)
-        elif name == "desc" and self._element is None and self._key in self.keys:
-            text = "".join(self._text)
-            if text == _LABELS or is_type(text) or text == "[]":
-                self.keys[self._key].type = text
-        elif name == "default" and self._key in self.keys:
-            self.keys[self._key].default = "".join(self._text)
-        elif name in ("node", "edge") and self._element is not None:
-            self.found.append(self._element)
-            self._element = None
+@lru_cache(maxsize=256)
+def _local_name(tag: str) -> str:
+    return tag.rpartition("}")[2]
 
 
 class GraphMLSource:
@@ -235,82 +193,98 @@ class GraphMLSource:
                 self.lines += 2 * piece.count(b"\n")  # one pass for nodes, and one for edges
 
     def nodes(self) -> Iterator[Batch]:
-        return self._kept("node", batches_of(self._nodes()))
+        return self._kept("node", batches_of(self._rows("node", "graph", "graphml")))
 
     def relationships(self) -> Iterator[Batch]:
-        return self._kept("edge", batches_of(self._relationships()))
+        return self._kept("edge", batches_of(self._rows("edge", "hyperedge")))
 
     def _kept(self, kind: str, batches: Iterator[Batch]) -> Iterator[Batch]:
         sizes = chain([_EXPANSION * self._size_bytes], repeat(0))
         return self._parsed.blocks((self, kind), zip(batches, sizes, strict=False))
 
-    def _nodes(self) -> Iterator[NodeRow | Skipped]:
-        for origin, element, properties in self._elements("node"):
-            if isinstance(properties, str):
-                yield Skipped(origin, properties)
-                continue
-            labels = properties.pop(_LABELS, None)
-            key = element.attributes.get("id", "")
-            # Keep the GraphML id as a property, except in exports of Rayft and APOC. Those have the
-            # attribute ``labels``, and their ids are only sequence numbers.
-            if "labels" not in element.attributes and properties.setdefault("id", key) != key:
-                properties.setdefault("graphml_id", key)
-            if labels is None:
-                names = element.attributes.get("labels") or properties.pop("labels", "")
-                names = names or properties.pop("labelV", "")
-                labels = [name for name in str(names).split(":") if name]
-            yield NodeRow(key, labels, properties, origin)
-
-    def _relationships(self) -> Iterator[RelationshipRow | Skipped]:
-        for origin, element, properties in self._elements("edge"):
-            if isinstance(properties, str):
-                yield Skipped(origin, properties)
-                continue
-            attributes = element.attributes
-            kind = attributes.get("label") or properties.pop("labelE", "")
-            if not kind and "label" not in properties and type(properties.get("type")) is str:
-                kind = properties.pop("type")  # as Result.to_networkx names it
-            kind = kind or properties.pop("label", _UNNAMED)
-            start, end = attributes.get("source", ""), attributes.get("target", "")
-            yield RelationshipRow(start, end, str(kind), properties, origin)
-
-    def _elements(self, kind: str) -> Iterator[tuple[Origin, _Element, Any]]:
-        """Yield (origin, element, properties) for each node or edge of the file.
-
-        If the properties cannot be parsed, an error message takes their place.
-        """
-        name = str(self._path)
-        parser = _GraphmlParser(name, kind)
-        with open_bytes(self._path) as file:
-            while True:
-                piece = file.read(_PIECE)
-                elements = parser.feed(piece)
-                defaults = {
-                    identity: key.default
-                    for identity, key in parser.keys.items()
-                    if key.default is not None and key.element in (kind, "all")
-                }
-                for element in elements:
-                    properties = _properties(defaults | element.data, parser.keys)
-                    yield Origin(name, element.line), element, properties
-                if not piece:
-                    return
-
-
-def _properties(texts: Mapping[str, str], keys: Mapping[str, _Key]) -> dict[str, Any] | str:
-    found: dict[str, Any] = {}
-    for identity, text in texts.items():
-        key = keys.get(identity) or _Key(identity, "string")
+    def _rows(self, *wanted: str) -> Iterator[NodeRow | RelationshipRow | Skipped]:
+        keys: dict[str, _Key] = {}
+        defaults: dict[str, dict[str, Element]] = {name: {} for name in _PARTS}
         try:
-            if key.type == "string":
-                found[key.name] = text
-            elif key.type == _LABELS:
-                found[_LABELS] = split_list(text, DEFAULT_READING.array_delimiter, escaped=True)
-            elif key.type.endswith(("[]", "}")):
-                members = split_list(text, DEFAULT_READING.array_delimiter, escaped=True)
-                found[key.name] = parse_list(members, key.type, DEFAULT_READING)
-            else:
-                found[key.name] = parse_scalar(text, key.type, DEFAULT_READING)
-        except (ValueError, KeyError) as error:
-            return f"property {key.name!r}: {error}"
-    return found
+            for name, element, origin, parent in _elements(self._path):
+                if name == "key":
+                    keys[element.attrib["id"]] = _key(element, origin)
+                    owner = element.get("for", "all")
+                    for default in element.iterfind("{*}default"):
+                        for one in {"node", "edge"} if owner == "all" else {owner} & _PARTS:
+                            defaults[one][element.attrib["id"]] = default
+                elif name in wanted:
+                    try:
+                        properties = _properties(element, keys, defaults[name])
+                    except ValueError as error:
+                        yield Skipped(origin, str(error))
+                    else:
+                        yield from _row(name, element.attrib, properties, origin, parent)
+        except ParseError as error:
+            raise FileProblem(
+                f"{self._path}:{error.position[0]}: this is not XML: {error}"
+            ) from None
+
+
+def _row(
+    name: str, attributes: dict[str, str], properties: dict[str, Any], origin: Origin, parent: str
+) -> Iterator[NodeRow | RelationshipRow | Skipped]:
+    """Yield an element's row. A graph is a node only if it has data of its own."""
+    key = attributes.get("id", "")
+    if name == "hyperedge":
+        yield Skipped(origin, "a relationship has two ends, so it cannot hold a hyperedge")
+    elif name == "edge":
+        if not re.fullmatch(r"e?\d*", key):
+            keep_id(properties, key, "graphml_id")
+        kind = attributes.get("label") or properties.pop("labelE", "")
+        if not kind and "label" not in properties and type(properties.get("type")) is str:
+            kind = properties.pop("type")  # as Result.to_networkx names it
+        kind = kind or properties.pop("label", _UNNAMED)
+        start, end = (attributes.get(side, "") for side in ("source", "target"))
+        yield RelationshipRow(start, end, str(kind), properties, origin)
+    elif name == "node":
+        # The exports of Rayft and APOC have the attribute ``labels``, and only count their nodes.
+        if not ("labels" in attributes and re.fullmatch(r"n\d+", key)):
+            keep_id(properties, key, "graphml_id")
+        others = {"label": attributes.get("label"), "graphml_parent": parent}
+        properties = {name: text for name, text in others.items() if text} | properties
+        if (labels := properties.pop(_LABELS, None)) is None:
+            names = attributes.get("labels") or properties.pop("labels", "")
+            labels = [*filter(None, str(names or properties.pop("labelV", "")).split(":"))]
+        yield NodeRow(key, labels, properties, origin)
+    elif any(value != "" for value in properties.values()):
+        yield NodeRow(f"\0{name} {key} {origin}", ["Graph"], properties, origin)
+
+
+def _properties(
+    element: Element, keys: Mapping[str, _Key], defaults: Mapping[str, Element]
+) -> dict[str, Any]:
+    """Parse an element's data, its description and its own attributes. Raises ``ValueError``."""
+    cells = [
+        (keys.get(child.get("key", "")) or _Key(child.get("key", "desc")), child)
+        for child in element
+        if _local_name(child.tag) in ("data", "desc")
+    ]
+    found = {key.name: _value(key, child) for key, child in cells}
+    if len(found) < len(cells):
+        raise ValueError("two <data> elements have the same name; rename or remove one")
+    for identity, default in defaults.items():
+        if keys[identity].name not in found:
+            found[keys[identity].name] = _value(keys[identity], default)
+    return {n: text for n, text in element.items() if not _STRUCTURE.match(n)} | found
+
+
+def _value(key: _Key, data: Element) -> Any:
+    text = data.text or ""
+    if len(data):  # markup, such as the shape and the label of a node of yEd
+        is_empty = not any(one.attrib or (one.text or "").strip() for one in data.iterfind(".//*"))
+        return (text + "".join(tostring(one, "unicode") for one in data if not is_empty)).strip()
+    try:
+        if key.type == _LABELS or key.type.endswith(("[]", "}")):
+            members = split_list(text, DEFAULT_READING.array_delimiter, escaped=True)
+            return (
+                members if key.type == _LABELS else parse_list(members, key.type, DEFAULT_READING)
+            )
+        return text if key.type == "string" else parse_scalar(text, key.type, DEFAULT_READING)
+    except (ValueError, KeyError) as error:
+        raise ValueError(f"property {key.name!r}: {error}") from None

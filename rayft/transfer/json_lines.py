@@ -9,10 +9,12 @@ import math
 from collections.abc import Iterator, Mapping, Sequence
 from typing import IO, Any, Final
 
+import msgspec
 import numpy as np
 
 from rayft.frames.extras import arrow, compute
-from rayft.graph.storage.base.keys import is_nested
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.base.keys import property_value
 from rayft.transfer.column_texts import (
     Array,
     encode_json,
@@ -25,21 +27,21 @@ from rayft.transfer.column_texts import (
 )
 from rayft.transfer.entities import (
     EntityBlock,
-    FileProblem,
     NodeRow,
     Origin,
     RelationshipRow,
     Skipped,
+    keep_id,
 )
 from rayft.transfer.entity_batches import Batch, batches_of
-from rayft.transfer.tables.json_blocks import decoded_line
+from rayft.transfer.tables.json_blocks import JsonLines
+from rayft.transfer.tables.native_values import rounded_member
 from rayft.transfer.text_files import TextFile
 from rayft.transfer.typed_lists import json_form, member_texts
 from rayft.transfer.typed_text import (
     DEFAULT_READING,
     JSON,
     TEMPORALS,
-    checked_nested,
     parse_json_form,
     parse_list,
     parse_scalar,
@@ -47,7 +49,6 @@ from rayft.transfer.typed_text import (
     type_of,
 )
 
-_NODE_MEMBERS: Final = {"type", "id", "labels", "properties", "types"}
 _NATIVE: Final = {"string", "long", "double", "boolean"}
 _NATIVE_LISTS: Final = {"[]", *(f"{name}[]" for name in _NATIVE)}
 
@@ -136,77 +137,78 @@ def _is_native(value: Any, kind: str) -> bool:
     return kind in _NATIVE or kind in _NATIVE_LISTS
 
 
+class _Record(msgspec.Struct, tag_field="type", forbid_unknown_fields=True, kw_only=True):
+    id: str | int | None = None
+    properties: dict[str, Any] | None = None
+    types: dict[str, str] = {}
+
+
+class _Node(_Record, tag="node"):
+    labels: list[str] | None = None
+
+
+class _End(msgspec.Struct):
+    """APOC may repeat the labels and properties of the node here."""
+
+    id: str | int
+
+
+class _Relationship(_Record, tag="relationship"):
+    label: str
+    start: _End
+    end: _End
+
+
+_ANY_RECORD: Final = _Node | _Relationship
+
+
 def is_graph_record(record: Mapping[str, Any]) -> bool:
     """Whether a JSON object is a node or relationship as APOC exports them, not a table row."""
     if record.get("type") == "relationship":
         return isinstance(record.get("start"), dict)
-    return record.get("type") == "node" and record.keys() <= _NODE_MEMBERS
+    return record.get("type") == "node" and record.keys() <= {"type", *_Node.__struct_fields__}
 
 
 class JsonLinesSource:
-    """A JSON Lines file of ``JsonLinesWriter`` or APOC, as a source of an import.
+    """A JSON Lines file of ``JsonLinesWriter`` or APOC, as a source of an import."""
 
-    Raises:
-        FileProblem: the file cannot be read.
-    """
-
-    def __init__(self, file: TextFile) -> None:
+    def __init__(self, file: TextFile, nested: bool) -> None:
         self._file = file
+        self._nested = nested
         self.lines = 2 * self._file.lines  # the file is read twice
 
     def nodes(self) -> Iterator[Batch]:
-        return batches_of(self._nodes())
+        return batches_of(self._rows(of_nodes=True))
 
     def relationships(self) -> Iterator[Batch]:
-        return batches_of(self._relationships())
+        return batches_of(self._rows(of_nodes=False))
 
-    def _nodes(self) -> Iterator[NodeRow | Skipped]:
-        for origin, record in self._records():
-            if isinstance(record, str):
-                yield Skipped(origin, record)
-            elif record.get("type") == "node":
-                try:
-                    key = _key(record)
-                    yield NodeRow(key, record.get("labels") or [], _properties(record), origin)
-                except (KeyError, TypeError, ValueError) as error:
-                    yield Skipped(origin, f"this is not a node: {error}")
-
-    def _relationships(self) -> Iterator[RelationshipRow | Skipped]:
-        for origin, record in self._records():
-            if isinstance(record, str) or record.get("type") == "node":
+    def _rows(self, *, of_nodes: bool) -> Iterator[NodeRow | RelationshipRow | Skipped]:
+        for number, value in JsonLines(self._file)():
+            if (type(value) is dict and value.get("type") == "relationship") == of_nodes:
                 continue
+            origin = Origin(str(self._file.path), number)
             try:
-                start, end = _key(record["start"]), _key(record["end"])
-                yield RelationshipRow(start, end, record["label"], _properties(record), origin)
-            except (KeyError, TypeError, ValueError) as error:
+                yield self._row(value, origin)
+            except (GraphError, KeyError, TypeError, ValueError) as error:
                 yield Skipped(origin, f"this is neither a node nor a relationship: {error}")
 
-    def _records(self) -> Iterator[tuple[Origin, Any]]:
-        name = str(self._file.path)
-        with self._file.open() as lines:
-            for number, line in enumerate(lines, 1):
-                if not line.strip():
-                    continue
-                origin = Origin(name, number)
-                record = decoded_line(line)
-                if isinstance(record, ValueError):
-                    if number == 1:
-                        raise FileProblem(
-                            f"{name} is not JSON Lines, which has an object on each line: {record}"
-                        )
-                    yield origin, f"this line is not JSON: {record}"
-                    continue
-                is_object = isinstance(record, dict)
-                yield origin, record if is_object else "this line is not a JSON object"
+    def _row(self, value: Any, origin: Origin) -> NodeRow | RelationshipRow:
+        if isinstance(value, ValueError):
+            raise value
+        record: _Node | _Relationship = msgspec.convert(value, _ANY_RECORD)
+        properties = _properties(record, self._nested)
+        if record.id is not None and not str(record.id).isdigit():  # an export only counts
+            keep_id(properties, str(record.id), "json_id")
+        if isinstance(record, _Node):
+            return NodeRow(str(value["id"]), record.labels or (), properties, origin)
+        start, end = (str(one.id) for one in (record.start, record.end))
+        return RelationshipRow(start, end, record.label, properties, origin)
 
 
-def _key(record: Mapping[str, Any]) -> str:
-    return str(record["id"])
-
-
-def _properties(record: Mapping[str, Any]) -> dict[str, Any]:
-    values = dict(record.get("properties") or {})
-    for name, kind in (record.get("types") or {}).items():
+def _properties(record: _Record, nested: bool) -> dict[str, Any]:
+    values = record.properties or {}
+    for name, kind in record.types.items():
         value = values[name]
         if kind == JSON:
             values[name] = parse_json_form(value)
@@ -215,6 +217,7 @@ def _properties(record: Mapping[str, Any]) -> dict[str, Any]:
         else:
             values[name] = parse_scalar(value, kind, DEFAULT_READING)
     for value in values.values():
-        if type(value) is dict or (type(value) is list and is_nested(value)):
-            checked_nested(value)
+        if not nested and (rounded := rounded_member(value)):
+            raise ValueError(f"a list with floats would round {rounded}")
+        property_value(value, nested)
     return values

@@ -5,7 +5,8 @@ builds a plan once the proposal has no open questions, and ``carried_out`` runs 
 module neither prints nor prompts.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -14,14 +15,14 @@ from typing import Final
 import msgspec
 
 from rayft.client.errors import QueryError
-from rayft.transfer.declared_schema import fitted_to_graph_type
+from rayft.transfer.declared_schema import fitted_to_graph_type, without_undeclared
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.entity_batches import ImportInput
 from rayft.transfer.existing import has_first_nodes
 from rayft.transfer.files import Files, name_of
 from rayft.transfer.import_target import ImportStopped, ImportTarget
 from rayft.transfer.importer import Importer, ImportReport, TooManyBadRows, check
-from rayft.transfer.mapping.mapped_table import MappedTable
+from rayft.transfer.mapping.mapped_table import MappedTable, has_null_ends
 from rayft.transfer.mapping.mapping_file import (
     MappingFile,
     earlier_mapping,
@@ -30,13 +31,13 @@ from rayft.transfer.mapping.mapping_file import (
 )
 from rayft.transfer.mapping.options import Choice, MappingOptions, Question
 from rayft.transfer.mapping.proposal import Proposal, propose
-from rayft.transfer.mapping.rounding import refuse_rounding
 from rayft.transfer.mapping.source_graph_type import source_graph_type
 from rayft.transfer.renamed_columns import refuse_renamed
 from rayft.transfer.script_runner import ScriptRunner, check_script
 from rayft.transfer.server_zones import ServerZones
 from rayft.transfer.table_import import constrain_keys, sources_of
 from rayft.transfer.tables.arrow_tables import ParquetTable
+from rayft.transfer.tables.footers import without_footers
 from rayft.transfer.unfinished import unfinished
 
 # The number of a script's statements that are parsed before the first write. Longer scripts are
@@ -54,23 +55,30 @@ def propose_for(
     proposal = propose(
         files.tables, options, database, has_graph_files=bool(files.graphs), refreshes=refreshes
     )
-    proposal.questions += _about_omissions(files, options)
+    proposal.questions += _about(omissions_of(files, proposal, options))
     return proposal
 
 
-def _about_omissions(files: Files, options: MappingOptions) -> list[Question]:
-    """Ask for each part of the input that would not be stored, unless the user has named it.
+def omissions_of(files: Files, proposal: Proposal, options: MappingOptions) -> dict[str, str]:
+    """Describe each part of the input that would not be stored, unless the user has named it.
 
     No reader or mapping may drop a cell in any other way than by listing it as an omission.
     """
+    for table, mapping in proposal.tables:
+        if has_null_ends(table, mapping):
+            text = "rows with a null in place of their start or end give no relationship"
+            table.omissions[f"{table.name}:incomplete"] = text
     omissions = dict(files.omissions)
     for table in (named.table for named in files.tables if options.kind_of(named.table) != "skip"):
         omissions |= {name: f"{table.origin}: {text}" for name, text in table.omissions.items()}
     named = options.of_files(files.saved_options).leave_out
+    return {n: files.shown(text) for n, text in omissions.items() if {n, "*"}.isdisjoint(named)}
+
+
+def _about(omissions: Mapping[str, str]) -> list[Question]:
     return [
-        Question(files.shown(text), (Choice("leave that out", (("leave-out", name),)),))
+        Question(text, (Choice("leave that out", (("leave-out", name),)),))
         for name, text in omissions.items()
-        if name not in named and "*" not in named
     ]
 
 
@@ -84,22 +92,13 @@ def unanswered(
     return FileProblem("\n".join([*lines, *(f"note: {one.as_note(spelling)}" for one in doubts)]))
 
 
-def saved_proposal(files: Files, saved: MappingFile, *, screens_rows: bool = False) -> Proposal:
-    """Build a proposal from a mapping file.
-
-    It refuses to round decimals, unless the caller ``screens_rows`` and sets those aside. Such a
-    caller must not stop, so it only gets notes on what the file does not list.
-    """
-    tables = [named.table for named in files.tables]
-    proposal = Proposal(saved.mappings(tables), is_saved=True)
-    for table, mapping in () if screens_rows else proposal.tables:
-        refuse_rounding(table, mapping, saved.rounding[table])
-    if screens_rows:
-        saved.notes += saved.unlisted.values()
-    else:
-        files.omissions |= saved.unlisted
-    proposal.notes += saved.notes
-    return proposal
+def saved_proposal(files: Files, saved: MappingFile) -> Proposal:
+    """Build a proposal from a mapping file, and list what that lacks among the omissions."""
+    tables = saved.mappings([named.table for named in files.tables])
+    files.omissions |= saved.unlisted
+    for table in (table for table, mapping in tables if mapping.skip_footer):
+        deque(without_footers(table), maxlen=0)  # today's footer may be more than totals
+    return Proposal(tables, notes=[*saved.notes], is_saved=True)
 
 
 @dataclass(frozen=True)
@@ -109,12 +108,10 @@ class ImportPlan:
     files: Files
     tables: list[MappedTable]
     options: MappingOptions
-    is_guessed: bool
     append: bool
     notes: list[str]
-    doubts: list[Question]  # the questions that nobody has answered, and that need no answer
-    offers: list[Choice]  # suggested flags that would extract more nodes from the tables
-    is_saved: bool
+    proposal: Proposal  # its doubts are still unanswered, and need no answer
+    spelling: Callable[[Choice], str]  # how messages name the answer to a question
 
     @classmethod
     def of(
@@ -130,22 +127,21 @@ class ImportPlan:
 
         If the proposal has open questions, raises ``FileProblem`` with the flag for each answer.
         """
-        if questions := dict.fromkeys([*proposal.questions, *_about_omissions(files, options)]):
+        omissions = _about(omissions_of(files, proposal, options))
+        if questions := dict.fromkeys([*proposal.questions, *omissions]):
             raise unanswered(questions, proposal.doubts, spelling)
         mapped = [MappedTable(table, mapping, append=append) for table, mapping in proposal.tables]
         notes = [files.shown(note) for note in (*files.notes, *proposal.notes)]
-        doubts = [replace(one, text=files.shown(one.text)) for one in proposal.doubts]
-        return cls(
-            files,
-            mapped,
-            options,
-            proposal.is_guessed,
-            append,
-            notes,
-            doubts,
-            proposal.offers,
-            proposal.is_saved,
-        )
+        return cls(files, mapped, options, append, notes, proposal, spelling)
+
+    def declared_part(self, database: ImportTarget) -> ImportPlan:
+        """Leave out of guessed mappings what a closed schema lacks, or raise ``FileProblem``."""
+        if not self.proposal.is_guessed:
+            return self
+        tables = without_undeclared(database, self.tables, self.options.table)
+        if omissions := omissions_of(self.files, Proposal(), self.options):
+            raise unanswered(_about(omissions), (), self.spelling)
+        return replace(self, tables=tables)
 
     def use_zones_of(self, database: ImportTarget) -> None:
         """Make Parquet's date-times in named zones get the offsets that parameters get."""
@@ -224,7 +220,7 @@ class ImportPlan:
 
     def refuse_renamed(self, database: ImportTarget, tables: Sequence[MappedTable]) -> None:
         """Raise ``FileProblem`` if proposed names may take hidden data out of a denial's reach."""
-        if not self.is_saved:
+        if not self.proposal.is_saved:
             refuse_renamed(database, tables, self.options)
 
     def refuse_doubles(self, database: ImportTarget) -> None:

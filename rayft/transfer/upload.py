@@ -146,7 +146,7 @@ def _described(plan: ImportPlan) -> dict[str, Any]:
         "relationships": [one for mapped in plan.tables for one in _relationships(mapped)],
         "tables": ["\n".join(describe(mapped)) for mapped in plan.tables] + others,
         "notes": plan.notes,
-        "choices": list(map(_choice, plan.offers)),
+        "choices": list(map(_choice, plan.proposal.offers)),
     }
 
 

@@ -76,7 +76,7 @@ def dump(db):
 def fresh_import(address, **options):
     with rayft.open() as fresh, warnings.catch_warnings():
         warnings.simplefilter("ignore")  # of the rows that it leaves out
-        fresh.import_files(address, bad_tolerance=1_000, **options)
+        fresh.import_files(address, bad_tolerance=1_000, leave_out="*", **options)
         return dump(fresh)
 
 

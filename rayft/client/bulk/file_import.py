@@ -81,7 +81,7 @@ def refresh_files(db: Database, paths: Paths, given: Mapping[str, Any]) -> Refre
             if (plan := job.plan(list(map(_location, paths)))) is None:
                 raise FileProblem("there are no tables to refresh from. Nothing was written.")
             summary = job.refresh(plan)
-    doubts = (one.as_note(lambda choice: output.spell(choice.flags)) for one in plan.doubts)
+    doubts = (one.as_note(plan.spelling) for one in plan.proposal.doubts)
     return replace(
         summary, notes=(*map(output.reworded, [*plan.notes, *plan.late_notes()]), *doubts)
     )

@@ -43,13 +43,11 @@ from rayft.transfer.mapping.names import label_of
 from rayft.transfer.mapping.options import Choice, MappingOptions
 from rayft.transfer.mapping.proposal import Proposal
 from rayft.transfer.mapping.rounding import exact_columns
-from rayft.transfer.plan import ImportPlan, propose_for, saved_proposal
-from rayft.transfer.refresh.run import tables_to_refresh
+from rayft.transfer.plan import ImportPlan, omissions_of, propose_for, saved_proposal
 from rayft.transfer.sources.address import SourceAddress
 from rayft.transfer.sources.catalog import Relation
 from rayft.transfer.sources.external import ExternalSources
-from rayft.transfer.sources.sql_tables import SqlTable, TableRequest
-from rayft.transfer.tables.table import Table
+from rayft.transfer.sources.sql_tables import SourceTables, SqlTable, TableRequest
 
 
 class _AddressFound(Exception):
@@ -59,7 +57,7 @@ class _AddressFound(Exception):
 class _AddressFinder(ExternalSources):
     def tables_at(
         self, address: SourceAddress, request: TableRequest, nested: bool
-    ) -> tuple[list[Table], list[str]]:
+    ) -> SourceTables:
         raise _AddressFound(address)
 
 
@@ -158,16 +156,21 @@ class Planner:
         files, snapshot = self._open(), self._snapshot
         if files.paths or not all(isinstance(one.table, SqlTable) for one in files.tables):
             raise FileProblem(ONLY_POSTGRESQL)
-        proposal = self._saved_proposal(files, self._saved) if self._saved else self._propose(files)
+        proposal = saved_proposal(files, self._saved) if self._saved else self._propose(files)
         pairs = [(t, mapping) for t, mapping in proposal.tables if isinstance(t, SqlTable)]
         pairs = [pair for pair in pairs if pair[0].relation not in snapshot.unfit]
         proposal.tables = [*self._adapted(pairs)]
-        options = self._saved.options if self._saved else self._options
+        options = self._options.of_files(self._saved.options) if self._saved else self._options
+        spelling = self._request.spelling
         plan = ImportPlan.of(
-            files, proposal, options, append=False, spelling=self._request.spelling
+            files, proposal, self._lenient(options), append=False, spelling=spelling
         )
-        declared = tables_to_refresh(self._graph, plan)
-        plan = replace(plan, tables=declared).fitted_to(self._graph)
+        plan = plan.declared_part(self._graph)
+        self._notes += self._saved.notes if self._saved else ()
+        for text in omissions_of(files, Proposal(), options).values():
+            self._notes.append(f"this is left out: {text}")
+        declared = plan.tables
+        plan = plan.fitted_to(self._graph)
         in_file = [mapping for _, mapping in pairs] if self._saved else [None] * len(declared)
         records = {
             one: precedents.applied_table(self._lineage, one, unfitted.mapping, saved, options)
@@ -176,6 +179,10 @@ class Planner:
         tables = self._followable(plan.tables)
         plan = replace(plan, tables=[mapped for mapped, _ in tables])
         return self._with_migration(plan, tables, [records[mapped] for mapped in plan.tables])
+
+    def _lenient(self, options: MappingOptions) -> MappingOptions:
+        """Only the first import stops at an omission. A later one comes from a migration."""
+        return options if self._snapshot.is_strict else replace(options, leave_out=("*",))
 
     def _open(self) -> Files:
         request, saved = self._request, self._saved
@@ -191,19 +198,13 @@ class Planner:
             raise Interrupted("the source has none of the followed tables")
         return request.open(saved, self._options, stores_nested(self._graph), self._snapshot)
 
-    def _saved_proposal(self, files: Files, saved: MappingFile) -> Proposal:
-        proposal = saved_proposal(files, saved, screens_rows=True)
-        self._notes += saved.notes
-        return proposal
-
     def _propose(self, files: Files) -> Proposal:
         unfit = self._snapshot.unfit
         for relation in unfit:  # other tables go on referring to its nodes
             for old in self._lineage.predecessors(relation):
                 relation.label = "".join(old.labels[:1])
-        options = replace(
-            self._options, kind=(*self._options.kind, *(f"{r.name}=skip" for r in unfit))
-        )
+        kinds = (*self._options.kind, *(f"{relation.name}=skip" for relation in unfit))
+        options = self._lenient(replace(self._options, kind=kinds))
         answers: dict[Choice, str] = {}
         while True:
             proposal = propose_for(files, options, self._graph, refreshes=True)

@@ -29,8 +29,7 @@ from rayft.transfer.sources.address import SourceAddress, SourceLogin, reading
 from rayft.transfer.sources.catalog import Relation
 from rayft.transfer.sources.external import ExternalSources
 from rayft.transfer.sources.postgresql import PostgresConnection, session_settings
-from rayft.transfer.sources.sql_tables import SourceChanged, TableRequest
-from rayft.transfer.tables.table import Table
+from rayft.transfer.sources.sql_tables import SourceChanged, SourceTables, TableRequest
 
 ONLY_POSTGRESQL: Final = (
     "only the tables of one PostgreSQL database can be followed. Name it as postgresql://..., or "
@@ -154,7 +153,7 @@ class SourceSnapshot(ExternalSources):
 
     def tables_at(
         self, address: SourceAddress, request: TableRequest, nested: bool
-    ) -> tuple[list[Table], list[str]]:
+    ) -> SourceTables:
         if self._request is not None:
             raise FileProblem(ONLY_POSTGRESQL)
         self._request = request

@@ -17,6 +17,8 @@ from rayft.transfer.entities import FileProblem
 from rayft.transfer.text_files import TextFile, open_bytes
 
 SCHEMA_FILE: Final = "schema.cypher"
+# The files without rows of their own: the scripts, and Ladybug's second form of the relationships.
+DERIVED_FILE: Final = re.compile(r"(schema|copy|index|macro)\.cypher|(indices|indptr)_.*\.parquet")
 END_COLUMNS: Final = ("_src", "_dst")  # Kuzu reserves these names, so no property has them
 
 _NAME: Final = r"(`[^`]*`|[^\s(),`]+)"

@@ -67,16 +67,6 @@ class MappingDraft:
         return table.nesting.column if isinstance(table, JsonTable) and table.nesting else ""
 
     @property
-    def has_guessed_key(self) -> bool:
-        """Whether the key rests on this delivery's values, and its name does not confirm it."""
-        if self.key_is_given or self.profile.table.is_declared or self.profile.table.foreign_keys:
-            return False
-        if len(self.key) != 1:
-            return bool(self.key)
-        (name,) = self.key
-        return names.words(name) not in _OWN_IDS and names.likeness(name, self.subject) < 3
-
-    @property
     def id_columns(self) -> list[str]:
         """The columns whose type is suitable for a key or a foreign key."""
         columns = self.profile.columns
@@ -200,8 +190,7 @@ class MappingDraft:
                 stays = not is_relationship and (name in self.key or not self.key or reference.many)
                 columns[name] = column if stays or name in self.kept else replace(column, name="")
         for name, column in columns.items():
-            is_empty = name in profile.unnamed and profile.is_whole and not profile.samples[name]
-            if column.role not in ("", "ID") or name == self.type_column or is_empty:
+            if column.role not in ("", "ID") or name == self.type_column:
                 columns[name] = replace(column, name="")
         common = TableMapping(key=self.key, columns=columns, skip_footer=profile.has_footer)
         if not is_relationship:

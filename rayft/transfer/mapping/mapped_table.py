@@ -25,11 +25,21 @@ from rayft.transfer.mapping.model import Reference, TableMapping, key_space
 from rayft.transfer.tables.csv_blocks import TableBlock, take_records
 from rayft.transfer.tables.csv_columns import NATIVE, ImportColumn
 from rayft.transfer.tables.footers import without_footers
-from rayft.transfer.tables.table import BLOCK_ROWS, Table
+from rayft.transfer.tables.table import Table
 from rayft.transfer.typed_text import split_list
 
 _SHOWN_CHARS: Final = 240
-_NULL_ENDS: Final = "rows with a null in place of their start or end give no relationship"
+
+
+def has_null_ends(table: Table, mapping: TableMapping) -> bool:
+    """Whether a SQL table has rows that ``MappedTable`` passes over, since they lack an end."""
+    places = list(map(table.header.index, _nullable_ends(table, mapping)))
+    blocks = table.blocks() if places else ()
+    return any(None in block.columns[place] for block in blocks for place in places)
+
+
+def _nullable_ends(table: Table, mapping: TableMapping) -> list[str]:
+    return [name for end in mapping.ends for name in end.columns if name in table.nullable_columns]
 
 
 class MappedTable:
@@ -151,12 +161,8 @@ class MappedTable:
 
     def relationships(self) -> Iterator[Batch]:
         if self.mapping.ends:
-            ends = [name for end in self.mapping.ends for name in end.columns]
-            nullable = [name for name in ends if name in self.table.nullable_columns]
-            for rows in self._rows(nullable, self.mapping.ends):
-                if rows.others and _NULL_ENDS not in self.table.notes:
-                    self.table.notes.append(_NULL_ENDS)
-                yield self._relationships(rows)
+            nullable = _nullable_ends(self.table, self.mapping)
+            yield from map(self._relationships, self._rows(nullable, self.mapping.ends))
         for reference in self.mapping.references:
             for rows in self._rows(reference.columns, [reference]):
                 yield self._foreign_keys(rows, reference)
@@ -235,7 +241,7 @@ class MappedTable:
         lists = [one.columns[0] for one in references if one.many]
         members = {name: _member_column(mapping.column(name)) for name in lists}
         mapping = replace(mapping, columns={**mapping.columns, **members})
-        for block in self._blocks(are_cut=bool(filled and mapping.references)):
+        for block in without_footers(self.table) if mapping.skip_footer else self.table.blocks():
             for name in lists:
                 block = self._with_members(block, name)
             rows = _RowConverter(self.table, mapping, block)
@@ -257,21 +263,6 @@ class MappedTable:
         columns = [taken(cells, rows) for cells in block.columns]
         columns[place] = list(chain.from_iterable(lists))
         return TableBlock(block.lines[rows], columns, block.broken, block.file)
-
-    def _blocks(self, *, are_cut: bool) -> Iterator[TableBlock]:
-        """Yield the table's blocks. ``are_cut`` splits large ones into ``BLOCK_ROWS`` rows each.
-
-        Within each block, rows with a foreign key value are imported before rows without one. So
-        the block size affects the order of rows, which must stay the same in order to resume an
-        import that an earlier release began.
-        """
-        table = self.table
-        for block in without_footers(table) if self.mapping.skip_footer else table.blocks():
-            if are_cut and not (self.table.is_text or block.broken) and len(block.lines):
-                parts = np.arange(len(block.lines)) // BLOCK_ROWS
-                yield from (take_records(block, parts == n) for n in range(parts[-1] + 1))
-            else:
-                yield block
 
 
 def _member_column(column: ImportColumn) -> ImportColumn:

@@ -39,7 +39,6 @@ from rayft.transfer.sources.external import ExternalSources
 from rayft.transfer.sources.sql_tables import (
     SqlTable,
     TableRequest,
-    listed,
     means_table,
 )
 from rayft.transfer.tables.csv_columns import NATIVE, ImportColumn, is_type
@@ -182,21 +181,14 @@ class MappingFile:
                 )
             found.append((named[0], self._mapping(entry, named[0])))
         mapped = [table for table, _ in found]
-        for table in tables:
-            if table not in mapped and table.name not in self.document.seen_tables:
-                self.unlisted[table.name] = f"{self._path} lacks {table.origin}. {_SAVE_AGAIN}"
-        self._note_new_tables(mapped)
-        return [(table, self._with_keys_stored(table, mapping, found)) for table, mapping in found]
-
-    def _note_new_tables(self, mapped: Sequence[Table]) -> None:
-        of_sql = [table for table in mapped if isinstance(table, SqlTable)]
+        others = {table.name: table.origin for table in tables if table not in mapped}
+        # A mapping that was written by hand chooses the tables of a database, as --table does.
+        of_sql = [t for t in mapped if isinstance(t, SqlTable) and self.document.seen_tables]
         known = {one.name for table in of_sql for one in (table.relation, *table.relation.members)}
-        there = {name for table in of_sql for name in table.neighbours()}
-        if new := sorted(there - known - {*self.document.seen_tables}):
-            self.notes.append(
-                f"{self._path} lacks these tables of the source, so they are left out: "
-                f"{listed(new)}. {_SAVE_AGAIN}"
-            )
+        others |= {n: f"the table {n}" for t in of_sql for n in t.neighbours() if n not in known}
+        for name in sorted(others.keys() - {*self.document.seen_tables}):
+            self.unlisted[name] = f"{self._path} lacks {others[name]}. {_SAVE_AGAIN}"
+        return [(table, self._with_keys_stored(table, mapping, found)) for table, mapping in found]
 
     def _with_keys_stored(
         self, table: Table, mapping: TableMapping, found: Sequence[tuple[Table, TableMapping]]
@@ -407,7 +399,8 @@ def save_mapping(
     seen = {named.table.name for named, _ in tables}
     seen.update(text.removesuffix("=skip") for text in options.kind if text.endswith("=skip"))
     seen.update(n for t, _ in tables if isinstance(t.table, SqlTable) for n in t.table.neighbours())
-    document = _document(entries, options, tuple(sorted(seen)) if len(seen) > 1 else ())
+    may_grow = len(seen) > 1 or any(named.table.source_table for named, _ in tables)
+    document = _document(entries, options, tuple(sorted(seen)) if may_grow else ())
     if original:
         # What the original lacks stays unlisted. Otherwise it would count as left out on purpose.
         document.seen_tables = original.document.seen_tables

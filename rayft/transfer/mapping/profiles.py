@@ -36,6 +36,7 @@ from rayft.transfer.tables.gremlin_headers import (
     is_gremlin_header,
     parse_gremlin_header,
 )
+from rayft.transfer.tables.json_tables import JsonTable
 from rayft.transfer.tables.type_guess import NULL_MARKS, Guessed, TypeGuess
 from rayft.transfer.typed_text import TYPES, type_of
 
@@ -314,12 +315,9 @@ class TableProfile:
                 self._refuse_data_as_header(block)
             yield block
 
-    def _note_footer(self, line: int, others: list[str]) -> None:
+    def _note_footer(self, line: int) -> None:
         self.has_footer = True
         self.notes.append(f"line {line} is a footer, and is left out")
-        if others:
-            text = f"line {line} seems to be a footer, but {others[0][:60]!r} is no column's sum"
-            self.table.omissions[f"{self.table.name}:footer"] = text
 
     def _refuse_missing_header(self) -> None:
         """Refuse a table whose first row looks like data, unless pandas numbered its columns."""
@@ -453,10 +451,10 @@ def _is_for_neo4j_admin(named: NamedTable) -> bool:
     table = named.table
     names = [name for name in table.header if ":" in name]
     if any(map(_ROLE.search, names)):
-        return True
-    are_types = named.kind and all(_NAMED_TYPE.search(name) or ": " in name for name in names)
-    has_types = bool(are_types) or any(map(_PLAIN_TYPE.search, names))
-    return has_types and (table.is_text or bool(named.kind and table.is_typed_in))
+        return not isinstance(table, JsonTable)
+    are_types = all(_NAMED_TYPE.search(name) or ": " in name for name in names)
+    is_meant = named.kind or (table.is_text and any(map(_PLAIN_TYPE.search, names)))
+    return are_types and bool(is_meant) and table.is_typed_in
 
 
 def _header(named: NamedTable, options: MappingOptions) -> list[ImportColumn]:
@@ -471,8 +469,8 @@ def _header(named: NamedTable, options: MappingOptions) -> list[ImportColumn]:
     header = [None if name in renamed else cell for cell, name in cells]
     if _is_gremlin(named, options):
         # Keep ``~from`` even if a flag renames it, because it marks the file as one of edges.
-        kept = zip(table.raw_header, header, strict=True)
-        header = [raw if (raw or "").strip() == "~from" else cell for raw, cell in kept]
+        kept = enumerate(zip(table.header, header, strict=True), 1)
+        header = [name if name == "~from" else cell or f"column {n}" for n, (name, cell) in kept]
         return parse_gremlin_header(header, table.origin, options.reading)
     # A query's export lists such a name among its types, to show that it is one.
     listed = [name in table.exported_types and seems_typed(name) for name in table.header]
@@ -483,8 +481,6 @@ def _header(named: NamedTable, options: MappingOptions) -> list[ImportColumn]:
     exact = table.header if table.is_typed_in else [cell or "" for cell in header]
     for place in (n for n, cell in enumerate(header) if cell and listed[n]):
         columns[place] = replace(columns[place], name=exact[place], role="")
-    if any(column.role not in ("", "IGNORE") for column in columns):
-        return columns
     # Keep unnamed columns, which may still have values: pandas writes its index without a name.
     pairs = zip(columns, header, table.header, strict=True)
     return [

@@ -228,8 +228,11 @@ class _Proposer:
             self._declared.set_types(draft, self._flagged(draft, self._options.column))
             self._declared.find_rounded(draft, self._flagged(draft, self._options.column))
             draft.profile.note_misfits()
-            draft.profile.table.has_guessed_key = draft.has_guessed_key
-            proposal.notes += [f"{draft.profile.table.origin}: {n}" for n in draft.profile.notes]
+            table = draft.profile.table
+            table.has_guessed_key = bool(draft.key) and not (
+                draft.key_is_given or table.source_table
+            )
+            proposal.notes += [f"{table.origin}: {note}" for note in draft.profile.notes]
         later, proposal.questions = proposal.questions, []
         # Questions about columns come first, because their answers may settle the other questions.
         for draft in drafts:

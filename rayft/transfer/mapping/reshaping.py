@@ -76,7 +76,8 @@ def _unnested(named: NamedTable, text: str, tables: Sequence[NamedTable]) -> Ite
     if key:
         child.nesting = Nesting(f"{parent.name}_{key}", parent.name, key)
     if parent.row_count > 1 and not key:
-        child.notes.append(f"its rows do not name those of {parent.name}, which have no id")
+        text = f"nothing would say to which row of {parent.name} a row belongs: those have no id"
+        child.omissions[f"{name}:parents"] = text
     if any(row for _, row in _without(parent, column)):
         rest = parent.derived(parent.name, "", partial(_without, parent, column))
         rest.primary_key = (key,) if key else rest.primary_key
@@ -144,12 +145,21 @@ def _members(parent: JsonTable, column: str, key: str) -> _Rows:
     rows = (flat(row) for _, row in parent.rows() if isinstance(row, dict))
     link = f"{parent.name}_{key}"
     members = (
-        {**member, link: row[key]} if key and isinstance(member, dict) else member
+        _linked(member, link, row[key], parent) if key and isinstance(member, dict) else member
         for row in rows
         if is_rows(row.get(column))
         for member in row[column]
     )
     return enumerate(members, 1)
+
+
+def _linked(member: dict[str, Any], link: str, key: Any, parent: Table) -> dict[str, Any]:
+    if member.get(link) not in (None, key, str(key)):
+        raise FileProblem(
+            f"--unnest: an object in the row {key!r} of {parent.origin} has another {link!r}, "
+            "which is the name for the id of its row. Rename that member"
+        )
+    return {**member, link: key}
 
 
 def _without(table: JsonTable, column: str) -> _Rows:

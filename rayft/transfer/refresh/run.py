@@ -12,7 +12,7 @@ from rayft.client.errors import QueryError
 from rayft.graph.errors import ErrorText, GraphError
 from rayft.graph.library.procedures.key_checks import OUTDATED
 from rayft.transfer.checked_writes import ATTEMPTS_MAX
-from rayft.transfer.declared_schema import fitted_to_graph_type, without_undeclared
+from rayft.transfer.declared_schema import fitted_to_graph_type
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.import_target import ImportStopped, ImportTarget
 from rayft.transfer.importer import OF_ROWS, SHOWN_MAX
@@ -71,14 +71,7 @@ def refresh_plan(
     goes_on(database, [])
     plan.use_zones_of(database)
     plan.refuse_renamed(database, plan.tables)
-    return refresh_tables(database, tables_to_refresh(database, plan), options, progress)
-
-
-def tables_to_refresh(database: ImportTarget, plan: ImportPlan) -> list[MappedTable]:
-    """A plan's tables. A proposed mapping leaves out what a closed schema does not declare."""
-    if plan.is_guessed:
-        return without_undeclared(database, plan.tables, plan.options.table)
-    return plan.tables
+    return refresh_tables(database, plan.declared_part(database).tables, options, progress)
 
 
 def refresh_tables(

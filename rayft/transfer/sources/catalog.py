@@ -42,6 +42,8 @@ class Relation:
     is_partition: bool = False
     is_lockable: bool = False
     notes: list[str] = field(default_factory=list)
+    hides_rows: bool = False  # whether row-level security applies to this user
+    unreadable: dict[str, str] = field(default_factory=dict)  # why some columns cannot be read
     column_names: Sequence[str] = ()
     column_numbers: Sequence[int] = ()  # only in PostgreSQL, where a renamed column keeps its own
     primary_key: tuple[str, ...] = ()
@@ -88,8 +90,8 @@ class Relation:
             is_new = all(key.columns != known.columns for known in self.foreign_keys)
             if is_new and own >= {*key.columns}:
                 self.foreign_keys.append(replace(key, is_enforced=False))
-        if extra := sorted({name for one in inheriting for name in one.column_names} - own):
-            self.notes.append(f"only inheriting tables have {', '.join(extra)}, which is left out")
+        for name in sorted({name for one in inheriting for name in one.column_names} - own):
+            self.unreadable[name] = "only inheriting tables have it"
 
 
 class SelectedColumn(NamedTuple):

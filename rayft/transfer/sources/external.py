@@ -18,6 +18,7 @@ from rayft.transfer.sources.postgresql import PostgresConnection
 from rayft.transfer.sources.spool import Spool
 from rayft.transfer.sources.sql_tables import (
     SourceChanged,
+    SourceTables,
     SqlConnection,
     TableRequest,
     sql_tables,
@@ -100,15 +101,12 @@ class ExternalSources:
 
     def tables_at(
         self, address: SourceAddress, request: TableRequest, nested: bool
-    ) -> tuple[list[Table], list[str]]:
-        """Read tables from a SQL database, or one table from an Iceberg catalog.
-
-        Returns the tables, and notes about those that were skipped.
-        """
+    ) -> SourceTables:
+        """Read tables from a SQL database, or one table from an Iceberg catalog."""
         if not address.is_database:
             table = LakeReader(self._opened_spool(), nested).iceberg_in_catalog(address)
             table.sources = [str(address)]
-            return [table], []
+            return SourceTables([table])
         address, spool = address.with_login(self._login), self._opened_spool()
         deadline, digest = time.monotonic() + _CHANGING_SECONDS_MAX, spool.digest.copy()
         while True:
@@ -126,7 +124,7 @@ class ExternalSources:
 
     def copy_tables(
         self, address: SourceAddress, request: TableRequest, nested: bool
-    ) -> tuple[list[Table], list[str]]:
+    ) -> SourceTables:
         """Make one attempt to copy tables of a SQL database. Raises ``SourceChanged``."""
         with reading(str(address), address):
             connection, spool = self.connect(address), self._opened_spool()

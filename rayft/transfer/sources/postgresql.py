@@ -34,7 +34,7 @@ from rayft.transfer.sources.cells import (
     OTHER,
     SourceType,
 )
-from rayft.transfer.sources.sql_tables import OTHER_SCHEMAS, SourceChanged
+from rayft.transfer.sources.sql_tables import FORBIDDEN, OTHER_SCHEMAS, SourceChanged
 from rayft.transfer.tables.csv_columns import GEOMETRY
 from rayft.transfer.tables.table import ForeignKey
 from rayft.transfer.typed_text import JSON
@@ -67,7 +67,6 @@ _TIMEOUTS: Final = {
 _LOCK_NOT_AVAILABLE: Final = "55P03"
 _INSUFFICIENT_PRIVILEGE: Final = "42501"
 _GONE: Final = ("42P01", "3F000")  # no such table, and no such schema
-_HIDES_ROWS: Final = "row-level security may hide rows from this user"
 # Maps each PostgreSQL type to (the casts applied when selecting it, import type).
 _TYPES: Final = {
     "bool": ("bool", "boolean"),
@@ -98,7 +97,7 @@ _RELATIONS: Final = f"""
 SELECT c.oid::int8, n.nspname::text, c.relname::text, c.relkind::text, pg_table_is_visible(c.oid),
   CASE
     WHEN NOT (has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT'))
-      THEN 'tables that this user may not read'
+      THEN '{FORBIDDEN}'
     WHEN c.relispartition THEN 'partitions, whose rows come with their table,'
     WHEN EXISTS (SELECT FROM pg_depend
         WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')
@@ -261,15 +260,14 @@ class PostgresConnection:
         return self.stream(sql)
 
     def columns(self, relation: Relation) -> list[SelectedColumn]:
-        if not relation.is_table and self._hides_rows(relation):
-            relation.notes.append(_HIDES_ROWS)
+        relation.hides_rows |= not relation.is_table and self._hides_rows(relation)
         if not relation.oid:
             return self._columns_of_query(relation)
         rows = self._rows(_COLUMNS.format(own=relation.oid, all=_oids(relation)))
         # If the user may read no column at all, the server's own error says so.
         hidden = [name for name, *_, is_readable in rows if not is_readable]
         if 0 < len(hidden) < len(rows):
-            relation.notes.append(f"this user may not read {', '.join(hidden)}, which is left out")
+            relation.unreadable |= dict.fromkeys(hidden, "this user may not read it")
             rows = [row for row in rows if row[0] not in hidden]
         return [
             self._column(name, oid, modifier)._replace(is_required=is_required)
@@ -348,7 +346,7 @@ def _relation(*row: Any) -> Relation:
         is_table=kind in "rp",
         is_partition=is_partition,
         is_lockable=kind in "rp" and may_read,  # a privilege on columns allows no LOCK
-        notes=[_HIDES_ROWS] if is_filtered else [],
+        hides_rows=is_filtered,
         column_names=row[-2],
         column_numbers=row[-1],
     )

@@ -8,7 +8,7 @@ import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from decimal import Decimal
-from typing import Any, Final, Protocol
+from typing import Any, Final, NamedTuple, Protocol
 
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.sources.address import SourceAddress, reading
@@ -20,6 +20,7 @@ from rayft.transfer.tables.csv_columns import GEOMETRY
 from rayft.transfer.tables.table import Table
 
 OTHER_SCHEMAS: Final = "tables outside the search path"
+FORBIDDEN: Final = "tables that this user may not read"
 _NAMES_SHOWN: Final = 10
 
 
@@ -37,6 +38,14 @@ class TableRequest:
     skipped: Sequence[str] = ()  # tables whose rows are not needed
     # Whether a column of a relation is needed. No statement selects the others.
     needs: Callable[[Relation, str], bool] = lambda relation, column: True
+
+
+class SourceTables(NamedTuple):
+    """The copied tables of a source, and what the user must know of its other ones."""
+
+    tables: Sequence[Table] = ()
+    notes: Sequence[str] = ()  # on views, partitions and the like, which have no rows of their own
+    omissions: Mapping[str, str] = {}
 
 
 class SqlTable(SpooledTable):
@@ -60,6 +69,10 @@ class SqlTable(SpooledTable):
         self.source_table = relation.qualified_name
         self.part = relation.qualified_name or relation.name
         self.notes += relation.notes
+        if relation.hides_rows:
+            self.omissions[f"{self.name}:hidden"] = (
+                "row-level security may hide rows from this user"
+            )
         self.nullable_columns = frozenset(one.name for one in selected if not one.is_required)
         self.primary_key = relation.primary_key if types.keys() >= {*relation.primary_key} else ()
         keys = [key for key in relation.foreign_keys if types.keys() >= {*key.columns}]
@@ -140,8 +153,8 @@ def sql_tables(
     spool: Spool,
     nested: bool,
     recognize: Callable[[Sequence[Relation], Sequence[Relation]], None],
-) -> tuple[list[Table], list[str]]:
-    """Return copies of the requested tables, and notes on the others. Raises ``FileProblem``.
+) -> SourceTables:
+    """Copy the requested tables. Raises ``FileProblem``.
 
     ``recognize`` takes all relations and the chosen ones, and sets their names in the graph.
     """
@@ -149,7 +162,7 @@ def sql_tables(
     with reading(shown, address):
         relations = connection.relations()
     link_tables(relations)
-    chosen, notes = _chosen(relations, request, shown)
+    chosen, others = _chosen(relations, request, shown)
     skipped = {one for one in chosen if one.name.lower() in map(str.lower, request.skipped)}
     recognize(relations, [one for one in chosen if one.schema and one not in skipped])
     # As in SQL, a table has the rows of those that inherit from it, unless the graph gets or has
@@ -175,11 +188,14 @@ def sql_tables(
             pieces = () if relation in skipped else connection.copy(relation, cells)
             table = SqlTable(relation, catalog, selected, origin, pieces, spool, nested)
         table.sources, table.query = [str(address)], request.queries.get(relation.name, "")
-        table.unread = [column.name for column in columns if column not in selected]
+        table.unread = [*(c.name for c in columns if c not in selected), *relation.unreadable]
+        for name, reason in relation.unreadable.items():
+            if request.needs(relation, name):
+                table.omissions[f"{table.name}.{name}"] = f"{name!r} cannot be read: {reason}"
         tables.append(table)
     with reading(shown, address):
         connection.check_snapshot()
-    return tables, notes
+    return others._replace(tables=tables)
 
 
 def means_table(wanted: str, name: str, qualified_name: str) -> bool:
@@ -190,9 +206,9 @@ def means_table(wanted: str, name: str, qualified_name: str) -> bool:
 
 def _chosen(
     relations: list[Relation], request: TableRequest, shown: str
-) -> tuple[list[Relation], list[str]]:
-    """The relations to read, and notes on those that are left out by default."""
-    left_out: dict[str, list[str]] = {}
+) -> tuple[list[Relation], SourceTables]:
+    """The relations to read, and a description of those that are left out by default."""
+    left_out: dict[tuple[str, str], list[str]] = {}
     chosen = []
     for one in relations:
         if request.names or request.queries:
@@ -203,12 +219,15 @@ def _chosen(
             if any(is_table or not name.endswith(".*") for name in names):
                 chosen.append(one)
         elif one.why_left_out:
-            left_out.setdefault(one.why_left_out, []).append(one.name)
+            # An omission is named like its table or schema. The others need no name.
+            name = {FORBIDDEN: one.name, OTHER_SCHEMAS: f"{one.schema}.*"}.get(one.why_left_out, "")
+            has_own_rows = one.is_table and not one.is_partition
+            left_out.setdefault((name * has_own_rows, one.why_left_out), []).append(one.name)
         else:
             chosen.append(one)
-    notes = [
-        f"{shown}: {why} are left out unless --table names them: {listed(names)}"
-        for why, names in left_out.items()
+    texts = [
+        (name, f"{shown}: {why} are left out unless --table names them: {listed(names)}")
+        for (name, why), names in left_out.items()
     ]
     for name, query in request.queries.items():
         chosen.append(Relation(name, f"(\n{query.strip().rstrip(';')}\n)"))
@@ -216,8 +235,9 @@ def _chosen(
         there = listed([one.name for one in relations]) or "none"
         raise FileProblem(f"{shown} has no table {request.names[0]!r}; it has {there}")
     if not chosen:
-        raise FileProblem("\n".join([f"{shown} has no tables to import", *notes]))
-    return chosen, notes
+        raise FileProblem("\n".join([f"{shown} has no tables to import", *(t for _, t in texts)]))
+    notes = [text for name, text in texts if not name]
+    return chosen, SourceTables((), notes, {name: text for name, text in texts if name})
 
 
 def listed(names: Sequence[str]) -> str:

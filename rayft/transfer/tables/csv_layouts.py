@@ -4,7 +4,7 @@ import re
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from itertools import islice, pairwise
+from itertools import islice
 from typing import Any, Final
 
 from rayft.actors.base.csv_reader import BadRecord, read_records
@@ -76,11 +76,7 @@ def above_header(table: str, line: int, rows: Sequence[Sequence[Any]]) -> dict[s
     """Describe the rows above a header as an omission, unless they are plain titles."""
     for row in rows:
         cells = [str(cell) for cell in row if cell is not None]
-        is_sentence = cells[0].startswith("#") or all(cell[:1] == " " for cell in cells[1:])
-        # The title of a group of columns has empty cells to its right.
-        has_gaps = all(None in pair for pair in pairwise(row))
-        is_groups = has_gaps and row is rows[-1] and not re.search(r"\d", "".join(cells))
-        if not (is_sentence or is_groups):
+        if not (cells[0].startswith("#") or all(cell[:1] == " " for cell in cells[1:])):
             shown = ", ".join(cells)[:60]
             return {f"{table}:titles": f"the header seems to be line {line}, below {shown!r}"}
     return {}

@@ -22,11 +22,11 @@ _FLOAT_ERROR: Final = 1e-12
 
 
 def without_footers(
-    table: Table, report: Callable[[int, list[str]], None] = lambda line, others: None
+    table: Table, report: Callable[[int], None] = lambda line: None
 ) -> Iterator[TableBlock]:
-    """Yield a table's blocks without the footer of each file.
+    """Yield a table's blocks without the footer of each file. ``report`` gets its line.
 
-    ``report`` gets the line of each such row, and its cells that are no sums.
+    A footer with cells that are no sums becomes one of the table's omissions.
     """
     for block, following in pairwise(chain(table.blocks(), [None])):
         assert block is not None
@@ -35,8 +35,11 @@ def without_footers(
         if is_last and len(block.lines):
             sums = _footer_sums(table, block)
         if sums is not None:
-            others = [c[-1] for n, c in enumerate(block.columns) if n not in sums]
-            report(block.lines.item(-1), [*filterfalse(TOTAL.fullmatch, _texts(others))])
+            report(line := block.lines.item(-1))
+            others = _texts(c[-1] for n, c in enumerate(block.columns) if n not in sums)
+            if other := next(filterfalse(TOTAL.fullmatch, others), ""):
+                text = f"line {line} seems to be a footer, but {other[:60]!r} is no column's sum"
+                table.omissions[f"{table.name}:footer"] = text
             block = take_records(block, [True] * (len(block.lines) - 1) + [False])
         yield block
 

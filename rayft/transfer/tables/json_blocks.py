@@ -5,7 +5,9 @@ while each key has had plain values of one type, or lists of such values.
 """
 
 import json
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from itertools import chain, filterfalse, islice
 from types import NoneType
 from typing import Any, Final
@@ -38,19 +40,30 @@ _TYPES: Final = {
 }
 _PROBED_ROWS: Final = 100  # the first types come from so many lines
 _decode: Final = msgspec.json.Decoder().decode
+_encode: Final = msgspec.json.Encoder().encode
 
 
 def decoded_line(line: str) -> Any:
     """Decode a line. An error is returned as a ``ValueError``, and not raised."""
-    try:
-        return _decode(line)
-    except msgspec.DecodeError, ValueError, RecursionError:
-        try:  # Python writes NaN, which only its own decoder takes
-            value = json.loads(line)
-            json.dumps(value, ensure_ascii=False).encode()  # which refuses half a surrogate pair
+    with suppress(msgspec.MsgspecError, ValueError, RecursionError):
+        value = _decode(line)
+        # A repeated key takes its colon with it, unless an escaped colon makes up for that.
+        if _encode(value).count(b":") == line.count(":") and "\\u003" not in line:
             return value
-        except (ValueError, RecursionError) as error:
-            return ValueError(str(error))
+    try:  # Python writes NaN, which only its own decoder takes
+        value = json.loads(line, object_pairs_hook=with_distinct_keys)
+        json.dumps(value, ensure_ascii=False).encode()  # which refuses half a surrogate pair
+    except (ValueError, RecursionError) as error:
+        return ValueError(str(error))
+    return value
+
+
+def with_distinct_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    """Make an object of its members. Raises ``ValueError`` if one would replace another."""
+    if len(found := dict(pairs)) < len(pairs):
+        ((key, _),) = Counter(key for key, _ in pairs).most_common(1)
+        raise ValueError(f"an object has the key {key!r} twice; rename or remove one")
+    return found
 
 
 class JsonLines:

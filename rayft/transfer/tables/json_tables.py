@@ -6,7 +6,7 @@ one for each table. A document is read whole, JSON Lines line by line.
 """
 
 import json
-from collections import Counter
+import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
@@ -24,7 +24,7 @@ from rayft.transfer.entities import FileProblem
 from rayft.transfer.entity_batches import id_text
 from rayft.transfer.tables.cell_forms import PATTERNS, is_rounded
 from rayft.transfer.tables.csv_blocks import TableBlock
-from rayft.transfer.tables.json_blocks import Columns, JsonLines, NumberedRows
+from rayft.transfer.tables.json_blocks import Columns, JsonLines, NumberedRows, with_distinct_keys
 from rayft.transfer.tables.native_values import PLAIN_TYPES
 from rayft.transfer.tables.part_names import partition_of, table_name
 from rayft.transfer.tables.table import BLOCK_ROWS, ForeignKey, ParsedFiles, Table
@@ -98,6 +98,7 @@ class JsonTable(Table):
         table = JsonTable(name, origin, self.paths[0], rows, self.allows_nested)
         table.sources = self.sources
         table.addresses = self.addresses
+        table.omissions = {**self.omissions}
         if shown := self.addresses.get(str(self.paths[0])) if path else "":
             table.origin = f"{shown}[{path}]"
         table.is_derived = bool(path) or self.is_derived
@@ -191,10 +192,9 @@ def json_tables(
         return [JsonTable(name, str(path), path, JsonLines(file), nested, parsed)]
     with file.open() as text:
         try:
-            document = json.load(text, object_pairs_hook=_with_distinct_keys)
+            document = _from_split(json.load(text, object_pairs_hook=with_distinct_keys))
         except (ValueError, RecursionError) as error:
             raise FileProblem(f"{path} is neither JSON nor JSON Lines: {error}") from None
-    document = _from_split(document)
     members = document.items() if isinstance(document, dict) else ()
     lists = {key: rows for key, rows in members if is_rows(rows)}
     if not lists or path.name.lower().removesuffix(".gz").endswith(("jsonl", "ndjson")):
@@ -208,8 +208,8 @@ def json_tables(
     if by_position:
         nodes = enumerate(lists["nodes"])
         lists["nodes"] = [{**node, _POSITION: position} for position, node in nodes]
-    # A label keeps no digits, so a key such as BOARD01 is data, and not only a table's name.
-    are_values = any(map(str.isdigit, "".join(lists)))
+    # A label keeps neither digits nor signs, so BOARD01 or C++ is data, and not only a name.
+    are_values = not all(re.fullmatch(r"@?(?:[^\W\d]|[ -])*", key) for key in lists)
     for key, rows in lists.items():
         if are_values:
             column = _free_key(rows, "list")
@@ -235,13 +235,6 @@ def json_tables(
         )
         tables[-1].is_aside = True
     return [*tables]
-
-
-def _with_distinct_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-    if len(found := dict(pairs)) < len(pairs):
-        ((key, _),) = Counter(key for key, _ in pairs).most_common(1)
-        raise ValueError(f"an object has the key {key!r} twice; rename or remove one")
-    return found
 
 
 def _free_key(rows: list[Any], name: str) -> str:
@@ -272,9 +265,10 @@ def _from_split(document: Any) -> Any:
         isinstance(row, list) and len(row) == len(names) for row in rows
     ):
         return document
-    found = [dict(zip(map(str, names), row, strict=True)) for row in rows]
+    found = [with_distinct_keys([*zip(map(str, names), row, strict=True)]) for row in rows]
     if isinstance(index, list) and len(index) == len(rows):
-        found = [{"index": name, **row} for name, row in zip(index, found, strict=False)]
+        column = _free_key(found, "index")
+        found = [{column: name, **row} for name, row in zip(index, found, strict=False)]
     return found
 
 

@@ -117,10 +117,12 @@ def _quoted(name: str) -> str:
     return '"' + name.replace('"', '""') + '"'
 
 
-def sqlite_tables(path: Path, encoding: str, queries: Mapping[str, str]) -> list[Table]:
+def sqlite_tables(
+    path: Path, encoding: str, queries: Mapping[str, str]
+) -> tuple[list[Table], list[str]]:
     """Open all tables of an SQLite file, plus one table for each named query in ``queries``.
 
-    Raises ``FileProblem``.
+    Also returns the names of the virtual tables that have cells. Raises ``FileProblem``.
     """
     with _opened(path) as database:
         listed = dict(database.execute(_TABLES))
@@ -133,8 +135,7 @@ def sqlite_tables(path: Path, encoding: str, queries: Mapping[str, str]) -> list
             raise FileProblem(f"{path} is empty: it has no tables")
         tables: list[Table] = [_SqliteTable(path, name, database, encoding) for name in names]
         tables += [_SqliteTable(path, n, database, encoding, sql) for n, sql in queries.items()]
-    tables[0].omissions = {name: f"the virtual table {name!r} cannot be read" for name in filled}
-    return tables
+    return tables, filled
 
 
 @contextmanager

@@ -9,6 +9,7 @@ from typing import Any, Final
 
 import numpy as np
 
+from rayft.frames.text_cells import null_mask
 from rayft.frames.typed_cells import TypedCells
 from rayft.transfer.tables.csv_blocks import TableBlock
 
@@ -89,6 +90,11 @@ class Table:
     def trims(self, *, keeps_blanks: bool) -> bool:
         """Whether blanks around a cell are dropped, unless a column of text protects them."""
         return not keeps_blanks if self.is_text else self.is_typed_in
+
+    def has_values(self, column: str) -> bool:
+        """Whether some row has a cell in a column."""
+        place = self.header.index(column)
+        return not all(null_mask(block.columns[place]).all() for block in self.blocks())
 
     def blocks(self) -> Iterator[TableBlock]:
         """Yield all rows in blocks. Raises ``FileProblem`` if the rest cannot be read."""

@@ -14,7 +14,7 @@ from rayft.frames.text_cells import Quoted
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.tables.csv_blocks import TableBlock
 from rayft.transfer.tables.csv_layouts import above_header, header_place
-from rayft.transfer.tables.part_names import table_name
+from rayft.transfer.tables.part_names import partition_of, table_name
 from rayft.transfer.tables.table import Table, blocks_of
 
 # The default names of sheets, in several languages.
@@ -23,6 +23,10 @@ _REMARKS: Final = re.compile(r"read[ _-]?me|licen[cs]e", re.I)
 _UNCALCULATED: Final = re.compile(rb"</f>(<v ?/>|<v>0?</v>|</c>)")
 _SHEET_FILE: Final = re.compile(r"xl/worksheets/[^/]+\.xml|content\.xml")
 _ERROR_CELL: Final = re.compile(rb' t="e"|:value-type="error"')
+_OPEN_AND_SAVE: Final = (
+    "the workbook has formulas that no spreadsheet has calculated, so their cells are empty or 0. "
+    "Open and save it in a spreadsheet to get their values"
+)
 # Workbooks store only doubles, which represent all integers up to this value exactly.
 _EXACT_MAX: Final = 2**53
 _SAMPLE_ROWS: Final = 50
@@ -40,9 +44,10 @@ class _Sheet(Table):
             rows = [(0, ["text"]), *rows]
         first = header_place(sample)
         line, header = rows[first]
-        self._rows = rows[first + 1 :]
         names = [str(cell).strip() if _is_filled(cell) else None for cell in header]
-        super().__init__(name, origin, names, len(self._rows), [path])
+        partition = {n: text for n, text in partition_of(path).items() if n not in names}
+        self._rows = [(number, [*row, *partition.values()]) for number, row in rows[first + 1 :]]
+        super().__init__(name, origin, [*names, *partition], len(self._rows), [path])
         self.omissions = above_header(name, line, sample[:first])
 
     def blocks(self) -> Iterator[TableBlock]:
@@ -67,6 +72,7 @@ def workbook_tables(path: Path) -> list[Table]:
     if not filled:
         raise FileProblem(f"{path} is empty: no sheet has cells")
     count = sum(not _REMARKS.fullmatch(name) for name in filled)
+    lacking = dict(_cells_without_values(path))
     tables: list[Table] = []
     for name, rows in filled.items():
         is_unnamed = count == 1 and _UNNAMED.fullmatch(name)
@@ -74,29 +80,23 @@ def workbook_tables(path: Path) -> list[Table]:
         table.part = name
         if name in hidden:
             table.notes.append(f"the sheet is hidden; --kind '{table.name}=skip' leaves it out")
+        table.omissions |= lacking
         tables.append(table)
-    tables[0].notes += _cells_without_values(path)
+    if not zipfile.is_zipfile(path) or path.suffix.lower() == ".xlsb":
+        tables[0].notes.append("only .xlsx and .ods tell an error such as #N/A from an empty cell")
     return tables
 
 
-def _cells_without_values(path: Path) -> Iterator[str]:
-    """Yield notes on cells that are read as empty: errors, and formulas never calculated."""
-    errors, is_uncalculated, is_xml = 0, False, False
+def _cells_without_values(path: Path) -> Iterator[tuple[str, str]]:
+    """Yield the omissions for errors and for formulas never calculated, which are read as empty."""
     with suppress(zipfile.BadZipFile), zipfile.ZipFile(path) as archive:
         names = archive.namelist()
         book = archive.read("xl/workbook.xml") if "xl/workbook.xml" in names else b""
         for sheet in map(archive.read, filter(_SHEET_FILE.fullmatch, names)):
-            is_xml = True
-            errors += len(_ERROR_CELL.findall(sheet))
-            is_uncalculated |= b'fullCalcOnLoad="1"' in book and bool(_UNCALCULATED.search(sheet))
-    if errors or not is_xml:
-        count = f"{errors:,} in the workbook" if is_xml else "save as .xlsx to have them counted"
-        yield f"cells with an error such as #N/A or #DIV/0! are missing values ({count})"
-    if is_uncalculated:
-        yield (
-            "the workbook has formulas that no spreadsheet has calculated, so their cells are "
-            "empty or 0. Open and save it in a spreadsheet to get their values"
-        )
+            if _ERROR_CELL.search(sheet):
+                yield f"{path.stem}:errors", "the workbook has errors such as #N/A or #DIV/0!"
+            if b'fullCalcOnLoad="1"' in book and _UNCALCULATED.search(sheet):
+                yield f"{path.stem}:formulas", _OPEN_AND_SAVE
 
 
 def _rows(book: Any, name: str) -> list[tuple[int, list[Any]]]:

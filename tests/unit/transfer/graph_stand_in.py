@@ -25,10 +25,11 @@ def sources_in(
     paths: Iterable[Path] = (),
     nodes: Iterable[str] = (),
     relationships: Iterable[str] = (),
+    nested: bool = False,
     **options: Any,
 ) -> list[ImportInput]:
     """What an import with these flags would read."""
-    files = find_files(paths, nodes, relationships, MappingOptions(**options))
+    files = find_files(paths, nodes, relationships, MappingOptions(**options), nested)
     proposal = propose(files.tables, MappingOptions(**options))
     assert not proposal.questions
     return [*(MappedTable(*pair) for pair in proposal.tables), *files.graphs]

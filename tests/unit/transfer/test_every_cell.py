@@ -151,7 +151,7 @@ def test_every_cell_is_stored_or_nothing(
     [
         "Staff, March 2024\n\nid,name,pay,land\n1,Ada,2,at\n2,Bob,3,ch\n",
         "# exported: 2024-01-01,12:00\nid,name,pay,land\n1,Ada,2,at\n2,Bob,3,ch\n",
-        "Who,,What,\nid,name,pay,land\n1,Ada,2,at\n2,Bob,3,ch\nTotal,,5,\n",
+        "Staff,,,\nid,name,pay,land\n1,Ada,2,at\n2,Bob,3,ch\nTotal,,5,\n",
         "id,name,pay,land\n1,Ada,2,at\n\ufeffid,name,pay,land\n2,Bob,3,ch\n",
     ],
 )
@@ -175,7 +175,17 @@ def test_parts_with_other_columns_are_refused(command: Command, first: str, seco
     assert not command.nodes()
 
 
-@pytest.mark.parametrize("text", ['[{"a": 1, "a": 2}]', '[{"a.b": 1, "a": {"b": 2}}]'])
+@pytest.mark.parametrize(
+    "text",
+    [
+        '[{"a": 1, "a": 2}]',
+        '[{"a.b": 1, "a": {"b": 2}}]',
+        '{"columns": ["a", "a"], "data": [[1, 2]]}',
+        '{"a": 0}\n{"a": 1, "a": 2}',
+        '{"a": {"b": 0}}\n{"a": {"b": 1, "b": "\\u003a"}}',
+        '{"type": "node", "id": 1}\n{"type": "node", "id": 2, "properties": {"a": 1, "a": 2}}',
+    ],
+)
 def test_two_cells_do_not_share_a_name(command: Command, text: str) -> None:
     command.write({"a.json": text})
     command("a.json", status=1)
@@ -197,3 +207,119 @@ def test_half_a_surrogate_pair_stops_before_the_first_write(command: Command, na
     command.write({name: text})
     command(name, status=1)
     assert "surrogate" in command.said and not command.nodes()
+
+
+NODE = '{"type": "node", "id": 1}\n'
+GRAPHML = '<graphml><key id="k" attr.name="name"/><graph>{}</graph></graphml>'
+STOPPING = {
+    "a.csv": "name,,city,\nAda,x,Paris,y\nBob,z,Rome,w\nCy,u,Oslo,v\n",
+    "d/license/a.csv": "id\n1\n",
+    "d/_old/a.csv": "id\n1\n",
+    "a.jsonl": NODE + '{"type": "node", "id": 2, "name": "Bob"}',
+    "b.jsonl": NODE + '{"type": "node", "id": 2, "labels": "Person"}',
+    "c.jsonl": NODE + '{"type": "node", "id": 2, "properties": {"a": [9007199254740993, 0.5]}}',
+    "d.jsonl": NODE + '{"type": "node", "id": 2, "properties": {"a": {"b": 1}}}',
+    "e.jsonl": NODE + '{"type": "node", "id": 2, "properties": {"a": 99999999999999999999}}',
+    "a.graphml": GRAPHML.format('<node id="a"><data key="k">x</data><data key="k">y</data></node>'),
+    "b.graphml": GRAPHML.format('<node id="a"/><hyperedge><endpoint node="a"/></hyperedge>'),
+}
+
+
+@pytest.mark.parametrize("name", STOPPING)
+def test_what_cannot_be_stored_stops_the_import(command: Command, name: str) -> None:
+    command.write({name: STOPPING[name], "d/b.csv": "id\n2\n"})
+    command(name.partition("/")[0], status=1)
+    assert not command.nodes()
+
+
+STORED = {
+    "a.csv": ("geo:long,rdfs:label\n1.5,x\n", {"geo:long": 1.5, "rdfs:label": "x"}),
+    "b.csv": ("n:ID,name,\n1,Ada,check\n", {"column 3": "check"}),
+    "c.csv": ("~id,name,\n1,Ada,check\n", {"column 3": "check"}),
+    "a.json": ('[{"rdf:ID": "x", "dc:TYPE": "y"}]', {"rdf:ID": "x", "dc:TYPE": "y"}),
+    "b.json": ('{"ada@a.com": [{"n": 1}], "bob@b.com": [{"n": 2}]}', {"list": "bob@b.com"}),
+    "c.json": ('{"columns": ["index"], "index": ["x"], "data": [[5]]}', {"index_name": "x"}),
+    "a.jsonl": ('{"type": "node", "id": "ada"}\n' + NODE, {"id": "ada"}),
+    "a.graphml": (GRAPHML.format('<data key="k">Club</data><node id="a"/>'), {"name": "Club"}),
+    "b.graphml": (
+        GRAPHML.format('<node id="a" age="3"><desc>x</desc></node>'),
+        {"age": "3", "desc": "x"},
+    ),
+    "c.graphml": (
+        GRAPHML.format('<node id="a"><data key="k"><b x="1">Ada</b><i/></data></node>'),
+        {"name": '<b x="1">Ada</b><i />'},
+    ),
+    "d.graphml": (
+        GRAPHML.format('<node id="a"><graph><node id="b"/></graph><data key="k">x</data></node>'),
+        {"id": "a", "name": "x"},
+    ),
+    "e.graphml": (
+        GRAPHML.format('<node id="a"><graph><node id="b"/></graph></node>'),
+        {"id": "b", "graphml_parent": "a"},
+    ),
+}
+
+
+@pytest.mark.parametrize("name", STORED)
+def test_unusual_cells_are_stored(command: Command, name: str) -> None:
+    text, cells = STORED[name]
+    command.write({name: text})
+    command(name)
+    assert any(node.items() >= cells.items() for node in command.nodes()), command.nodes()
+
+
+def test_a_workbook_gets_its_partition(command: Command) -> None:
+    written("d/year=2024/a.xlsx", [["name"], ["Ada"]])
+    command("d")
+    assert command.nodes() == [{"name": "Ada", "year": 2024}]
+
+
+@pytest.mark.parametrize("cell", ["#DIV/0!", "#N/A", "=1+1"])
+@pytest.mark.parametrize("flags", ["", "--table later"])
+def test_a_cell_without_a_value_needs_a_word(command: Command, cell: str, flags: str) -> None:
+    book = openpyxl.Workbook()
+    for sheet, last in ((book.active, 1), (book.create_sheet("later"), cell)):
+        for row in (["id", "share"], [1, 0.5], [2, last]):
+            sheet.append(row)
+    book.save("shares.xlsx")
+    command(f"shares.xlsx {flags}", status=1)
+    assert not command.nodes()
+    command(f"shares.xlsx {flags} {command.said.rpartition(': add ')[2]}")
+    assert len(command.nodes("Later")) == 2
+
+
+@pytest.mark.parametrize("refresh", ["", "--refresh"])
+@pytest.mark.parametrize(
+    "tuesday",
+    ["id,pay,\n1,2,\n2,3,\nTotal,9,\n", "id,pay,\n1,2,\n2,3,\nBob is unpaid,,\n"],
+)
+def test_a_saved_mapping_drops_only_totals(command: Command, tuesday: str, refresh: str) -> None:
+    command.write({"staff.csv": "id,pay,\n1,2,\n2,3,\nTotal,5,\n"})
+    command("staff.csv --save-mapping m.yaml")
+    command.write({"staff.csv": tuesday})
+    command(f"--mapping m.yaml {refresh}", status=1)
+    assert not command.nodes()
+    command.write({"staff.csv": "id,pay,\n1,2,check\n2,3,\nTotal,5,\n"})
+    command(f"--mapping m.yaml {refresh}")
+    assert command.nodes() == [{"id": 1, "pay": 2, "column 3": "check"}, {"id": 2, "pay": 3}]
+
+
+@pytest.mark.parametrize("key", ["id", "payment_id"])
+def test_files_that_each_number_their_rows_overwrite_nothing(command: Command, key: str) -> None:
+    for amount, status in ((10, 0), (10, 0), (20, 1)):
+        command.write({"payments.csv": f"{key},amount\n1,{amount}\n2,12\n"})
+        command("payments.csv", status=status)
+        assert [node["amount"] for node in command.nodes()] == [10, 12]
+
+
+@pytest.mark.parametrize(
+    "rows",
+    [
+        [{"n": 1, "parts": [{"p": 1}]}, {"n": 1, "parts": [{"p": 2}]}],
+        [{"id": 1, "parts": [{"a_id": 7}]}, {"id": 2, "parts": [{"a_id": 8}]}],
+    ],
+)
+def test_nested_objects_keep_their_row_and_their_members(command: Command, rows) -> None:
+    command.write({"a.json": json.dumps(rows)})
+    command("a.json --unnest parts", status=1)
+    assert not command.nodes()

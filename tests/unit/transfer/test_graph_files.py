@@ -109,7 +109,7 @@ def rows_of(batches: Iterable[Batch]) -> list[Row]:
 
 @pytest.mark.parametrize("form", [write_csv, write_json, write_graphml, write_parquet])
 def test_a_graph_comes_back(form: Callable[[Path], Path], tmp_path: Path) -> None:
-    sources = sources_in([form(tmp_path / "graph")])
+    sources = sources_in([form(tmp_path / "graph")], nested=True)
     nodes = [row for source in sources for row in rows_of(source.nodes())]
     found = {int(row.keys[0][1].strip("n")): (set(row.names), row.properties) for row in nodes}
     assert found == {key: (set(labels), properties) for key, labels, properties in NODES}

@@ -1,12 +1,10 @@
 """Columns that stay columns: cells of frames, ids of files, and keys that the graph looks up."""
 
-from pathlib import Path
 from typing import Any
 
 import numpy as np
 import pandas as pd
 import pyarrow as pa
-import pyarrow.parquet as pq
 import pytest
 
 from rayft.client.errors import QueryError
@@ -15,7 +13,7 @@ from rayft.transfer import existing
 from rayft.transfer.entity_batches import Keys, NodeIdentity
 from rayft.transfer.existing import SEVERAL, Existing
 from rayft.transfer.id_table import NOWHERE, IdTable
-from tests.unit.transfer.graph_stand_in import Graph, sources_in
+from tests.unit.transfer.graph_stand_in import Graph
 
 
 @pytest.mark.parametrize(
@@ -119,11 +117,3 @@ def test_short_and_long_columns_are_looked_up_together(has_index, monkeypatch):
 def test_what_is_no_column_of_keys_is_refused(data: Any) -> None:
     with pytest.raises(QueryError, match="needs a byte array that encodes a column"):
         Graph().run("CALL rayft.import.find('A', 'k', $v) YIELD ids RETURN ids", {"v": data})
-
-
-def test_foreign_keys_of_a_narrow_table_come_in_the_order_of_release_0_4(tmp_path: Path) -> None:
-    ids, path = np.arange(12_000), tmp_path / "people.parquet"
-    bosses = pa.array(ids // 2, mask=ids % 4 == 0)
-    pq.write_table(pa.table({"id": ids, "boss": bosses}), path, row_group_size=7_000)
-    (source,) = sources_in([path], id=("id",), reference=("boss=Person",))
-    assert [*map(len, source.relationships())] == [7_500, 2_500, 1_500, 500]

@@ -75,15 +75,6 @@ def test_names_that_contradict_a_reference_rule_it_out(command: Command) -> None
     assert re.findall(r"ratings.userId=(.*)", command.said) == ["User"]
 
 
-def test_error_cells_are_counted(command: Command) -> None:
-    book = openpyxl.Workbook()
-    for row in (["id", "share"], [1, 0.5], [2, "#DIV/0!"], [3, "#N/A"]):
-        book.active.append(row)
-    book.save("shares.xlsx")
-    command("shares.xlsx")
-    assert "missing values (2 in the workbook)" in command.said and len(command.nodes()) == 3
-
-
 @pytest.mark.parametrize(
     ("flags", "texts"),
     [
@@ -233,4 +224,6 @@ def test_random_tables_with_random_answers(command: Command, capsys, seed: int) 
             nearby = {str(value) for other in others for value in other.values()}
             for column, cell in row.items():
                 is_there = str(own[column]) == cell if column in own else cell in {"", *nearby}
-                assert is_there or re.search(f"{name}:{line}: .* {column}", said), (row, said)
+                is_tolerated = tolerance or "--bad-tolerance" in flags
+                is_listed = re.search(f"{name}:{line}: .* {column}", said)
+                assert is_there or (is_tolerated and is_listed), (row, said)

@@ -173,8 +173,8 @@ def read(path: Path) -> Graph:
         runner.run(lambda: None)
     else:
         runner = Importer(graph, "name", "files", skipped_max=0)
-        runner.run(sources_in([path]))
-        found = [has_first_nodes(graph, source) for source in sources_in([path])]
+        runner.run(sources_in([path], nested=True))
+        found = [has_first_nodes(graph, source) for source in sources_in([path], nested=True)]
         assert any(found), "a second import would be noticed"
     runner.forget()
     return graph

@@ -245,7 +245,7 @@ def test_a_dry_run_finds_broken_constraints(db, address, capsys, rule, rows, mes
     with pytest.raises(rayft.FrameError, match="Nothing was written"):
         db.refresh_files("items.csv")
     if "Item" in rule:
-        assert import_files(["items.csv", "--dry-run", "-a", address]) == 1
+        assert import_files(["items.csv", "--id", "id", "--dry-run", "-a", address]) == 1
         assert message in capsys.readouterr().err
     assert values(db) == [1, 2]
 

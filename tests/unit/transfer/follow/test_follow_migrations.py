@@ -213,7 +213,7 @@ def test_a_mapping_file_keeps_its_names_and_edits(db, source, caplog):
         db.query(MARK)
         source.run("CREATE TABLE news (id int PRIMARY KEY)")
         follower.catch_up()
-        assert "left out: news" in caplog.text and follower.status().refreshes == 1
+        assert "lacks the table news" in caplog.text and follower.status().refreshes == 1
         source.run(
             "ALTER TABLE customers RENAME TO clients; ALTER TABLE clients RENAME name TO title;"
             "ALTER TABLE clients ALTER zip TYPE text USING '00' || zip, ALTER age TYPE text;"
@@ -284,3 +284,16 @@ def test_a_guessed_foreign_key_stays_and_needs_no_refresh_at_a_start(db, source)
         source.run("UPDATE logs SET customer_id = 2")
         follower.catch_up()
         assert dump(db) == fresh_import(source.address)
+
+
+def test_only_the_first_import_stops_at_what_a_mapping_lacks(db, source):
+    source.run("CREATE TABLE items (id int PRIMARY KEY); INSERT INTO items VALUES (1)")
+    db.import_files(source.address, save_mapping="m.yaml")
+    source.run("ALTER TABLE items ADD size int DEFAULT 3")
+    with pytest.raises(rayft.FrameError, match="lacks the column 'size'"):
+        db.follow(source.address, mapping="m.yaml")
+    assert rows(db, "MATCH (n) RETURN count(n)") == [[0]]
+    with db.follow(source.address, mapping="m.yaml", leave_out="items.size") as follower:
+        source.run("CREATE TABLE news (id int PRIMARY KEY); INSERT INTO items VALUES (2)")
+        follower.catch_up()
+        assert rows(db, "MATCH (n:Item) RETURN n.id, n.size") == [[1, None], [2, None]]

@@ -212,7 +212,7 @@ def test_a_refresh_follows_a_list_and_a_stray_member_is_reported(command: Comman
     command(f"{flags} --refresh --max-removed 1")
     assert command.relationships() == ["Salt HAS_GENRE drama", "Tide HAS_GENRE war"]
     command.write({"d.json": json.dumps(FILMS).replace("[]", "[9]")})
-    command(flags, status=1)
+    command(f"{flags} --id id", status=1)
     assert "no node has the id '9'" in command.said and command.nodes("Film")[2]["genre_ids"] == [9]
 
 

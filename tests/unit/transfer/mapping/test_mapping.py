@@ -105,7 +105,7 @@ def test_changed_rows_update_the_graph(command: Command) -> None:
             "shop/Order Lines.csv": "Order No.,SKU,Quantity\n1,P-1,9\n",
         }
     )
-    command("shop --id 'Order Lines.Order No.,Order Lines.SKU'")
+    command("shop --id EmployeeID --id 'Order Lines.Order No.,Order Lines.SKU'")
     assert command.shape() == {**SHAPE, "Employee REPORTS_TO Employee": 1}
     assert "Nan REPORTS_TO Jan" in command.relationships()
     assert command.graph.values("MATCH ()-[l:ORDER_LINES]->() RETURN sum(l.Quantity)") == [13]

@@ -124,15 +124,18 @@ def test_a_real_keeps_its_digits_and_a_huge_row_is_left_out(db, source, monkeypa
     assert rows(db, "MATCH (n) RETURN n.one, n.many") == [[7.3, [0.1]]]
 
 
-@pytest.mark.parametrize(("table", "is_noted"), [("a", False), ("b", True)])
-def test_row_security_behind_a_query_is_noted(db, source, table, is_noted):
+@pytest.mark.parametrize(("table", "is_refused"), [("a", False), ("b", True)])
+def test_row_security_behind_a_query_needs_a_word(db, source, table, is_refused):
     source.run(
         TABLES + "GRANT USAGE ON SCHEMA public TO reader; GRANT SELECT ON a, b TO reader;"
         "ALTER TABLE b ENABLE ROW LEVEL SECURITY"
     )
     Path("m.yaml").write_text(f"tables: [{{table: q, labels: [Q], query: TABLE {table}}}]")
-    said = db.import_files(re.sub("ada:.*@", "reader:pw@", source.address), mapping="m.yaml")
-    assert ("row-level security" in str(said)) == is_noted
+    address = re.sub("ada:.*@", "reader:pw@", source.address)
+    if is_refused:
+        with pytest.raises(rayft.FrameError, match="row-level security"):
+            db.import_files(address, mapping="m.yaml")
+    db.import_files(address, mapping="m.yaml", leave_out=["q:hidden"] * is_refused)
 
 
 def test_a_mapping_that_reads_text_as_numbers_is_noted(db, source):

@@ -185,6 +185,14 @@ def test_a_kept_foreign_key_stays_kept(db, source):
     assert found == [[1, 1, None], [2, 2, None]]
 
 
+def with_its_words(call, *arguments, **options) -> tuple[list[str], object]:
+    """Repeat a call that stops, with the ``leave_out`` that it asks for."""
+    with pytest.raises(rayft.FrameError, match="nothing was imported") as stopped:
+        call(*arguments, **options)
+    names = re.findall(r"add leave_out='(.*)'", str(stopped.value))
+    return names, call(*arguments, **options, leave_out=names)
+
+
 def test_a_table_has_the_rows_of_those_that_inherit_from_it(db, source):
     source.run("""CREATE TABLE customer (id int PRIMARY KEY);
         CREATE TABLE payment (id int PRIMARY KEY, payer int);
@@ -192,9 +200,9 @@ def test_a_table_has_the_rows_of_those_that_inherit_from_it(db, source):
         CREATE TABLE payment_2007 (fee int) INHERITS (payment);
         INSERT INTO customer VALUES (1); INSERT INTO payment VALUES (1, 1);
         INSERT INTO payment_2006 VALUES (2, 1); INSERT INTO payment_2007 VALUES (3, 1, 5)""")
-    said = str(db.import_files(source.address, table=["customer", "payment"]))
+    names, _ = with_its_words(db.import_files, source.address, table=["customer", "payment"])
     assert rows(db, "MATCH (p:Payment)-->(:Customer) RETURN p.id") == [[1], [2], [3]]
-    assert "only inheriting tables have fee" in said
+    assert names == ["payment.fee"]
     db.refresh_files(source.address, table=["payment", "payment_2007"])
     assert labels(db) == {"Customer": 1, "Payment": 2, "Payment2007": 1}
     assert is_unchanged(db.refresh_files(source.address, table="payment"))
@@ -208,14 +216,14 @@ def test_a_nullable_foreign_key_makes_no_end_of_a_relationship(db, source):
         INSERT INTO coaches VALUES (1, 1); INSERT INTO fans VALUES (1, 1)""")
     db.import_files(source.address)
     source.run("INSERT INTO coaches VALUES (2, NULL); INSERT INTO fans VALUES (2, NULL)")
-    assert "give no relationship" in str(db.refresh_files(source.address))
+    assert with_its_words(db.refresh_files, source.address)[0] == ["fans:incomplete"]
     assert labels(db) == {"Coach": 2, "Person": 2, "Team": 1}
     assert rows(db, "MATCH (p)-[:FANS]->() RETURN p.id") == [[1]]
     # A graph that has the rows as relationships keeps them so.
     db.query("MATCH (n:Coach) DETACH DELETE n")
     db.query("DROP CONSTRAINT `Coach from public.coaches`")
     db.query("MATCH (p:Person {id: 1}), (t:Team) CREATE (p)-[:COACHES]->(t)")
-    assert is_unchanged(db.refresh_files(source.address))
+    assert is_unchanged(db.refresh_files(source.address, leave_out="*"))
 
 
 @pytest.mark.parametrize("is_older", [False, True])
@@ -238,13 +246,13 @@ def test_tables_of_one_name_in_two_schemas_are_not_confused(db, source, is_older
         CREATE TABLE posts (id int PRIMARY KEY, user_id int REFERENCES auth.users);
         INSERT INTO auth.users VALUES (1); INSERT INTO users VALUES (1);
         INSERT INTO posts VALUES (1, 1)""")
-    db.import_files(source.address)
+    assert with_its_words(db.import_files, source.address)[0] == ["auth.*"]
     if is_older:
         forget_sources(db)
     assert "refers to auth.users" in str(db.refresh_files(source.address, table="posts"))
     assert not rows(db, "MATCH ()-[r]->() RETURN 1")
     db.import_files(source.address, table=["auth.users", "users"] if is_older else "auth.users")
-    db.refresh_files(source.address)
+    db.refresh_files(source.address, leave_out="auth.*")
     assert rows(db, "MATCH (:Post)-->(u) RETURN labels(u)") == [[["AuthUser"]]]
 
 
@@ -270,10 +278,8 @@ def test_saving_again_keeps_edits_and_reads_no_ignored_column(db, source, select
         CREATE TABLE shop_visits (id int PRIMARY KEY, customer_id int REFERENCES shop_customers,
             coupon text REFERENCES shop_coupons);
         INSERT INTO shop_visits VALUES (1, 2, 'x')""")
-    with pytest.raises(rayft.FrameError, match="lacks the column 'city'"):
-        db.refresh_files(mapping="m.yaml")
-    said = str(db.refresh_files(mapping="m.yaml", leave_out="shop_customers.city"))
-    assert "shop_visits" in said and "shop_coupons" not in said
+    names, _ = with_its_words(db.refresh_files, mapping="m.yaml")
+    assert names == ["shop_customers.city", "shop_visits"]
     assert not any('"city"' in query for query in selects)
     assert "(:Client), key id" in str(db.import_files(source.address, save_mapping="m.yaml"))
     source.run("ALTER TABLE shop_customers DROP fax")
@@ -299,19 +305,22 @@ def test_a_user_needs_no_privilege_on_an_ignored_column(db, source):
     source.run(f"""{SHOP}; CREATE USER clerk PASSWORD '{sql_servers.PASSWORD}';
         GRANT USAGE ON SCHEMA public TO clerk;
         GRANT SELECT (id, name) ON shop_customers TO clerk""")
-    said = str(db.import_files(source.address.replace("ada@", "clerk@"), table="shop_customers"))
-    assert "may not read fax, card" in said and labels(db) == {"ShopCustomer": 2}
+    address = source.address.replace("ada@", "clerk@")
+    names, _ = with_its_words(
+        db.import_files, address, table="shop_customers", column="fax=:IGNORE"
+    )
+    assert names == ["shop_customers.card"] and labels(db) == {"ShopCustomer": 2}
 
 
-def test_a_closed_schema_stops_no_job_for_a_new_table_or_column(db, source):
+def test_a_new_table_or_column_needs_a_word_in_a_closed_schema(db, source):
     source.run(SHOP)
     close(db, db.import_files(source.address).graph_type)
     source.run("""ALTER TABLE shop_customers ADD city text DEFAULT 'Ulm';
         ALTER TABLE shop_customers ADD product_id int DEFAULT 1 REFERENCES shop_products;
         CREATE TABLE shop_moves (source int, target int); INSERT INTO shop_moves VALUES (1, 2)""")
-    done = db.refresh_files(source.address)
+    names, done = with_its_words(db.refresh_files, source.address)
+    assert names == ["shop_customers.city", "shop_customers.product_id", "shop_moves"]
     assert is_unchanged(done)
-    assert all(name in str(done) for name in ("'city'", ":HAS_PRODUCT", "shop_moves"))
 
 
 def test_a_missing_node_is_skipped_in_a_closed_schema(db, source):

@@ -262,7 +262,9 @@ def test_schemas_partitions_and_odd_names(db, source):
         INSERT INTO users VALUES (gen_random_uuid(), 'x');
         INSERT INTO "Posts" SELECT 1, id FROM users; INSERT INTO drafts VALUES (2);
         CREATE SCHEMA old; CREATE TABLE old.users AS SELECT * FROM users""")
-    assert "old.users" in str(db.import_files(source.address))
+    with pytest.raises(rayft.FrameError, match=r"old\.users"):
+        db.import_files(source.address)
+    db.import_files(source.address, leave_out="old.*")
     assert rows(db, "MATCH (n) RETURN labels(n)[0]") == [["Draft"], ["Post"], ["User"]]
     assert rows(db, 'MATCH (:Post)-->(u) RETURN u.`a" b:c`') == [["x"]]
     db.import_files(source.address, table=["public.*", "old.*"])
