@@ -86,11 +86,12 @@ class Retries:
 
 
 def _statement(transaction: OpenTransaction, first: Statement) -> tuple[Hashable, int, int]:
-    """Identify a transaction's database and user, its first query, and that one's parameters."""
+    """Identify a transaction's database and user, its first query's form, and its values."""
     begin = transaction.request
     user = transaction.database.record.number, begin.login, begin.token_user, begin.impersonated
     parameters = first.parameters[: limits.SHORT_REQUEST_BYTES_MAX]
-    return user, hash(first.query), hash(bytes(parameters))
+    masked = transaction.bound and transaction.bound.query  # without its literals
+    return user, hash(masked), hash((first.query, bytes(parameters)))
 
 
 def _names(transaction: OpenTransaction, first: Statement) -> dict[Hashable, int]:

@@ -135,7 +135,8 @@ def test_a_retry_on_changing_connections_gets_through_at_its_third_attempt(bench
 def attempt(bench, number, differences):
     """Begin a transaction whose first statement differs from that of other attempts."""
     one = bench.open(connection=number if "connection" in differences else 1)
-    query = f"{RATE} // {number}" if "text" in differences else RATE
+    query = f"{RATE} + {number if 'literal' in differences else 0}"
+    query += f" AS v{number}" if "text" in differences else ""
     parameters = Packer().pack({"at": number if "parameters" in differences else 0})
     assert bench.answer(bench.send(one, query, parameters=parameters)) != WAITS
     return one
@@ -143,7 +144,13 @@ def attempt(bench, number, differences):
 
 @pytest.mark.parametrize(
     ("differences", "failures"),
-    [("parameters", 1), ("text", 3), ("connection parameters", 3), ("text parameters", 3)],
+    [
+        ("parameters", 1),
+        ("text", 3),
+        ("connection parameters", 3),
+        ("literal", 1),
+        ("connection literal", 3),
+    ],
 )
 def test_a_retry_that_begins_otherwise_gets_through(bench, differences, failures):
     for number in range(1, failures + 1):
