@@ -1,7 +1,7 @@
 """Sends batches together with the check that their keys are still free (``key_checks.py``)."""
 
 from bisect import bisect_right
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from typing import Any, Final
 
 import msgspec
@@ -11,6 +11,9 @@ from rayft.bolt.status import FORBIDDEN
 from rayft.client.errors import QueryError
 from rayft.graph.library.procedures.bulk_procedures import MERGE_ROWS
 from rayft.graph.library.procedures.key_checks import KeyCheck, KeyRule, within
+from rayft.graph.storage.confirmations import Confirmation
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.values.vector import BoolArray, IntArray
 from rayft.transfer.entity_batches import Batch
 from rayft.transfer.import_target import ImportTarget
@@ -66,6 +69,14 @@ def key_rule(batch: Batch, name: str) -> KeyRule:
     if batch.single:
         return KeyRule(name, ends=(1,) if batch.single[0] else (0,))
     return KeyRule(name, ends=(0, 1) if batch.ends else (), keys=keys)
+
+
+def confirm(database: ImportTarget, confirmations: Sequence[Confirmation], name: str = "") -> None:
+    """Name the entities that an input has, so that no revert of earlier commits drops them."""
+    if confirmations:
+        check = msgspec.to_builtins(KeyCheck(True, (), (), tuple(confirmations)))
+        text = f"CALL {MERGE_ROWS}($rows, $check) YIELD first RETURN first"
+        database.run(text, {"rows": encode(WriteSet()), "check": check}, name)
 
 
 class CheckedWrites:

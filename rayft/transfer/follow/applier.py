@@ -1,7 +1,7 @@
 """Turns the net changes of some transactions into the ``Difference`` that a refresh would write."""
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import pairwise
 from typing import Any, Final
@@ -9,6 +9,8 @@ from typing import Any, Final
 import numpy as np
 
 from rayft.graph.cypher.syntax.literals import quoted_name
+from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.confirmations import Confirmation, bounds_of
 from rayft.graph.values.vector import IntArray
 from rayft.transfer.follow.errors import RefreshNeeded
 from rayft.transfer.follow.followed_table import (
@@ -28,6 +30,7 @@ from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.refresh.constraint_check import check_constraints
 from rayft.transfer.refresh.difference import (
+    NEW,
     Difference,
     Handovers,
     RefreshChanges,
@@ -179,6 +182,7 @@ class Applier:
         difference.relationship_handovers = _handovers(
             relationships.deleted, difference.rows(of_nodes=False)
         )
+        difference.confirmations = [*_confirmations(difference, relationships.kept_references)]
         return difference, entities
 
     def _truncate(
@@ -215,6 +219,19 @@ def _followed_tables(mapped: MappedTable, members: Sequence[Member]) -> Iterator
     for member in members:
         alike[member.columns].append(member)
     return (FollowedTable(mapped, group) for group in alike.values())
+
+
+def _confirmations(
+    difference: Difference, references: Mapping[str, list[int]]
+) -> Iterator[Confirmation]:
+    """Name the stored entities of the changed rows, also for the values that need no write."""
+    groups = [*difference.rows(of_nodes=True), *difference.rows(of_nodes=False)]
+    for rows in groups:
+        if bounds := bounds_of(distinct(rows.ids[rows.ids < NEW])):
+            for name in rows.names:
+                yield Confirmation(not rows.ends, name, tuple(rows.properties), bounds, False)
+    for name, ids in references.items():
+        yield Confirmation(False, name, (), bounds_of(distinct(np.array(ids))), False)
 
 
 def _handovers(deleted: set[int], groups: list[RefreshRows]) -> Handovers:

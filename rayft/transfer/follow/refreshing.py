@@ -15,6 +15,7 @@ from rayft.client.errors import QueryError
 from rayft.graph.errors import ErrorText, GraphError
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.vector import IntArray
+from rayft.transfer.checked_writes import confirm
 from rayft.transfer.entities import FileProblem, Origin
 from rayft.transfer.existing import Existing
 from rayft.transfer.follow.applier import Applier
@@ -186,6 +187,7 @@ class TableRefresh:
         set_aside.roll_back()
         self._note_set_aside()
         with graph.writing(is_atomic=False):
+            confirm(graph, difference.confirmations, "confirm")
             writer = DifferenceWriter(graph, difference)
             writer.write_nodes()
             writer.write_relationships()

@@ -50,6 +50,7 @@ class RelationshipChanges:
         self._ends: dict[int, tuple[int, int]] = {}  # of the relationships that were looked up
         self.types: dict[str, RefreshChanges] = defaultdict(RefreshChanges)
         self.foreign_keys: list[RefreshRows] = []
+        self.kept_references: dict[str, list[int]] = defaultdict(list)  # by their types
         self.deleted: set[int] = set()
         self.unlinked: list[tuple[MappedTable, Batch]] = []
 
@@ -151,6 +152,7 @@ class RelationshipChanges:
         for row, (node, pair) in enumerate(zip(own.tolist(), _pairs(ends), strict=True)):
             if equal := [one for one in present.get(node, ()) if self._ends[one] == pair]:
                 self._kept.add(equal[0])
+                self.kept_references[link.type].append(equal[0])
                 is_new[row] = False
         ids = np.full(np.count_nonzero(is_new), NEW)
         rows = RefreshRows((link.type,), ids, [nodes[is_new] for nodes in ends], {})

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from rayft.client.errors import QueryError
 from rayft.graph.errors import ErrorText, GraphError
+from rayft.transfer.checked_writes import confirm
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.follow.applier import Applier
 from rayft.transfer.follow.errors import RefreshNeeded
@@ -213,6 +214,7 @@ class ChangeStream:
         values |= {"last_commit": batch.last_commit} if batch.last_commit else {}
         with graph.writing():
             graph.store(**values, **set_aside.stored_changes())
+            confirm(graph, difference.confirmations, "confirm")
             writer = DifferenceWriter(graph, difference)
             writer.write_nodes()
             writer.write_relationships()

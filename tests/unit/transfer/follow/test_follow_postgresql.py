@@ -176,7 +176,7 @@ def test_awkward_declarations_need_no_refresh_in_a_closed_schema(db, source):
         assert follower.status().refreshes == 1
 
 
-def test_a_batch_has_four_writes_however_many_tables_it_changes(db, source, monkeypatch):
+def test_a_batch_has_five_writes_however_many_tables_it_changes(db, source, monkeypatch):
     source.run(SHOP + "CREATE TABLE bills (id int PRIMARY KEY, paid int REFERENCES orders)")
     run, writes = position.FencedGraph.run, []
 
@@ -192,7 +192,8 @@ def test_a_batch_has_four_writes_however_many_tables_it_changes(db, source, monk
             "UPDATE orders SET id = 6, buyer = 3 WHERE id = 7"
         )
         follower.catch_up()
-    assert len(writes) == 4  # changed nodes, new nodes, deleted relationships, new relationships
+    # Confirmations, changed nodes, new nodes, deleted relationships, and new relationships.
+    assert len(writes) == 5
     assert dump(db) == fresh_import(source.address)
 
 
