@@ -146,7 +146,7 @@ class Assignments:
         self.identities |= record.identities
         self.rules |= record.rules
 
-    def assign(self, column: Column, ids: IntArray | Sequence[int]) -> None:
+    def assign(self, column: Column, ids: IntArray | list[int] | array[int]) -> None:
         if not len(ids):
             return
         _append(gathered := self._gathered.setdefault(column, array("q")), ids)
@@ -222,13 +222,13 @@ class Assignments:
         return any(map(np.any, chain(cells, rows)))
 
 
-def _append(gathered: array[int], ids: IntArray | Sequence[int] | int) -> None:
+def _append(gathered: array[int], ids: IntArray | list[int] | array[int] | int) -> None:
     if isinstance(ids, np.ndarray):
         gathered.frombytes(ids.astype(np.int64).tobytes())
-    elif isinstance(ids, int):
-        gathered.append(ids)
-    else:
+    elif isinstance(ids, list | array):
         gathered.extend(ids)
+    else:
+        gathered.append(ids)
 
 
 def _has_name(root: Root, ids: IntArray, confirmation: Confirmation) -> BoolArray:

@@ -91,6 +91,8 @@ class BranchMerge(Struct):
     conflict_count: int = 0
     is_revert: bool = False
     restoration: Restoration | None = None  # set if rivals win
+    # For each winning rival, a restored node that ``check_constraints`` must make one with it.
+    twins: dict[int, int] = field(default_factory=dict)
     # What the parent's past is to record, such as the changes that both sides have made.
     confirmed: Assignments | None = None
 
@@ -249,8 +251,7 @@ class _Merger:
         wanted = structs.replace(nodes, created=_without(new_nodes, unwanted))
         reverted = RevertedNodes(branch, self._base, wanted, self._assigned.identities)
         rivalled = self._nodes_with_rivals(reverted)
-        unwanted = _union(unwanted, rivalled[np.isin(rivalled, new_nodes)])
-        new_nodes = _without(new_nodes, unwanted)
+        new_nodes = wanted.created
         for ids in pages(new_nodes):
             copies.create_nodes(self._data, branch, ids)
         new = relationships.created[~parent.relationships_alive(relationships.created)]
@@ -300,7 +301,7 @@ class _Merger:
         return found
 
     def _nodes_with_rivals(self, reverted: RevertedNodes) -> IntArray:
-        """Return the nodes whose place is taken, unless by a duplicate. Record the conflicts."""
+        """Record the rivals that are no duplicates. Return the stored nodes that have one."""
         if self._branch_wins or not self._is_revert:
             return _union()
         visible = self._planned.visible.views.parent
@@ -310,7 +311,11 @@ class _Merger:
         ids = np.array(list(rivals), dtype=np.int64)
         ids = ids[self._parent.nodes_alive(ids) | np.isin(ids, reverted.changed.created)]
         ids = ids[~self._have_taken_keys(ids)]
-        return self._rivalled({id: rivals[id] for id in ids.tolist()}, True)
+        self._rivalled({id: rivals[id] for id in ids.tolist()}, True)
+        is_stored = self._parent.nodes_alive(ids)
+        if self._planned.winner is not None:
+            self._planned.twins = {rivals[id]: id for id in ids[~is_stored].tolist()}
+        return ids[is_stored]
 
     def _rivalled(self, rivals: dict[int, int], of_nodes: bool) -> IntArray:
         if self._planned.winner is None:

@@ -13,6 +13,7 @@ it is a new node            the two nodes become one, with all their labels, pro
                             relationships; where both have a property, with the winner's value
 ==========================  ========================================================================
 
+A restored node and its winning rival (``rival_nodes.py``) become one in the same way.
 No other violation is resolved, since that would take deleting data or dropping the constraint.
 """
 
@@ -50,7 +51,7 @@ _ROUNDS_MAX: Final = 32
 def check_constraints(planned: BranchMerge) -> None:
     """Add constraint violations to a merge's conflicts. The winner, if any, resolves duplicates."""
     parent = planned.sides.parent
-    if not (planned.constraints or parent.schema.is_closed):
+    if not (planned.constraints or parent.schema.is_closed or planned.twins):
         return
     merged, dropped = parent.fork(), WriteSet()
     for rule in sorted(parent.schema.constraints.values(), key=lambda one: not one.is_dependent):
@@ -62,7 +63,7 @@ def check_constraints(planned: BranchMerge) -> None:
     merged.apply(planned.data)
     found, rounds = list(_violations(planned, merged)), 0
     while planned.winner is not None and rounds < _ROUNDS_MAX:
-        resolution = _Resolution(planned, planned.winner, merged).of(found)
+        resolution = _Resolution(planned, planned.winner, merged).of(found, rounds == 0)
         if resolution.empty:
             break
         merged.apply(resolution)
@@ -189,7 +190,11 @@ class _Resolution:
         self._folded: dict[int, int] = {}  # maps each removed duplicate to its surviving node
         self._deleted: list[int] = []  # the relationships to delete
 
-    def of(self, conflicts: list[Conflict]) -> WriteSet:
+    def of(self, conflicts: list[Conflict], is_first: bool) -> WriteSet:
+        if is_first and self._planned.twins:
+            for rival, restored in self._planned.twins.items():
+                self._fold(restored, rival, overwrites=False)
+            return self._write_set()
         duplicates = [each for each in conflicts if each.reason is Reason.DUPLICATE]
         # Resolve duplicate relationships first, since combining two nodes gives the moved
         # relationships new ids.

@@ -237,6 +237,22 @@ DUMP = (
 )
 
 
+@pytest.mark.parametrize("way", ["", " IN BRANCH undo"])
+def test_a_node_that_was_merged_again_gets_back_what_a_false_merge_took(db, way):
+    refresh_people(db)
+    ((name,),) = rows(db, "SHOW CONSTRAINTS YIELD name")
+    db.query("DROP CONSTRAINT $name", name=name)
+    original = rows(db, DUMP)
+    span = span_of(db, lambda: db.query(FALSE_MERGE, config={"properties": "discard"}))
+    with db.branch("undo"):
+        if way:
+            db.query(REVERT + way, span)
+        db.query("MATCH (bob:P {id: 2}) MERGE (p:P {id: 1}) MERGE (p)-[:KNOWS]->(bob)")
+        merge = "MERGE BRANCH `neo4j@undo` ON CONFLICT KEEP PARENT"
+        db.query(merge if way else f"{REVERT} ON CONFLICT KEEP PRESENT", span)
+    assert rows(db, DUMP) == original
+
+
 def refresh_people(db):
     db.refresh_nodes(PEOPLE, "P", key="id", max_removed=1)
     db.refresh_relationships(KNOWS, "KNOWS", start=("P", "start"), end=("P", "end"), max_removed=1)

@@ -372,7 +372,7 @@ class Branching:
         assert branch.parent is not None, "it is a branch"
         request, parent = context.request, branch.parent.record
         written = _written(change, branch)
-        if change.keeps_writes and not planned.conflict_count:
+        if change.keeps_writes and not (planned.conflict_count or planned.twins):
             # Most merges violate no constraint, so try that before searching for violations.
             with suppress(ConstraintError):
                 return self._preparer.prepare(request, written, planned, restrictions)

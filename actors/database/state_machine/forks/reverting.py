@@ -277,7 +277,7 @@ class Reverting:
             restrictions=restrictions,
             assigned=assigned,
         )
-        if not (planned.conflict_count or isinstance(change, RevertConflicts)):
+        if not (planned.conflict_count or planned.twins or isinstance(change, RevertConflicts)):
             # Most reverts violate no constraint, so try that before searching for violations.
             with suppress(ConstraintError):
                 return self._prepare(task, planned)

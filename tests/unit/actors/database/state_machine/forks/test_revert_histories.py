@@ -11,6 +11,7 @@ from rayft.actors.database.past import past
 from rayft.actors.database.rpc.conflict_rows import decode_row
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
+from rayft.graph.storage.write_set_codec import CONFIRMED_PREFIX
 from tests.support.make_request import Autocommit
 from tests.unit.actors.database.state_machine.forks.test_branches import TRIAL, rows
 from tests.unit.actors.database.state_machine.forks.test_reverts import (
@@ -218,7 +219,8 @@ def test_a_node_that_was_created_again_is_not_doubled(bench, later, is_rival, wh
         ("MergeConflict", ["recreated"]) if is_rival else ("", [])
     )
     assert code(bench.revert(span, keep="present")) == ""
-    assert bench.one("MATCH (c:C {city: 'Bath'})-->() RETURN count(c)") == (not is_rival)
+    assert bench.one("MATCH (c:C {city: 'Bath'})-->() RETURN count(c)") == 1
+    assert bench.one("MATCH (c:C) RETURN count(c)") == 2 or not is_rival
 
 
 def test_a_pair_that_is_merged_while_the_branch_waits_is_not_doubled(bench):
@@ -356,6 +358,14 @@ def test_only_what_the_last_release_cannot_apply_waits_for_the_upgrade(bench):
     bench.leader.machine.replica.newest_format = formats.RESTORED_RELATIONSHIPS - 1
     assert code(bench.revert(unlink)) == bench.review(setting) == "DatabaseUnavailable"
     assert (code(bench.revert(setting)), bench.x()) == ("", 1)
+    bench.do("one", "MERGE ({name: 'e'})")
+    assert CONFIRMED_PREFIX not in bench.log[-1].data
+
+
+def test_only_a_past_puts_a_match_into_the_log(bench):
+    for name in ("one", "two"):
+        bench.do(name, *["MERGE ({name: 'e'})"] * 2)
+        assert (CONFIRMED_PREFIX in bench.log[-1].data) == (name == "one")
 
 
 # --------------------------------------------------------------------- drawn histories
