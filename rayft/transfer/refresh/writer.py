@@ -15,17 +15,16 @@ from typing import Any, Final
 from uuid import uuid4
 
 import numpy as np
-from msgspec import to_builtins
 
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.errors import LimitError
 from rayft.graph.library.procedures.bulk_procedures import MERGE_ROWS
-from rayft.graph.library.procedures.key_checks import KeyCheck, KeyRule
+from rayft.graph.library.procedures.key_checks import KeyRule
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.values.vector import IntArray
-from rayft.transfer.checked_writes import CheckedWrites, CreatedIds
+from rayft.transfer.checked_writes import CheckedWrites, CreatedIds, confirm
 from rayft.transfer.entity_batches import Batch
 from rayft.transfer.import_target import ImportTarget, keeps_past
 from rayft.transfer.importer import BATCH_BYTES, check_size
@@ -35,7 +34,6 @@ from rayft.transfer.tables.table import BLOCK_ROWS
 from rayft.transfer.unfinished import DELETE_NODES, DELETE_RELATIONSHIPS
 
 _MERGE: Final = f"CALL {MERGE_ROWS}($rows) YIELD first RETURN first"
-_CONFIRM: Final = f"CALL {MERGE_ROWS}($rows, $check) YIELD first RETURN first"
 _EACH_NODE: Final = "UNWIND $ids AS i MATCH (n) WHERE id(n) = i"
 
 
@@ -67,10 +65,9 @@ class DifferenceWriter:
         return knows_ids
 
     def confirm(self) -> None:
-        """Name the entities that the input has, so that no revert of earlier commits drops them."""
+        """Confirm the entities that the input has, if the past is kept."""
         if self._difference.confirmations and keeps_past(self._database):
-            check = KeyCheck(True, (), (), tuple(self._difference.confirmations))
-            self._database.run(_CONFIRM, {"rows": encode(WriteSet()), "check": to_builtins(check)})
+            confirm(self._database, self._difference.confirmations)
 
     def write_relationships(self) -> None:
         for rows in self._difference.foreign_keys:
