@@ -40,7 +40,8 @@ from rayft.graph.errors import ErrorText, GraphError, LimitError
 from rayft.graph.gds.writing import is_blind
 from rayft.graph.storage.capture.change_capture import changes_ends, shows_ends
 from rayft.graph.storage.cdc.change_log import OFF
-from rayft.graph.storage.confirmations import Finding
+from rayft.graph.storage.confirmations import Finding, Match
+from rayft.graph.storage.progress_notes import NOTE_KEYS
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import Step, WriteSet
 from rayft.graph.storage.write_set_codec import encode
@@ -156,7 +157,9 @@ class CommitPipeline:
             return
         taken = findings.copy()
         del findings[: len(taken)]
-        if self._keeps_findings:
+        # Progress notes appear nowhere in the past.
+        taken = [one for one in taken if not (type(one) is Match and one.labels in NOTE_KEYS)]
+        if self._keeps_findings and taken:
             self._findings += taken
             if context not in (authors := self.entry.authors.setdefault(self.database, [])):
                 authors.append(context)
