@@ -12,6 +12,8 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 
+from rayft.actors.base.private_files import replace_file
+
 _BOOT_SCRIPT = "~/.rayft_last_start/at_boot.sh"
 
 
@@ -27,14 +29,8 @@ def _correct_boot_script(script: Path) -> None:
     call = os.fsencode(f"\nexec {shlex.quote(sys.executable)} -P -m rayft")
     text = script.read_bytes()
     corrected = text.replace(call + b".actors.cli start ", call + b" start ")
-    if corrected == text:
-        return
-    new = script.with_suffix(f".{os.getpid()}")
-    with open(os.open(new, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
-        file.write(corrected)
-        file.flush()
-        os.fsync(file.fileno())
-    os.replace(new, script)
+    if corrected != text:
+        replace_file(script, corrected)
 
 
 if __name__ == "__main__":

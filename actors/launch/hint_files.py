@@ -4,13 +4,13 @@ A host starts without them, too. So neither a damaged file nor a full disk is an
 """
 
 import json
-import os
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 from rayft.actors.base.addresses import parse_address
 from rayft.actors.base.config import Member
+from rayft.actors.base.private_files import replace_file
 from rayft.actors.database.storage.disk import sync_directory
 
 HOLDERS_FILE = "hosts-with-data.json"
@@ -27,16 +27,9 @@ def read_hints(file: Path) -> dict[str, Any]:
 
 def write_hints(file: Path, hints: dict[str, Any]) -> None:
     """Replace the object in a file atomically, unless it is the same."""
-    if hints == read_hints(file):
-        return
-    new = file.with_name(f"{file.name}.new")
-    with suppress(OSError):
-        descriptor = os.open(new, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-        with open(descriptor, "w", encoding="utf-8") as output:
-            json.dump(hints, output)
-            output.flush()
-            os.fsync(descriptor)
-        new.replace(file)
+    if hints != read_hints(file):
+        with suppress(OSError):
+            replace_file(file, json.dumps(hints).encode())
 
 
 def remember_holders(root: Path, endpoints: tuple[str, ...]) -> None:

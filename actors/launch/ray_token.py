@@ -16,6 +16,7 @@ import secrets
 from pathlib import Path
 
 from rayft.actors.base.errors import RayftError
+from rayft.actors.base.private_files import replace_file
 
 # The name of the token's file in the durability directory.
 NAME = "auth_token"
@@ -137,8 +138,4 @@ def _read(file: Path) -> str:
 def _write(file: Path, token: str) -> None:
     """Write a token file atomically, readable only by this user."""
     file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    new = file.with_name(f"{file.name}.{os.getpid()}")
-    descriptor = os.open(new, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-    with os.fdopen(descriptor, "w") as output:
-        output.write(token)
-    os.replace(new, file)
+    replace_file(file, token.encode())

@@ -14,6 +14,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from rayft.actors.base.private_files import replace_file
 from rayft.cli.subcommand import PROGRAM
 
 BOOT_SCRIPT = "at_boot.sh"  # the last start with --at-boot; releases up to 0.9.0 write only this
@@ -95,12 +96,7 @@ def _write(script: Path, start: LastStart) -> None:
         f"exec {shlex.join([*PROGRAM, 'start', *start.arguments])}\n",
     ]
     script.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    new = script.with_suffix(f".{os.getpid()}")
-    with open(os.open(new, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
-        file.write(os.fsencode("\n".join(lines)))
-        file.flush()
-        os.fsync(file.fileno())
-    os.replace(new, script)
+    replace_file(script, os.fsencode("\n".join(lines)))
 
 
 def read_start(directory: Path) -> LastStart | None:
