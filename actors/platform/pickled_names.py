@@ -4,7 +4,8 @@ import io
 import pickle
 from typing import Any
 
-# The modules of releases up to 0.3.0 that stored functions can name, and where their names are now.
+# The former modules and packages that stored functions can name, and where their names are now.
+# The first entry that fits counts.
 _MOVED = {
     "actors.backup_file": "rayft.actors.database.storage.backup_file",
     "actors.backup_transfer": "rayft.backup.files",
@@ -20,18 +21,17 @@ _MOVED = {
     "rayft.actors.errors": "rayft.actors.base.errors",
     "rayft.actors.execution.engine_factory": "rayft.actors.database.execution.engine_factory",
     "rayft.actors.storage.backup_file": "rayft.actors.database.storage.backup_file",
+    "rayft.actors.tools.data_frames": "rayft.frames",
+    "rayft.actors.tools": "rayft",
 }
-# The packages of the tools up to 0.12.0.
-_MOVED_PACKAGES = {"rayft.actors.tools.data_frames": "rayft.frames", "rayft.actors.tools": "rayft"}
 
 
 class _Unpickler(pickle.Unpickler):
     def find_class(self, module: str, name: str) -> Any:
-        for former, package in _MOVED_PACKAGES.items():
+        for former, present in _MOVED.items():
             if f"{module}.".startswith(f"{former}."):
-                module = package + module.removeprefix(former)
-                break
-        return super().find_class(_MOVED.get(module, module), name)
+                return super().find_class(present + module.removeprefix(former), name)
+        return super().find_class(module, name)
 
 
 def loads(data: bytes) -> Any:
