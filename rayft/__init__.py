@@ -7,42 +7,14 @@ The public names are loaded at their first use. Servers and commands import this
 their way to ``rayft.actors``, and would otherwise load the whole client at each start.
 """
 
+# ruff: noqa: F403, F405  # type checkers take the names from ``public_names``
+
 from typing import TYPE_CHECKING
 
 from rayft._lazy_modules import import_lazily as _import_lazily
 
 if TYPE_CHECKING:
-    from rayft.client.public_names import (
-        Branch,
-        ConfigurationError,
-        Database,
-        DirectoryRefused,
-        FileImportSummary,
-        Follower,
-        FollowStatus,
-        FrameError,
-        ImportSummary,
-        MergeConflictError,
-        MissingPackageError,
-        Node,
-        NotReachable,
-        ParameterError,
-        Path,
-        QueryError,
-        RayftError,
-        Record,
-        RefreshSummary,
-        Relationship,
-        Result,
-        ResultError,
-        Review,
-        Sampler,
-        Schema,
-        Subgraph,
-        Transaction,
-        WriteSummary,
-        connect,
-    )
+    from rayft.client.public_names import *
     from rayft.client.public_names import open as open
 
     __version__: str
