@@ -71,7 +71,7 @@ class Enclosing:
         self.lane: ConcurrencyLimit | None = None  # runs its awaited statements one at a time
         self.generator: FrameType | None = None  # the one in which the block is written
         self.has_failed_commit = False
-        # Somebody else than its opener has ended it, so the opener's note stays and means nothing.
+        # Its opener cannot take the note back, which therefore stays and means nothing.
         self.is_released = False
 
     @property
@@ -87,8 +87,8 @@ class Enclosing:
     @property
     def is_over(self) -> bool:
         """Whether this transaction's note means nothing any more."""
-        is_harmless = self.is_released or self.generator is not None or self.session.only_reads
-        return self.session.has_ended and (self.session.is_committed or is_harmless)
+        is_harmless = self.session.is_committed or self.session.only_reads or bool(self.generator)
+        return self.is_released or (self.session.has_ended and is_harmless)
 
     def enter(self) -> Note:
         """Put the calling context inside. The caller must keep the note only to ``leave``."""
@@ -98,7 +98,12 @@ class Enclosing:
 
 
 class Begun(Enclosing):
-    """A transaction that BEGIN has opened. It also knows whether its sender still runs."""
+    """A transaction that BEGIN has opened, and its *sender*: a task, a pool's job, or a thread.
+
+    The calling context is put inside. If the sender raises, or is a thread that ends, the
+    transaction is rolled back. If a task or a job returns, only a later task in the very same
+    context goes on with it.
+    """
 
     def __init__(
         self, registry: Registry, scope: Scope, session: TransactionSession, task: _Task
@@ -107,12 +112,14 @@ class Begun(Enclosing):
         self._loop = task and task.get_loop()
         # The context is held weakly, because its end tells that nobody is inside any more.
         self._context = weakref.ref(task.get_context()) if task else None
-        self._shell = _shell_of_cell()
-        self._job: _Job | None = None if self._shell else task or _job_of_pool()
-        # Whether the sender's context outlives the sender, and serves other jobs then.
-        self._is_context_reused = task is None and not isinstance(self._job, asyncio.Future)
         self._is_left = False
+        shell = _shell_of_cell()
+        self._job: _Job | None = None if shell else task or _job_of_pool()
         registry.begun[self] = None
+        note = self.enter()
+        weakref.finalize(note, self._forgotten).atexit = False
+        if shell is not None:
+            _pass_to_later_cells(shell, note)
         if self._job is None:
             _OF_THREAD.end.add(self)
         elif isinstance(self._job, Future):
@@ -133,11 +140,11 @@ class Begun(Enclosing):
             return
         self._is_left = True
         self._job = None
-        # The public ``exception()`` would keep asyncio from logging an error that nobody fetches.
-        if job.cancelled() or job._exception is not None:
-            self.abandon()
-        elif self._context is None:
+        if self._context is None:  # the pool's thread goes on with other jobs, and keeps the note
+            self.is_released = True
             self.session.abort()
+        if _has_raised(job):
+            self.abandon()
 
     def objection(self, task: _Task) -> str:
         if self.is_left and not self.session.has_ended:
@@ -155,13 +162,6 @@ class Begun(Enclosing):
             return _AFTER_SENDER
         return "" if task is not None and task.get_loop() is self._loop else _BESIDE_BEGIN
 
-    def enter(self) -> Note:
-        note = super().enter()
-        weakref.finalize(note, self._forgotten).atexit = False
-        if self._shell is not None:
-            _pass_to_later_cells(self._shell, note)
-        return note
-
     def _forgotten(self) -> None:
         """Free the locks, since no context is inside any more."""
         if self.session.is_own and not self.session.has_ended:
@@ -174,15 +174,12 @@ class Begun(Enclosing):
             self.session.end(commit=commit)
         finally:
             self.has_failed_commit = commit and not self.session.is_committed
-            self.is_released |= self._is_left and self._context is None
             self.registry.begun.pop(self, None)
 
     def abandon(self) -> None:
         """Roll back without waiting. Any thread may call this."""
         self.session.abort()
         self.session.has_ended = True
-        # The sender's thread goes on with other jobs, unless it has ended.
-        self.is_released = self._is_context_reused
         self.registry.begun.pop(self, None)
 
 
@@ -284,6 +281,7 @@ class Registry:
         """Roll back the transactions of BEGIN."""
         for transaction in list(self.begun):
             if transaction.session.is_own:
+                transaction.is_released = True
                 transaction.abandon()
 
     def _notes(self) -> list[Note]:
@@ -374,6 +372,16 @@ def _job_of_pool() -> _Job | None:
                 return future
         frame = frame.f_back
     return None
+
+
+def _has_raised(job: _Job) -> bool:
+    """Whether a finished job has raised, or was cancelled."""
+    if job.cancelled():
+        return True
+    if isinstance(job, asyncio.Task):
+        # ``exception()`` would keep asyncio from logging an error that nobody fetches.
+        return bool(job.get_stack(limit=1))
+    return job.exception() is not None
 
 
 def _caller() -> tuple[int, object]:

@@ -155,7 +155,7 @@ class QueryRunner:
         Raises ``QueryError`` or ``NotReachable``.
         """
         command = classify(text)
-        keyword = _keyword_of(command)
+        keyword = transaction_keyword(command)
         if options.part is not None or (self.registry.is_idle and not keyword):
             return self._run_outside(text, parameters, options, command)
         place = self.registry.place()
@@ -168,7 +168,7 @@ class QueryRunner:
         """Run a query as ``run`` does, in a thread."""
         lane = self.asynchronous.lane()
         # Parsing a long text would block the event loop, and no such text is a BEGIN.
-        keyword = _keyword_of(classify(text)) if len(text) <= _BEGIN_CHARS_MAX else ""
+        keyword = transaction_keyword(classify(text)) if len(text) <= _BEGIN_CHARS_MAX else ""
         if self.registry.is_idle and not keyword:
             return await lane.aside(partial(self.run, text, parameters, options))
         place = self.registry.place()
@@ -246,7 +246,7 @@ class QueryRunner:
         finally:
             self.registry.leave(place)
         for session in opened:
-            Begun(self.registry, self.scope, session, place.task).enter()
+            Begun(self.registry, self.scope, session, place.task)
 
     def _control(
         self, place: Place, keyword: str, options: QueryOptions, opened: list[TransactionSession]
@@ -727,7 +727,7 @@ _TRANSACTION_LOST = (
 )
 
 
-def _keyword_of(command: Command | None) -> str:
+def transaction_keyword(command: Command | None) -> str:
     """BEGIN, COMMIT or ROLLBACK; empty for any other statement."""
     action = command and command.action
     return action.keyword if isinstance(action, TransactionControl) else ""

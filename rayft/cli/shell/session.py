@@ -26,10 +26,10 @@ from rayft.client.display.tables import Row, table_lines
 from rayft.client.errors import QueryError
 from rayft.client.handle import Database
 from rayft.client.handle_result import Record, Result
+from rayft.client.query_runner import transaction_keyword
 from rayft.client.schema import schema_tables
 from rayft.graph.cypher.parser.lexer import placed_tokens
 from rayft.graph.cypher.parser.scripts import ScriptStatement, split_script
-from rayft.graph.cypher.syntax.commands import TransactionControl
 from rayft.graph.cypher.syntax.literals import cypher_name, shown
 
 # The time limit for retrying a statement that was not executed because there was no leader.
@@ -87,7 +87,7 @@ class ShellSession:
         with failures():
             if statement.is_command:
                 self._command(statement.text)
-            elif keyword := _transaction_keyword(statement.text):
+            elif keyword := transaction_keyword(classify(statement.text)):
                 self._control(keyword)
             elif len(used := _after_use(statement.text)) == 2 and used[0].upper() == "DATABASE":
                 self._use(used[1])  # Memgraph's spelling of :use
@@ -131,7 +131,8 @@ class ShellSession:
 
     def _start(self, text: str) -> Result:
         """Send a query. Outside a transaction, retry it while the cluster has no leader."""
-        send = partial(self.db.query, text, self.parameters, read=self.only_reads)
+        # The rows that precede an error are printed, so the handle must not wait for them all.
+        send = partial(self.db._stream, text, self.parameters, read=self.only_reads)
         if self.in_transaction:
             return send()
         if commits_in_batches(text) or calls_gds(text):  # a part of it may outlast its failure
@@ -285,12 +286,6 @@ def script_pieces(file: Any) -> Iterator[str]:
     """Yield a text file in pieces of whole lines, each of about ``_PIECE_CHARS`` characters."""
     while lines := file.readlines(_PIECE_CHARS):
         yield "".join(lines)
-
-
-def _transaction_keyword(text: str) -> str:
-    """Return BEGIN, COMMIT or ROLLBACK if that is the whole statement; else an empty string."""
-    action = (command := classify(text)) and command.action
-    return action.keyword if isinstance(action, TransactionControl) else ""
 
 
 def _after_use(text: str) -> list[str]:

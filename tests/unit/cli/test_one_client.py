@@ -104,6 +104,14 @@ def test_no_part_of_a_failed_transaction_of_the_shell_is_done(db, capsys):
     assert db.query("MATCH (n) RETURN collect(labels(n))").single()[0] == [["After"]] * 2
 
 
+def test_the_shell_prints_the_rows_that_precede_an_error(db, capsys):
+    query = "UNWIND [1, 2, 0] AS i RETURN 2 / i AS n"
+    assert shell(["-a", db.serve(), "-c", query]) == 1
+    printed = capsys.readouterr()
+    assert printed.out.split() == ["n", "2", "1"]
+    assert "by zero" in printed.err
+
+
 def turn_away(monkeypatch, word, failures):
     """Let the statements with a word fail in turn. A lost connection takes only the answer."""
     run = bolt_connection.BoltConnection.run
