@@ -17,7 +17,6 @@ import click
 
 from rayft._lazy_modules import LazyModule
 from rayft.actors.base.config import SERVER_ID_MAX
-from rayft.actors.base.errors import RayftError
 from rayft.actors.base.host_report import HostReports, host_reports
 from rayft.actors.database.databases.catalog import FIRST_GROUP, GROUP_MAX
 from rayft.actors.database.statements.administration import SERVER_COLUMNS
@@ -44,7 +43,7 @@ from rayft.cli.command_client import (
     server_option,
 )
 from rayft.cli.job_table import FORGET_HINT, job_lines
-from rayft.cli.rolling_restart import MEMBERS, NotHealthy, restart_servers
+from rayft.cli.rolling_restart import MEMBERS, restart_servers
 from rayft.cli.subcommand import NOT_DONE_STATUS, Subcommand
 from rayft.cli.text_table import table_lines
 from rayft.client.handle import Database
@@ -137,10 +136,7 @@ def status(as_json: bool, watch: float | None, target: str | None, address: str)
     """
     address = target or address
     while True:
-        try:
-            directory = directories.directory_status(address) if address.startswith("/") else None
-        except RayftError as error:
-            raise Failed(str(error)) from None
+        directory = directories.directory_status(address) if address.startswith("/") else None
         # A directory is open only for one report, so that --watch keeps no other program out.
         with connected(address) as db:
             groups = _statuses_by(db)
@@ -403,10 +399,7 @@ def restart(server_id: int | None, rolling: bool, timeout: float, address: str) 
     """
     if rolling == (server_id is not None):
         raise click.UsageError("Name a server, or use --rolling to restart all of them.")
-    try:
-        restart_servers(_Running(address), server_id, seconds=timeout, say=click.echo)
-    except NotHealthy as error:
-        raise Failed(str(error)) from None
+    restart_servers(_Running(address), server_id, seconds=timeout, say=click.echo)
 
 
 class _Running:

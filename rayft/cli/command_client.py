@@ -377,10 +377,7 @@ def credentials() -> tuple[str, str] | None:
 def read_password(name: str, file: str | None, file_flag: str, variable: str) -> str:
     """A user's password from a file, an environment variable, or the person at the terminal."""
     if file:
-        try:
-            return read_text(file).rstrip("\r\n")
-        except ConfigurationError as error:
-            raise click.UsageError(str(error)) from None
+        return password_in(file)
     if variable in os.environ:
         return os.environ[variable]
     if not sys.stdin.isatty():
@@ -395,6 +392,14 @@ def read_password(name: str, file: str | None, file_flag: str, variable: str) ->
     except click.Abort:
         raise Failed("no password was given. Nothing was done.") from None
     return str(meta[typed])
+
+
+def password_in(file: str) -> str:
+    """Read a file that contains only a password."""
+    try:
+        return read_text(file).rstrip("\r\n")
+    except ConfigurationError as error:
+        raise click.UsageError(str(error)) from None
 
 
 def check_replaced(database: str | None) -> None:

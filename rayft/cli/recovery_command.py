@@ -14,7 +14,6 @@ from pathlib import Path
 import click
 
 from rayft.actors.base.addresses import ServerLocation
-from rayft.actors.base.errors import DirectoryRefused, RayftError
 from rayft.actors.base.group_places import group_directories
 from rayft.actors.database.state_machine.recovery import Findings, Recovery
 from rayft.actors.database.storage.catalog_file import stored_catalog
@@ -77,10 +76,7 @@ def recover(
     apply an entry of the log. The command refuses while it can reach a majority.
     """
     group = _group_of(directory)
-    try:
-        recovery = Recovery(directory, _server_id(directory), before_entry)
-    except DirectoryRefused as error:
-        raise click.ClickException(str(error)) from error
+    recovery = Recovery(directory, _server_id(directory), before_entry)
     try:
         found = recovery.look()
         click.echo(_described(directory, found))
@@ -96,7 +92,7 @@ def recover(
                 click.echo(OF_GROUPS)
             _ask(found.cluster_id or "none", confirmed)
         cluster_id = recovery.run(datetime.now(UTC).strftime("%Y%m%dT%H%M%SZ"), is_copy=is_copy)
-    except (RayftError, CorruptionError) as error:
+    except CorruptionError as error:
         raise click.ClickException(str(error)) from error
     finally:
         recovery.close()

@@ -23,6 +23,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any, Protocol
 
+from rayft.actors.base.errors import RayftError
 from rayft.actors.base.host_report import (
     APPLIED_INDEX,
     BUILDING_INDEX,
@@ -42,7 +43,7 @@ _HANDING_OVER = "; it leads, and transfers the leadership first"
 Row = Mapping[str, Any]
 
 
-class NotHealthy(Exception):
+class NotHealthy(RayftError):
     """A rolling restart was aborted on an unhealthy cluster. The message says how far it got."""
 
 

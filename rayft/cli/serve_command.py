@@ -8,9 +8,8 @@ from urllib.parse import quote
 
 import click
 
-from rayft.actors.base.config import PORT_MAX, ConfigurationError, read_text
-from rayft.actors.base.errors import RayftError
-from rayft.cli.command_client import Failed, in_background, is_new
+from rayft.actors.base.config import PORT_MAX
+from rayft.cli.command_client import in_background, is_new, password_in
 from rayft.cli.stop_signals import run_until_stopped
 from rayft.cli.subcommand import Subcommand
 from rayft.client.handle import Database
@@ -46,34 +45,28 @@ def serve(
     if "://" in directory:
         raise click.UsageError("give a directory. A cluster serves its page at its Bolt port.")
     root = Path(directory).expanduser().absolute()
-    try:
-        password = _password(password_file)
-        creates = branch is None and database is None and is_new(root)
-        with in_background(root, database, creates=creates) as db:
-            if creates:
-                click.echo(f"note: {root} is a new database", err=True)
-            view = _view(db, branch)
-            address = db.serve(port, password=password)
-            # A password that the user has chosen is kept out of logs and of the browser's history.
-            login = "" if password_file else f"&password={password}"
-            lines = [
-                f"Page: {address.replace('bolt', 'http', 1)}/{view}{login}",
-                f"NEO4J_URI={address}",
-                "NEO4J_USERNAME=neo4j",
-                *([] if password_file else [f"NEO4J_PASSWORD={password}"]),
-            ]
-            run_until_stopped(lambda: _print_and_wait(lines, root))
-    except RayftError as error:
-        raise Failed(str(error)) from None
+    password = _password(password_file)
+    creates = branch is None and database is None and is_new(root)
+    with in_background(root, database, creates=creates) as db:
+        if creates:
+            click.echo(f"note: {root} is a new database", err=True)
+        view = _view(db, branch)
+        address = db.serve(port, password=password)
+        # A password that the user has chosen is kept out of logs and of the browser's history.
+        login = "" if password_file else f"&password={password}"
+        lines = [
+            f"Page: {address.replace('bolt', 'http', 1)}/{view}{login}",
+            f"NEO4J_URI={address}",
+            "NEO4J_USERNAME=neo4j",
+            *([] if password_file else [f"NEO4J_PASSWORD={password}"]),
+        ]
+        run_until_stopped(lambda: _print_and_wait(lines, root))
 
 
 def _password(file: str | None) -> str:
     if file is None:
         return secrets.token_hex(PASSWORD_BYTES)
-    try:
-        password = read_text(file).rstrip("\r\n")
-    except ConfigurationError as error:
-        raise click.UsageError(str(error)) from None
+    password = password_in(file)
     if not (password and password.isprintable()):
         raise click.UsageError(f"{file} must contain a password, on one line")
     return password

@@ -11,7 +11,6 @@ from typing import Final
 
 import click
 
-from rayft.actors.base.server_release import ServerTooOld
 from rayft.actors.database.databases.standby_reports import Lag
 from rayft.backup.files import BackupRefused
 from rayft.backup.remote_directory import listed
@@ -31,7 +30,6 @@ from rayft.cli.command_client import (
 from rayft.cli.stop_signals import run_until_stopped
 from rayft.cli.subcommand import Subcommand
 from rayft.client.errors import NotReachable, QueryError
-from rayft.graph.errors import message_of
 
 # How often the lag is printed.
 REPORT_SECONDS: Final = 10.0
@@ -132,8 +130,6 @@ def follow(
             _keep_following(source, address, only, choice, replace, confirm or "")
     except (NotFollowing, BackupRefused) as error:
         raise Failed(f"{address} cannot follow: {error}.") from None
-    except (NotReachable, QueryError, ServerTooOld) as error:
-        raise Failed(message_of(error)) from None
 
 
 def _take_over(address: str, only: str) -> None:

@@ -37,16 +37,13 @@ def stop(arguments: Sequence[str]) -> int:
     if len(arguments) != 1 or arguments[0].startswith("-"):
         return daemon.stop(arguments)
     root = Path(arguments[0]).expanduser().absolute()
-    try:
-        check_readable(root)
-        process = stop_server(root)
-        if process is None and not holds_database(str(root)):
-            raise RayftError(
-                f"{root} holds no database of rayft.open. For a server of rayft start, give the "
-                "directory with --durability_directory."
-            )
-    except RayftError as error:
-        raise click.ClickException(str(error)) from None
+    check_readable(root)
+    process = stop_server(root)
+    if process is None and not holds_database(str(root)):
+        raise RayftError(
+            f"{root} holds no database of rayft.open. For a server of rayft start, give the "
+            "directory with --durability_directory."
+        )
     state = "does not run" if process is None else f"(process {process}) has stopped"
     print(f"the background server of {root} {state}")
     return 0

@@ -8,7 +8,7 @@ from typing import Any
 
 import click
 
-from rayft.actors.base.errors import explain_disk_error
+from rayft.actors.base.errors import RayftError, explain_disk_error
 from rayft.actors.launch.help_page import program_name
 
 COMMAND_NAMES = ("memgraph_ha", "rayft")  # the two names that pyproject.toml installs
@@ -100,3 +100,6 @@ def _run(command: click.Command, name: str, arguments: Sequence[str]) -> int:
     except click.ClickException as error:
         error.show()
         return error.exit_code
+    except RayftError as error:  # a command raises another error if it may have changed something
+        click.ClickException(str(error)).show()
+        return NOT_DONE_STATUS

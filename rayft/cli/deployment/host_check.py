@@ -20,7 +20,7 @@ from typing import Any
 import click
 import yaml
 
-from rayft.actors.base.config import ConfigurationError, Coordination, Member, load_coordination
+from rayft.actors.base.config import Coordination, Member, load_coordination
 from rayft.actors.base.errors import RayftError
 from rayft.actors.launch.channel_ports import channel_port
 from rayft.cli.deployment.host_environment import PYTHON_COMMAND, PYTHON_VERSION
@@ -223,16 +223,13 @@ def compare_hosts(
 def check(file: str) -> None:
     """Check that FILE, the coordination file and the hosts agree. Changes nothing."""
     path = Path(os.path.expanduser(file))
-    try:
-        launch = Launch.read(path)
-        flags = start_flags(launch, file)
-        remote = Path(os.path.expanduser(flags.get("coordination_config_file", "")))
-        # The local paths in ``file_mounts`` are relative to the file.
-        os.chdir(path.resolve().parent)
-        local = _here(remote, launch.file_mounts)
-        coordination = load_coordination(local, gaps=True)
-    except (RayftError, ConfigurationError) as error:
-        raise click.ClickException(str(error)) from None
+    launch = Launch.read(path)
+    flags = start_flags(launch, file)
+    remote = Path(os.path.expanduser(flags.get("coordination_config_file", "")))
+    # The local paths in ``file_mounts`` are relative to the file.
+    os.chdir(path.resolve().parent)
+    local = _here(remote, launch.file_mounts)
+    coordination = load_coordination(local, gaps=True)
     wrong = schema_problem(Path(path.name))
     problems = ([f"{file}: {wrong}"] if wrong else []) + compare_files(launch, coordination)
     for problem in problems:

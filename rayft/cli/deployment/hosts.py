@@ -50,7 +50,6 @@ CONNECT_SECONDS_MAX = 10
 # The timeout of a remote command. It is long because setup commands install packages, and start
 # commands wait for the server.
 COMMAND_SECONDS_MAX = 1800.0
-LEADER_SECONDS_MAX = 60.0
 SHOWN_LINES_MAX = 12
 # A file on each worker with the hash of its last setup commands, beside the files from ``ray up``.
 MARK = "~/.rayft_setup"
@@ -277,10 +276,7 @@ def start_workers(file: str) -> int:
     """Start the server of each worker in FILE. The exit status is 0 if all hosts serve."""
     from rayft.cli.deployment.cloud import worker_addresses
 
-    try:
-        launch = Launch.read(Path(file).expanduser(), lambda found: worker_addresses(found, print))
-    except RayftError as error:
-        raise click.ClickException(str(error)) from None
+    launch = Launch.read(Path(file).expanduser(), lambda found: worker_addresses(found, print))
     here = HostFacts.of_this_host()
     with _one_at_a_time(), ThreadPoolExecutor(max(1, len(launch.workers))) as pool:
         problems = list(pool.map(lambda host: _start(launch, host, here), launch.workers))
@@ -347,10 +343,7 @@ def _set_up(launch: Launch, shell: Shell, report: Callable[[str], None]) -> None
 @click.argument("file", default=BOOTSTRAP)
 def stop_workers(file: str) -> int:
     """Run ray stop on each worker in FILE. The exit status is 0 if all have stopped."""
-    try:
-        launch = Launch.read(Path(file).expanduser())
-    except RayftError as error:
-        raise click.ClickException(str(error)) from None
+    launch = Launch.read(Path(file).expanduser())
 
     def end(host: str) -> bool:
         try:

@@ -16,7 +16,6 @@ from pathlib import Path
 import click
 
 from rayft.actors.base.config import (
-    ConfigurationError,
     Coordination,
     Member,
     is_loopback,
@@ -188,10 +187,7 @@ def config(
     python: str,
 ) -> None:
     """Write a cluster.yaml for "ray up": one server on each host of COORDINATION."""
-    try:
-        found = load_coordination(coordination, gaps=True)
-    except ConfigurationError as error:
-        raise click.ClickException(str(error)) from None
+    found = load_coordination(coordination, gaps=True)
     _check_hosts(found, coordination)
     for file in (coordination, raft):
         if Path(file).is_absolute() or ".." in Path(file).parts:
@@ -199,10 +195,7 @@ def config(
                 f"{file} is outside of this directory, and only this directory is copied to the "
                 "hosts. Run this command where both files are."
             )
-    try:
-        load_raft(raft)
-    except ConfigurationError as error:
-        raise click.ClickException(str(error)) from None
+    load_raft(raft)
     if name:
         server = "--server_id=1", f"--coordination_config_file={coordination}"
         parse([*server, f"--cluster_name={name}"])  # it exits if the name is not valid

@@ -4,7 +4,6 @@ from pathlib import Path
 
 import click
 
-from rayft.actors.base.errors import RayftError
 from rayft.actors.database.databases.directory import FIRST
 from rayft.cli.command_client import (
     Failed,
@@ -102,19 +101,16 @@ def mcp(
     writes = write or branch is not None
     address = target or address
     is_directory = address.startswith("/")
-    try:
-        is_created = is_directory and is_new(Path(address))
-        with _handle(address, database, writes=writes) as db:
-            grants = Grants(allow_files, allow_functions)
-            tools = AgentTools(db, branch, AnswerLimits(max_rows, max_bytes), timeout, grants)
-            warning = ""
-            if is_directory:
-                warning = _warning_if_empty(tools, address, is_created=is_created)
-            if warning:
-                click.echo(warning, err=True)
-            mcp_server(tools, writes=writes, warning=warning).run()
-    except RayftError as error:
-        raise Failed(str(error)) from None
+    is_created = is_directory and is_new(Path(address))
+    with _handle(address, database, writes=writes) as db:
+        grants = Grants(allow_files, allow_functions)
+        tools = AgentTools(db, branch, AnswerLimits(max_rows, max_bytes), timeout, grants)
+        warning = ""
+        if is_directory:
+            warning = _warning_if_empty(tools, address, is_created=is_created)
+        if warning:
+            click.echo(warning, err=True)
+        mcp_server(tools, writes=writes, warning=warning).run()
 
 
 def _handle(address: str, database: str | None, *, writes: bool) -> Database:
