@@ -59,10 +59,15 @@ class ProcedureCallOperator(UnaryOperator):
     ) -> list[Chunk]:
         root, changes, found = execution.context.root, ProcedureWrites(execution), []
         call = Call(root, execution.budget, wanted, execution=execution, changes=changes)
-        for chunk in chunks:
-            for rows in self._rows(execution, call, chunk, self._current(execution, call, chunk)):
-                execution.budget.charge(chunk_bytes(rows))
-                found.append(rows)
+        try:
+            for chunk in chunks:
+                arguments = self._current(execution, call, chunk)
+                for rows in self._rows(execution, call, chunk, arguments):
+                    execution.budget.charge(chunk_bytes(rows))
+                    found.append(rows)
+        except GraphError:
+            changes.flush()  # the error of an earlier row comes first
+            raise
         changes.flush()
         return found
 
@@ -88,9 +93,11 @@ class ProcedureCallOperator(UnaryOperator):
                     if log.is_refused:
                         break
                     watch.row = done
+                    call.changes.begin_row()
                     yield arguments
                     done += 1
         for row in range(done, chunk.length):
+            call.changes.begin_row()
             yield from self._of_one_row(execution, call.changes, chunk.slice(row, row + 1))
 
     def _of_one_row(self, execution: Execution, changes: ProcedureWrites, row: Chunk) -> _Arguments:

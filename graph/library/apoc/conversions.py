@@ -25,7 +25,7 @@ from rayft.graph.library.apoc.support.values import (
 )
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.driver_types import Point
-from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
+from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef, has_references
 from rayft.graph.values.semantics import crs_name
 from rayft.graph.values.values import DeletedRelationship
 
@@ -295,7 +295,9 @@ def json_property_map(context: Context, node: Any, key: str, path: str | None, o
     writes=True,
 )
 def set_json_property(call: Call, node: Any, key: str, value: Any) -> None:
-    call.changes.set_property(node, key, to_json(call.changes.context, value))
+    if has_references([value], call.budget.check):
+        call.changes.flush()
+    call.changes.set_property(node, key, to_json(call.execution.context, value))
 
 
 @CONVERSIONS.procedure(

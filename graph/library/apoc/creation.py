@@ -28,10 +28,7 @@ def _names(names: Any) -> list[str]:
     writes=True,
 )
 def node(call: Call, labels: Names, properties: Any) -> Iterator[Any]:
-    held = properties or {}
-    if not isinstance(held, dict):  # a node or a relationship, whose properties are copied
-        held = properties_from(call.changes.context, held)
-    yield (call.changes.create_node(_names(labels), held),)
+    yield (call.changes.create_node(_names(labels), properties or {}),)
 
 
 @CREATION.procedure(
@@ -65,7 +62,7 @@ def relationship(call: Call, source: Any, type: str, held: Any, target: Any) -> 
     writes=True,
 )
 def add_labels(call: Call, chosen: Any, labels: Names) -> Iterator[Any]:
-    for each in _nodes(call, chosen):
+    for each in nodes_of(call.graph, chosen):
         call.changes.add_labels(each, _names(labels))
         yield (each,)
 
@@ -76,7 +73,7 @@ def add_labels(call: Call, chosen: Any, labels: Names) -> Iterator[Any]:
     writes=True,
 )
 def remove_labels(call: Call, chosen: Any, labels: Names) -> Iterator[Any]:
-    for each in _nodes(call, chosen):
+    for each in nodes_of(call.graph, chosen):
         call.changes.remove_labels(each, _names(labels))
         yield (each,)
 
@@ -88,29 +85,11 @@ def remove_labels(call: Call, chosen: Any, labels: Names) -> Iterator[Any]:
 )
 def set_labels(call: Call, chosen: Any, labels: Names) -> Iterator[Any]:
     wanted = _names(labels)
-    for each in _nodes(call, chosen):
-        held = call.changes.root.labels_of(each.id)
-        call.changes.remove_labels(each, [label for label in held if label not in wanted])
+    for each in nodes_of(call.graph, chosen):
+        held = call.changes.root_of(each).labels_of(each.id)
         call.changes.add_labels(each, wanted)
+        call.changes.remove_labels(each, [label for label in held if label not in wanted])
         yield (each,)
-
-
-def _nodes(call: Call, chosen: Any) -> Iterator[Any]:
-    """Resolve an argument to nodes, and read the graph only for those given as ids.
-
-    Reading the graph applies the pending writes, which would prevent their batching.
-    """
-    return nodes_of(_Later(call), chosen)
-
-
-class _Later:
-    """A proxy for the graph that fetches it only when it is first used."""
-
-    def __init__(self, call: Call) -> None:
-        self._call = call
-
-    def __getattr__(self, name: str) -> Any:
-        return getattr(self._call.changes.root, name)
 
 
 # ----------------------------------------------------------------------------- properties
@@ -123,7 +102,7 @@ def _setter(choose: Callable[[Any, Any], Iterator[Any]]) -> Callable[..., Iterat
         if several and (values is None or len(values) != len(names)):
             raise ValueError("there must be as many values as keys.")
         pairs = list(zip(names, values if several else [values], strict=True))
-        for each in choose(_Later(call), chosen):
+        for each in choose(call.graph, chosen):
             call.changes.set_properties(each, dict(pairs))
             yield (each,)
 
@@ -132,7 +111,7 @@ def _setter(choose: Callable[[Any, Any], Iterator[Any]]) -> Callable[..., Iterat
 
 def _remover(choose: Callable[[Any, Any], Iterator[Any]]) -> Callable[..., Iterator[Any]]:
     def remove(call: Call, chosen: Any, keys: Names) -> Iterator[Any]:
-        for each in choose(_Later(call), chosen):
+        for each in choose(call.graph, chosen):
             call.changes.set_properties(each, dict.fromkeys(_names(keys)))
             yield (each,)
 

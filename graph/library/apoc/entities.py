@@ -12,6 +12,7 @@ from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.apoc.support.selection import (
     TypeAndDirection,
+    current_ids,
     ids_of,
     nodes_of,
     relationships_of,
@@ -247,7 +248,7 @@ def rels(call: Call, relationships: Any) -> Iterator[Any]:
     writes=True,
 )
 def delete(call: Call, nodes: Any, size: int) -> Iterator[Any]:
-    found = set(nodes_of(call.changes.root, nodes))
+    found = set(current_ids(call, nodes, of_nodes=True))
     call.changes.delete(found)
     yield (len(found),)
 
@@ -260,10 +261,8 @@ def delete(call: Call, nodes: Any, size: int) -> Iterator[Any]:
 def link(call: Call, nodes: Any, type: str, config: Mapping[str, Any] | None) -> None:
     once = is_true((config or {}).get("avoidDuplicates"))
     for first, second in zip(nodes or (), (nodes or ())[1:], strict=False):
-        if once:
-            others = call.changes.root.expand(ids_of([first]), "out", (type,))[2]
-            if second.id in others:
-                continue
+        if once and call.changes.root_of(first).connector("out", (type,))(first.id, second.id)[0]:
+            continue
         call.changes.create_relationship(first, type, second, {})
 
 

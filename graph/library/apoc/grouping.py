@@ -195,7 +195,7 @@ def collapse(call: Call, nodes: Sequence[Any] | None, config: Map | None) -> Ite
     found: dict[Any, tuple[Any, str, Any, dict[str, Any]]] = {}
     merged: set[Any] = set()
     for link in sorted(
-        {link.id: link for node in chosen for link in attached_links(root, node)}.values(),
+        {link.id: link for node in chosen for link in attached_links(root, [node.id])}.values(),
         key=lambda link: link.id,
     ):
         call.budget.check()

@@ -49,7 +49,7 @@ def _atomic(name: str, arguments: str, text: str, change: Callable[..., Any]) ->
     def run(call: Call, entity: Any, key: str, *given: Any) -> Iterator[Any]:
         if type(entity) not in (NodeRef, RelationshipRef):
             raise ValueError("only the properties of nodes and relationships can be updated.")
-        old = properties_in(call.changes.root, entity).get(key)
+        old = properties_in(call.changes.root_of(entity), entity).get(key)
         if old is None and change is not _evaluated:
             raise ValueError(f"there is no property {quoted_name(key)}.")
         new = change(call, entity, old, *given[:-1])
@@ -97,6 +97,7 @@ def _removed(call: Call, entity: Any, old: Any, position: int) -> list[Any]:
 
 
 def _evaluated(call: Call, entity: Any, old: Any, operation: str) -> Any:
+    call.changes.flush()
     text = "RETURN " + operation
     rows = run_statement(call.execution, text, {"n": entity}, writes=False)
     values = [value for row in islice(rows, 2) for value in row.values()]

@@ -3,17 +3,26 @@
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from operator import itemgetter
 from typing import Any
 
 import numpy as np
+from msgspec import Struct
+from msgspec.structs import replace
 
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.errors import ConstraintError
 from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.apoc.support.hidden_values import check_nothing_hidden
-from rayft.graph.library.apoc.support.selection import ids_of, nodes_of, relationships_of
+from rayft.graph.library.apoc.support.selection import (
+    current_ids,
+    ids_of,
+    nodes_of,
+    relationships_of,
+)
 from rayft.graph.library.apoc.support.values import is_true, text_of
 from rayft.graph.storage.reading.interface import GraphReads
+from rayft.graph.storage.schema import NODE
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
 from rayft.graph.values.semantics import group_key
 
@@ -91,11 +100,10 @@ class MergeOptions:
 # ----------------------------------------------------------------------------- relationships
 
 
-@dataclass(frozen=True, slots=True)
-class _RelationshipCopy:
+class _RelationshipCopy(Struct, frozen=True):
     """A copy of a relationship's data, which stays usable after the relationship is deleted."""
 
-    id: int
+    id: int  # negative if the relationship has yet to be created
     type: str
     source: int
     target: int
@@ -103,30 +111,22 @@ class _RelationshipCopy:
 
 
 def _links(root: GraphReads, ids: Iterable[int]) -> list[_RelationshipCopy]:
-    found = np.array(sorted(set(ids)), dtype=np.int64)
-    found = found[root.relationships_alive(found)]
-    sources, targets = root.relationship_ends(found)
-    types = [root.type_name(number) for number in root.relationship_types(found).tolist()]
+    """Copy those of the relationships that exist, the oldest first."""
     return [
-        _RelationshipCopy(id, type, source, target, root.relationship_properties(id))
-        for id, type, source, target in zip(
-            found.tolist(), types, sources.tolist(), targets.tolist(), strict=True
-        )
+        _RelationshipCopy(id, *entry, root.relationship_properties(id))
+        for id in sorted(set(ids))
+        if (entry := root.relationship_entry(id)) is not None
     ]
 
 
-def attached_links(root: GraphReads, node: NodeRef) -> list[_RelationshipCopy]:
-    return _links(root, root.expand(ids_of([node]), "both")[1].tolist())
+def attached_links(root: GraphReads, nodes: Iterable[int]) -> list[_RelationshipCopy]:
+    expand = root.expander("both", None)
+    return _links(root, [id for node in nodes for id in expand(node)[0]])
 
 
 def _check_carried(call: Call, links: Iterable[_RelationshipCopy]) -> None:
     """Raise ``GraphError`` unless these copies are whole, and so can replace their originals."""
-    check_nothing_hidden(call, (link.id for link in links), of_nodes=False)
-
-
-def _set_unless_hidden(call: Call, entity: NodeRef | RelationshipRef, properties: Map) -> None:
-    check_nothing_hidden(call, [entity.id], of_nodes=type(entity) is NodeRef, keys=properties)
-    call.changes.set_properties(entity, properties)
+    check_nothing_hidden(call, (link.id for link in links if link.id >= 0), of_nodes=False)
 
 
 def _put(
@@ -145,72 +145,88 @@ def _put(
 )
 def merge_nodes(call: Call, nodes: Sequence[Any] | None, config: Map | None) -> Iterator[Any]:
     options = MergeOptions.of(config)
-    chosen = list(dict.fromkeys(node for node in nodes or () if node is not None))
+    chosen = list(dict.fromkeys(node.id for node in nodes or () if node is not None))
     if not chosen:
         return
-    first, *others = chosen
-    loops: set[int] = set()
-    if options.keep_loops:
-        attached = attached_links(call.changes.root, first)
-        loops = {link.id for link in attached if link.source == link.target}
-    for other in others:
-        call.budget.check()
-        _merge_into(call, first, other, options, loops)
+    root = call.changes.root_at(chosen)
+    first = NodeRef(chosen[0])
+    if others := list(filter(root.has_node, chosen[1:])):
+        held = dict(root.node_properties(first.id))
+        changed: dict[str, Any] = {}
+        for other in others:
+            call.budget.check()
+            merged = options.merged(held, root.node_properties(other), False)
+            held |= merged
+            changed |= merged
+        merge_into(call, first, others, changed, options)
     yield (first,)
 
 
-def _merge_into(
-    call: Call, first: NodeRef, other: NodeRef, options: MergeOptions, loops: set[int]
+def merge_into(
+    call: Call, first: NodeRef, others: Sequence[int], properties: Map, options: MergeOptions
 ) -> None:
-    root = call.changes.root
-    if not root.nodes_alive(ids_of([other]))[0]:
-        return
-    properties, labels = root.node_properties(other.id), root.labels_of(other.id)
-    links = [
-        link
-        for link in attached_links(root, other)
-        if link.source != link.target or options.new_loops
-    ]
-    check_nothing_hidden(call, [other.id], of_nodes=True)
-    _check_carried(call, links)
-    # Delete ``other`` before its values are copied, or they could violate a uniqueness constraint.
-    call.changes.delete([other])
+    """Set ``properties`` of a node, and move the labels and relationships of ``others`` to it.
+
+    The others, which must exist, are deleted. All reads precede the writes, so that the merges of
+    many rows form one batch.
+    """
+    root = call.changes.root_at([first.id, *others])
+    labels = dict.fromkeys([label for other in others for label in root.labels_of(other)])
+    links = attached_links(root, [first.id, *others] if options.merge_relationships else others)
+    turns = {other: turn for turn, other in enumerate(others)}
+    own: list[_RelationshipCopy] = []
+    moving: list[tuple[list[int], _RelationshipCopy]] = []
     for link in links:
-        source, target = (
-            first.id if end == other.id else end for end in (link.source, link.target)
-        )
-        _put(call, link, source, target)
+        is_loop = link.source == link.target
+        if moves := [turns[end] for end in {link.source, link.target} if end in turns]:
+            if options.new_loops or not is_loop:
+                moving.append((sorted(moves, reverse=True), link))
+        elif not (is_loop and options.keep_loops):
+            own.append(link)
+    check_nothing_hidden(call, others, of_nodes=True)
+    check_nothing_hidden(call, [first.id], of_nodes=True, keys=properties)
+    _check_carried(call, (link for _, link in moving))
+    call.changes.delete(others)
+    # The copies are as old as they would be if the nodes were merged one after another.
+    copies = []
+    for _, link in sorted(moving, key=itemgetter(0)):
+        source = first.id if link.source in turns else link.source
+        target = first.id if link.target in turns else link.target
+        copies.append(_RelationshipCopy(-1, link.type, source, target, link.properties))
     if options.merge_relationships:
-        _merge_alike(call, first, options, loops)
+        _merge_alike(call, own + copies, options)
+    else:
+        for link in copies:
+            _put(call, link, link.source, link.target)
     call.changes.add_labels(first, labels)
-    held = call.changes.root.node_properties(first.id)
-    _set_unless_hidden(call, first, options.merged(held, properties, False))
+    call.changes.set_properties(first, properties)
 
 
-def _merge_alike(call: Call, node: NodeRef, options: MergeOptions, loops: set[int]) -> None:
-    """Merge a node's relationships that have the same type and ends into one."""
+def _merge_alike(call: Call, links: Sequence[_RelationshipCopy], options: MergeOptions) -> None:
+    """Merge the relationships that have the same type and ends into the last one of them."""
     groups: dict[Any, list[_RelationshipCopy]] = {}
-    # Newest first, because each group is merged into its first relationship.
-    for link in reversed(attached_links(call.changes.root, node)):
-        if link.id not in loops:
-            groups.setdefault((link.type, link.source, link.target), []).append(link)
-    for (_, source, target), links in groups.items():
+    for link in reversed(links):
+        groups.setdefault((link.type, link.source, link.target), []).append(link)
+    for (_, source, target), alike in reversed(groups.items()):
         if source == target and not options.new_loops:
-            call.changes.delete(relationships=[RelationshipRef(link.id) for link in links])
-        elif len(links) > 1:
-            _merge_links(call, links, options)
+            call.changes.delete(relationships=[link.id for link in alike if link.id >= 0])
+        elif len(alike) > 1:
+            _merge_links(call, alike, options)
+        elif alike[0].id < 0:
+            _put(call, alike[0], source, target)
 
 
-def _merge_links(
-    call: Call, links: Sequence[_RelationshipCopy], options: MergeOptions
-) -> RelationshipRef:
+def _merge_links(call: Call, links: Sequence[_RelationshipCopy], options: MergeOptions) -> Any:
     first, *others = links
     _check_carried(call, others)
     held = dict(first.properties)
     for link in others:
         held.update(options.merged(held, link.properties, True))
-    call.changes.delete(relationships=[RelationshipRef(link.id) for link in others])
-    _set_unless_hidden(call, RelationshipRef(first.id), held)
+    call.changes.delete(relationships=[link.id for link in others if link.id >= 0])
+    if first.id < 0:
+        return _put(call, replace(first, properties=held), first.source, first.target)
+    check_nothing_hidden(call, [first.id], of_nodes=False, keys=held)
+    call.changes.set_properties(RelationshipRef(first.id), held)
     return RelationshipRef(first.id)
 
 
@@ -224,7 +240,7 @@ def merge_relationships(
     call: Call, rels: Sequence[Any] | None, config: Map | None
 ) -> Iterator[Any]:
     ids = list(dict.fromkeys(rel.id for rel in rels or () if rel is not None))
-    by_id = {link.id: link for link in _links(call.changes.root, ids)}
+    by_id = {link.id: link for link in _links(call.changes.root_at((), ids), ids)}
     links = [by_id[id] for id in ids if id in by_id]
     if not links:
         return
@@ -244,7 +260,7 @@ def _moved(
     def run(call: Call, rel: Any, *rest: Any) -> Iterator[Any]:
         if rel is None or (name in ("to", "from") and rest[0] is None):
             return
-        found = _links(call.changes.root, [rel.id])
+        found = _links(call.changes.root_of(rel), [rel.id])
         if not found:
             yield rel.id, None, f"Relationship {rel.id} has been deleted in this transaction."
             return
@@ -254,7 +270,7 @@ def _moved(
             yield rel.id, None, "The type of a relationship must not be empty or null."
             return
         _check_carried(call, found)
-        call.changes.delete(relationships=[rel])
+        call.changes.delete(relationships=[rel.id])
         yield rel.id, _put(call, link, source, target, type), None
 
     REFACTORING.procedure(
@@ -295,11 +311,15 @@ _COPIED = "(input :: INTEGER, output :: NODE, error :: STRING)"
 
 def _copy(call: Call, node: NodeRef, skipped: Iterable[str]) -> tuple[NodeRef | None, str | None]:
     """Copy a node. Returns the copy, or else the error of the constraint that it violates."""
-    root = call.changes.root
+    root = call.changes.root_of(node)
     held = root.node_properties(node.id)
     properties = {key: value for key, value in held.items() if key not in skipped}
+    labels = root.labels_of(node.id)
+    if not (root.schema.is_closed or any(root.constraints_on(NODE, name) for name in labels)):
+        return call.changes.create_node(labels, properties), None
+    call.changes.flush()
     try:
-        copied = call.changes.create_node(root.labels_of(node.id), properties)
+        copied = call.changes.create_node(labels, properties)
         call.changes.flush(checks_unique=True)
     except ConstraintError as error:
         return None, str(error.message)
@@ -318,7 +338,7 @@ def clone_nodes(call: Call, nodes: Any, whole: bool, skipped: Any) -> Iterator[A
         if copied is None:
             yield node.id, None, error
             continue
-        for link in attached_links(call.changes.root, node) if whole else ():
+        for link in attached_links(call.changes.root_of(node), [node.id]) if whole else ():
             source = copied.id if link.source == node.id else link.source
             target = copied.id if link.target == node.id else link.target
             _put(call, link, source, target)
@@ -344,8 +364,8 @@ def clone_subgraph(call: Call, nodes: Any, rels: Any, config: Map | None) -> Ite
             if copied is not None:
                 places[node.id] = copied.id
             yield node.id, copied, error
-    root = call.changes.root
     ids = [rel.id for rel in rels or () if rel is not None]
+    root = call.changes.root_at([node.id for node in chosen], ids)
     if not ids and chosen:
         _, leaving, targets = root.expand(ids_of(chosen), "out")
         ids = leaving[np.isin(targets, ids_of(chosen))].tolist()
@@ -378,14 +398,13 @@ def clone_paths(call: Call, paths: Any, config: Map | None) -> Iterator[Any]:
     writes=True,
 )
 def extract_node(call: Call, rels: Any, labels: Any, out_type: str, in_type: str) -> Iterator[Any]:
-    chosen = [rel.id for rel in relationships_of(call.changes.root, rels)]
-    links = _links(call.changes.root, chosen)
+    links = _links(call.graph, current_ids(call, rels, of_nodes=False))
     _check_carried(call, links)
     for link in links:
         node = call.changes.create_node(labels or (), link.properties)
         call.changes.create_relationship(node, out_type, NodeRef(link.target), {})
         call.changes.create_relationship(NodeRef(link.source), in_type, node, {})
-        call.changes.delete(relationships=[RelationshipRef(link.id)])
+        call.changes.delete(relationships=[link.id])
         yield link.id, node, None
 
 
@@ -395,8 +414,8 @@ def extract_node(call: Call, rels: Any, labels: Any, out_type: str, in_type: str
     writes=True,
 )
 def collapse_node(call: Call, nodes: Any, type: str) -> Iterator[Any]:
-    for node in list(nodes_of(call.changes.root, nodes)):
-        links = attached_links(call.changes.root, node)
+    for node in map(NodeRef, current_ids(call, nodes, of_nodes=True)):
+        links = attached_links(call.changes.root_of(node), [node.id])
         entering = [link for link in links if link.target == node.id]
         leaving = [link for link in links if link.source == node.id]
         if len(entering) != 1 or len(leaving) != 1:
@@ -405,9 +424,9 @@ def collapse_node(call: Call, nodes: Any, type: str) -> Iterator[Any]:
             continue
         check_nothing_hidden(call, [node.id], of_nodes=True)
         _check_carried(call, links)
-        held = call.changes.root.node_properties(node.id)
+        held = call.changes.root_of(node).node_properties(node.id)
         properties = {**leaving[0].properties, **entering[0].properties, **held}
-        call.changes.delete([node])
+        call.changes.delete([node.id])
         ends = NodeRef(entering[0].source), NodeRef(leaving[0].target)
         made = call.changes.create_relationship(ends[0], type, ends[1], properties)
         yield node.id, made, None
@@ -428,7 +447,7 @@ def delete_and_reconnect(
     if strategy not in ("incoming", "outgoing", "merge"):
         raise ValueError(f"`{strategy}` is not a valid strategy: use incoming, outgoing or merge.")
     options = MergeOptions.of({"properties": "combine", **given})
-    links = _links(call.changes.root, path.relationships)
+    links = _links(call.changes.root_at((), path.relationships), path.relationships)
     if len(links) < len(set(path.relationships)):
         raise ValueError("a relationship of the path has been deleted in this transaction.")
     removed = dict.fromkeys(node.id for node in nodes)
@@ -447,7 +466,7 @@ def delete_and_reconnect(
             into[joint.target] = out_of[joint.source] = joint
             links.append(joint)
         gone.add(id)
-    call.changes.delete(nodes)
+    call.changes.delete(removed)
     links = [link for link in links if gone.isdisjoint((link.source, link.target))]
     remaining = {link.id for link in links}
     kept = [RelationshipRef(id) for id in path.relationships if id in remaining]
@@ -464,7 +483,7 @@ def _joint(
 ) -> _RelationshipCopy:
     """Build the relationship that bypasses the node between two others. It has no id yet."""
     copied = {"incoming": [entering], "outgoing": [leaving], "merge": [entering, leaving]}[strategy]
-    _check_carried(call, [link for link in copied if link.id >= 0])
+    _check_carried(call, copied)
     held: dict[str, Any] = {}
     for link in copied:
         held |= options.merged(held, link.properties, True)
@@ -481,7 +500,7 @@ def _joint(
 def as_boolean(call: Call, entity: Any, key: str, yes: Any, no: Any) -> None:
     if type(entity) not in (NodeRef, RelationshipRef):
         return
-    root = call.changes.root
+    root = call.changes.root_of(entity)
     node = type(entity) is NodeRef
     held = (root.node_properties if node else root.relationship_properties)(entity.id)
     if key in held:
@@ -505,9 +524,9 @@ def categorize(
     for id, value in _holding(call, root, None, target, label):
         made[group_key(value)] = NodeRef(id)
     for id, value in list(_holding(call, root, None, key)):
-        held = call.changes.root.node_properties(id)
+        held = call.changes.root_at([id]).node_properties(id)
         category = made.get(group_key(value))
-        between = call.changes.root.connector("out" if outgoing else "in", (type,))
+        between = call.graph.connector("out" if outgoing else "in", (type,))
         is_joined = category is not None and between(id, category.id)[0]
         if category is None:
             category = made[group_key(value)] = call.changes.create_node([label], {target: value})
@@ -525,7 +544,7 @@ def _move_to_category(call: Call, category: NodeRef, offered: Map) -> list[str]:
     A value that differs from the category's stays with its node. So does an equal list, as in APOC.
     """
     check_nothing_hidden(call, [category.id], of_nodes=True, keys=offered)
-    shared = call.changes.root.node_properties(category.id)
+    shared = call.changes.root_of(category).node_properties(category.id)
     lacking = {key: value for key, value in offered.items() if key not in shared}
     call.changes.set_properties(category, lacking)
     comparable = (key for key in offered if type(shared.get(key)) is type(offered[key]) is not list)
@@ -659,7 +678,7 @@ def rename_type(call: Call, old: str, new: str, chosen: Any, config: Any) -> Ite
     _check_carried(call, links)
     for link in links:
         _put(call, link, link.source, link.target, new)
-    call.changes.delete(relationships=[RelationshipRef(link.id) for link in links])
+    call.changes.delete(relationships=[link.id for link in links])
     yield _renamed(call, len(links), old)
 
 

@@ -1,11 +1,16 @@
 """Batches the writes of procedures.
 
 A procedure changes one node or relationship at a time. ``ProcedureWrites`` combines similar changes
-into single operations of a write set, which is applied before the graph is next read. So ten
-thousand rows that each create a node leave one operation in the log.
+into single operations of a write set. So ten thousand rows that each create a node leave one
+operation in the log.
+
+A pending change *touches* its entity. That of a relationship also touches both ends, and the
+deletion of a node touches its relationships and neighbours. The pending changes are applied before
+a touched entity is read or deleted, so rows that do not overlap form one batch.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
+from itertools import chain
 from typing import Any
 
 import numpy as np
@@ -15,6 +20,7 @@ from rayft.graph.cypher.operators.base import Execution
 from rayft.graph.cypher.operators.writes.delete import delete
 from rayft.graph.cypher.operators.writes.statement_writer import writer_of
 from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.errors import CorruptionError, GraphError, LimitError
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.reading.accesses import ALL_NODES, LABEL, TYPE, Access, AccessLog, Action
 from rayft.graph.storage.schema import NODE, RELATIONSHIP
@@ -23,9 +29,13 @@ from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.values.references import NodeRef, RelationshipRef
 from rayft.graph.values.vector import IntArray, Vector
 
-# The maximum number of pending changes before a flush.
-_PENDING_MAX = 10_000  # drawn: 1..16
+# The maximum number of pending changes and touched relationships before a flush.
+_PENDING_MAX = 20_000  # drawn: 1..16
+# The order in which the kinds of pending changes are applied, after the deletions.
+_ORDER = ("node", "relationship", "set", "label", "no label")
+_DELETION = ("delete",)  # such a change has an id, and all nodes and relationships that go with it
 _Key = tuple[Any, ...]
+_Change = tuple[_Key, _Key]  # the kind of a change, and the id with its values or end nodes
 
 
 class ProcedureWrites:
@@ -35,10 +45,11 @@ class ProcedureWrites:
         self._execution = execution
         self._context = execution.context
         self._writer = writer_of(execution)
-        # For each kind of change: the ids, with their values or end nodes if any.
-        self._pending: dict[_Key, list[Any]] = {}
-        self._phase = ""
-        self._rows = 0
+        self._pending: list[list[_Change]] = [[]]  # for each input row
+        self._count = 0
+        self._touched_nodes: set[int] = set()
+        self._touched_relationships: set[int] = set()
+        self._is_merge = False
         self._accesses: dict[_Key, list[Access]] = {}  # for each kind of pending change
         self.log = AccessLog(stored_root(self._writer.root))  # of the pending changes
 
@@ -47,6 +58,25 @@ class ProcedureWrites:
         """The transaction's graph. Reading this property first applies all pending writes."""
         self.flush()
         return self._context.root
+
+    def root_at(self, nodes: Iterable[int] = (), relationships: Iterable[int] = ()) -> Any:
+        """The graph, for reading only these entities, and the relationships of these nodes."""
+        if not (
+            self._touched_nodes.isdisjoint(nodes)
+            and self._touched_relationships.isdisjoint(relationships)
+        ):
+            self.flush()
+        return self._context.root
+
+    def root_of(self, entity: NodeRef | RelationshipRef) -> Any:
+        """Like ``root_at``, for one entity."""
+        is_node = type(entity) is NodeRef
+        return self.root_at([entity.id]) if is_node else self.root_at((), [entity.id])
+
+    def begin_row(self) -> None:
+        """Mark the changes that follow as those of the next input row."""
+        if self._pending[-1]:
+            self._pending.append([])
 
     @property
     def context(self) -> Context:
@@ -66,7 +96,8 @@ class ProcedureWrites:
         id = self.allocator.nodes(1)
         held = {key: value for key, value in properties.items() if value is not None}
         key = ("node", tuple(dict.fromkeys(labels)), tuple(held))
-        self._add("merge" if merged else "create", key, (id, *held.values()))
+        self._is_merge = merged
+        self._add(key, (id, *held.values()), [id])
         return NodeRef(id)
 
     def create_relationship(
@@ -82,13 +113,17 @@ class ProcedureWrites:
         id = self.allocator.relationships(1)
         held = {key: value for key, value in properties.items() if value is not None}
         key = ("relationship", type, tuple(held))
-        self._add("merge" if merged else "create", key, (id, source.id, target.id, *held.values()))
+        self._is_merge = merged
+        self._add(key, (id, source.id, target.id, *held.values()), [source.id, target.id], [id])
         return RelationshipRef(id)
 
     def set_property(self, entity: NodeRef | RelationshipRef, key: str, value: Any) -> None:
         """Set a property, or remove it with null."""
         value = list(value) if type(value) in (list, tuple) else value
-        self._add("change", ("set", type(entity) is NodeRef, key), (entity.id, value))
+        if type(entity) is NodeRef:
+            self._add(("set", True, key), (entity.id, value), [entity.id])
+        else:
+            self._add(("set", False, key), (entity.id, value), self._ends(entity.id), [entity.id])
 
     def set_properties(
         self, entity: NodeRef | RelationshipRef, properties: Mapping[str, Any]
@@ -99,18 +134,27 @@ class ProcedureWrites:
 
     def add_labels(self, node: NodeRef, labels: Iterable[str]) -> None:
         for label in labels:
-            self._add("change", ("label", label), (node.id,))
+            if ("no label", label) in self._accesses:  # which would be applied afterwards
+                self.root_of(node)
+            self._add(("label", label), (node.id,), [node.id])
 
     def remove_labels(self, node: NodeRef, labels: Iterable[str]) -> None:
         for label in labels:
-            self._add("remove", ("no label", label), (node.id,))
+            self._add(("no label", label), (node.id,), [node.id])
 
-    def delete(
-        self, nodes: Iterable[NodeRef] = (), relationships: Iterable[RelationshipRef] = ()
-    ) -> None:
+    def delete(self, nodes: Collection[int] = (), relationships: Collection[int] = ()) -> None:
         """Delete relationships, and nodes with all their relationships."""
-        self.flush()
-        delete(self._execution, _ids(nodes), _ids(relationships), detach=True)
+        root = self.root_at(nodes, relationships)
+        is_large = len(nodes) + len(relationships) > _PENDING_MAX
+        if is_large or sum([root.node_degree(id, "both", None) for id in nodes]) > _PENDING_MAX:
+            self.flush()
+            delete(self._execution, _ids(nodes), _ids(relationships), detach=True)
+            return
+        for id in relationships:
+            self._add(_DELETION, (id, (), [id]), self._ends(id), [id])
+        for id in nodes:
+            attached, neighbours = root.expander("both", None)(id)
+            self._add(_DELETION, (id, [id], attached), [id, *neighbours], attached)
 
     def apply(self, step: WriteSet) -> None:
         """Flush the pending writes, and then apply a write set."""
@@ -125,43 +169,73 @@ class ProcedureWrites:
         Raises:
             GraphError: a value cannot be stored, or a constraint forbids it.
         """
-        if not self._pending:
+        if not self._count:
             return
-        pending, self._pending, self._rows = self._pending, {}, 0
+        rows = self._pending
+        self._pending = [[]]
+        self._count = 0
+        for table in (self._accesses, self._touched_nodes, self._touched_relationships):
+            table.clear()
         self.log = AccessLog(stored_root(self._writer.root))
+        try:
+            self._apply(chain.from_iterable(rows), checks_unique)
+        except CorruptionError, LimitError:
+            raise
+        except GraphError:
+            # A refused step has changed nothing, and a deletion can be repeated. So the rows can
+            # run in turn, which raises the error of the first one that fails.
+            for changes in rows if len(rows) > 1 else ():
+                self._apply(changes, checks_unique)
+            raise
+
+    def _apply(self, changes: Iterable[_Change], checks_unique: bool) -> None:
+        kinds: dict[_Key, list[_Key]] = {}
+        for key, change in changes:
+            kinds.setdefault(key, []).append(change)
+        if deleted := kinds.pop(_DELETION, None):  # first, so that their unique keys are free
+            _, nodes, links = map(chain.from_iterable, zip(*deleted, strict=True))
+            delete(self._execution, _ids(nodes), _ids(links), detach=False)
         step = self._writer.new_step()
-        # Create nodes before the relationships that may connect them.
-        for key in sorted(pending, key=lambda key: key[0] == "relationship"):
-            _operation(step, key, list(zip(*pending[key], strict=True)))
-        if self._phase == "merge":
+        for key in sorted(kinds, key=lambda key: _ORDER.index(key[0])):
+            _operation(step, key, list(zip(*kinds[key], strict=True)))
+        if self._is_merge:
             step.note_merged()
         (self._writer.apply_if_unique if checks_unique else self._writer.apply)(step)
 
-    def _add(self, phase: str, key: _Key, row: _Key) -> None:
-        # The changes of one phase can be applied in any order.
-        if phase != self._phase or self._rows >= _PENDING_MAX:
+    def _ends(self, relationship: int) -> Iterable[int]:
+        """The ends of a stored relationship. Those of a pending one are touched already."""
+        entry = self._context.root.relationship_entry(relationship)
+        return () if entry is None else entry[1:]
+
+    def _add(
+        self, key: _Key, change: _Key, nodes: Iterable[int], relationships: Iterable[int] = ()
+    ) -> None:
+        """Add a pending change, which touches these nodes and relationships."""
+        if self._count + len(self._touched_relationships) >= _PENDING_MAX:
             self._execution.budget.check()
             self.flush()
-            self._phase = phase
-        if key not in self._pending:
-            self._pending[key] = []
+        if key not in self._accesses:
             self._accesses[key] = _accesses(key)
             for access in self._accesses[key]:
                 self.log.append(access)
         for watch in self._writer.watches:  # the next row must know of it before the flush
             for access in self._accesses[key]:
-                watch.note_change(access, row[0])
-        self._pending[key].append(row)
-        self._rows += 1
+                watch.note_change(access, change[0])
+        self._pending[-1].append((key, change))
+        self._count += 1
+        self._touched_nodes.update(nodes)
+        self._touched_relationships.update(relationships)
 
 
-def _ids(entities: Iterable[NodeRef | RelationshipRef]) -> IntArray:
-    return distinct(np.array([entity.id for entity in entities], dtype=np.int64))
+def _ids(ids: Iterable[int]) -> IntArray:
+    return distinct(np.fromiter(ids, np.int64))
 
 
 def _accesses(key: _Key) -> list[Access]:
     """What the pending changes of one kind may write, for any entity."""
     kind, *names = key
+    if kind == "delete":
+        return [Access(Action.OTHER, "", None)]
     if kind == "node":
         return [Access(Action.CREATE, LABEL, label) for label in (ALL_NODES, *names[0])]
     if kind == "relationship":

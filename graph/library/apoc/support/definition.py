@@ -120,7 +120,7 @@ class _Arguments:
     def with_maps(self, values: tuple[Any, ...], source: Any) -> list[Any]:
         """Like ``complete``, but replace an entity given for a MAP argument by its properties.
 
-        ``source.root`` is accessed only for such an entity, because that applies pending writes.
+        ``source`` is the context of a function, or the call of a procedure.
         """
         found = self.complete(values)
         for place in self.maps:
@@ -132,7 +132,8 @@ def _as_map(value: Any, source: Any) -> Any:
     if value is None or isinstance(value, dict):
         return value
     if isinstance(value, (*_NODE, *_RELATIONSHIP)):
-        return properties_in(source.root, value)
+        is_writing = isinstance(source, Call) and source.changes is not None
+        return properties_in(source.changes.root_of(value) if is_writing else source.root, value)
     return [each if type(each) is dict else _as_map(each, source) for each in value]
 
 
@@ -311,7 +312,7 @@ class Namespace:
 
         def note(implementation: AnyFunction) -> AnyFunction:
             def rows(call: Call, values: tuple[Any, ...]) -> Iterator[Any]:
-                complete = arguments.with_maps(values, call.changes or call)
+                complete = arguments.with_maps(values, call)
                 try:
                     yield from implementation(call, *complete) or ()
                 except _FAILURES as error:

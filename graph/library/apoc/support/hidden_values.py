@@ -19,9 +19,10 @@ def check_nothing_hidden(
     """Raise ``GraphError`` if one of these entities has a hidden value, of ``keys`` if given."""
     if call.graph.restrictions is None:
         return
-    view = call.changes.root
+    ids = list(ids)
+    view = call.changes.root_at(ids) if of_nodes else call.changes.root_at((), ids)
     read = view.node_property if of_nodes else view.relationship_property
-    found = np.fromiter(ids, dtype=np.int64)
+    found = np.array(ids, dtype=np.int64)
     for key, rows in stored_root(view).keys_held(found, of_nodes=of_nodes):
         if (keys is None or key in keys) and read(found[rows], key).null_mask().any():
             raise GraphError(

@@ -5,6 +5,7 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
+from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.traversal.layouts import Way
 from rayft.graph.values.element_ids import node_number, relationship_number
@@ -55,6 +56,14 @@ def nodes_of(root: GraphReads, value: Any) -> Iterator[NodeRef]:
 def relationships_of(root: GraphReads, value: Any) -> Iterator[RelationshipRef]:
     """Resolve an argument to relationships, like ``nodes_of``."""
     yield from _entities(root, value, RelationshipRef, relationship_number, "relationships_alive")
+
+
+def current_ids(call: Call, value: Any, *, of_nodes: bool) -> list[int]:
+    """Resolve the argument of a procedure that deletes, after its pending changes to them."""
+    resolve = nodes_of if of_nodes else relationships_of
+    ids = [entity.id for entity in resolve(call.graph, value)]
+    root = call.changes.root_at(ids) if of_nodes else call.changes.root_at((), ids)
+    return [entity.id for entity in resolve(root, value)]
 
 
 def _entities(root: GraphReads, value: Any, kind: Any, read: Any, alive: str) -> Iterator[Any]:
