@@ -2,16 +2,17 @@
 
 Privileges are checked against the labels and values of the graph that is read, and a branch keeps
 those of its base. Only the labels and properties that the user's rules test are compared, and only
-in the chunks that the two roots do not share.
+in the chunks that the two roots do not share. A deleted entity has no labels or values left, so
+those must be compared when it is deleted.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Set
 
 from rayft.graph.authorization.privileges import Restrictions
 from rayft.graph.authorization.restricted.rules import ReadRules, read_rules
 from rayft.graph.authorization.restricted.visibility import Visibility
-from rayft.graph.branches.cells import changed_names
-from rayft.graph.branches.diff import alive, pages
+from rayft.graph.branches.cells import changed_cells, changed_names
+from rayft.graph.branches.diff import alive, pages, same_property
 from rayft.graph.storage.store import Root
 from rayft.graph.values.vector import IntArray
 
@@ -31,6 +32,41 @@ def has_hidden_since(base: Root, parent: Root, restrictions: Restrictions) -> bo
             if rules.hides_keys[of_nodes] and _hides_value(then, now, ids, of_nodes):
                 return True
     return False
+
+
+def tests_any(restrictions: Restrictions, names: Iterable[str]) -> bool:
+    """Whether one of these labels or keys decides what a user sees."""
+    rules = read_rules(restrictions)
+    return any(name in rules.tested_labels or name in rules.condition_keys for name in names)
+
+
+def deleted_between(before: Root, after: Root) -> dict[bool, IntArray]:
+    """The entities that only ``before`` has, keyed by whether they are nodes."""
+    found = {}
+    for of_nodes, old, new in (
+        (True, before.alive, after.alive),
+        (False, before.table, after.table),
+    ):
+        ids = changed_cells(old, new, lambda: None, (old.packing, new.packing))
+        found[of_nodes] = ids[alive(before, ids, of_nodes) & ~alive(after, ids, of_nodes)]
+    return found
+
+
+def differing_names(
+    base: Root, parent: Root, entities: dict[bool, IntArray], names: Set[str]
+) -> Iterator[str]:
+    """Yield the labels and keys among ``names`` in which the parent has changed these entities."""
+    roots = base, parent
+    for of_nodes, all_ids in entities.items():
+        for ids in pages(all_ids[alive(base, all_ids, of_nodes)]):
+            keys = {key for root in roots for key, _ in root.keys_held(ids, of_nodes=of_nodes)}
+            for key in keys & names:
+                if not same_property(base, parent, ids, key, of_nodes, lambda: None).all():
+                    yield key
+            sets = (labels for root in roots if of_nodes for labels in root.label_sets(ids)[1])
+            for label in set[str]().union(*sets) & names:
+                if (base.has_label(ids, label) != parent.has_label(ids, label)).any():
+                    yield label
 
 
 def _changed(base: Root, parent: Root, rules: ReadRules, of_nodes: bool) -> Iterator[IntArray]:

@@ -33,8 +33,8 @@ from rayft.actors.database.auth.roles import (
     decode_privileges,
     encode_privileges,
 )
-from rayft.graph.authorization.property_conditions import ROLES, USERNAME
-from rayft.graph.cypher.syntax.privileges import PrivilegeAction
+from rayft.graph.authorization.property_conditions import ROLES, USERNAME, PropertyCondition
+from rayft.graph.cypher.syntax.privileges import NODE, PrivilegeAction
 
 NOBODY = 0
 CLUSTER = 1  # log index 1 is always a leader's own entry, so it is no user's login
@@ -282,6 +282,19 @@ class Users:
     def condition_keys(self) -> frozenset[str]:
         """The property keys that occur in the conditions of property-based privileges."""
         return frozenset(each.key for role in self.roles.values() for each in role.conditions)
+
+    @cached_property
+    def tested_names(self) -> Mapping[int, frozenset[str]]:
+        """The labels and keys that privileges test, by database number or special value."""
+        found: dict[int, set[str]] = {}
+        for holder in (*self.roles.values(), *self):
+            for each in holder.privileges:
+                if each.element == NODE and each.name:
+                    found.setdefault(each.database, set()).add(each.name)
+                if each.condition:
+                    key = PropertyCondition.decode(each.condition).key
+                    found.setdefault(each.database, set()).add(key)
+        return {place: frozenset(names) for place, names in found.items()}
 
     @cached_property
     def free_names(self) -> frozenset[str]:

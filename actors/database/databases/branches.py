@@ -93,6 +93,7 @@ def decide_branch(
         capture="OFF",
         is_of_past=False,
         reverts=None,
+        hidden_by=(),
         # Merged writes stay committed, so a retry must not repeat them.
         key_scope=(found.key_scope or found.number) if change.keeps_writes else 0,
     )

@@ -82,6 +82,9 @@ class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
     is_of_past: bool = False  # whether a branch began with AS OF, and has not been renewed since
     restored_state: str = ""  # of a branch that a restore has brought: its ``work_state`` then
     reverts: BranchReverts | None = None
+    # Of a branch: the labels and keys by which its parent may have hidden an entity of the base,
+    # and then deleted it (``execution/older_branches.py``). Older releases ignore this field.
+    hidden_by: tuple[str, ...] = ()
 
     @property
     def is_branch(self) -> bool:
@@ -98,11 +101,13 @@ class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
         return (self.name, *self.aliases)
 
     def stored_fields(self) -> tuple[Any, ...]:
-        """The fields to store. The last seven are omitted until they are used."""
-        fields = structs.astuple(self)
-        if self.reverts is not None:
-            return *fields[:-1], structs.astuple(self.reverts)
-        fields = fields[:-1]
+        """The fields to store. The last eight are omitted until they are used."""
+        fields = structs.astuple(self)[:-2]
+        reverts = self.reverts and structs.astuple(self.reverts)
+        if self.hidden_by:
+            return *fields, reverts, self.hidden_by
+        if reverts:
+            return *fields, reverts
         if self.restored_state:
             return fields
         fields = fields[:-1]
@@ -123,6 +128,7 @@ class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
             capture=other.capture,
             ttl_runs=other.ttl_runs,
             closed_schema=other.closed_schema,
+            hidden_by=tuple(sorted({*self.hidden_by, *other.hidden_by})),
         )
 
 

@@ -222,7 +222,9 @@ class ServerDatabase:
         return self._own or self._databases.stored.get(self.record.number)
 
     def _borrow_index(self, root: Root, info: IndexInfo) -> Index | None:
-        """Let a branch that is being opened share an index of its parent."""
+        """Let a branch that is being opened share an index of its parent. A base needs none."""
+        if self.record.is_branch and self.base is None:
+            return unfilled_index(root, info)
         if self.parent is not None:
             with suppress(DamageError):  # a damaged parent must not keep the branch from opening
                 return index_from(self.parent.head, root, info)

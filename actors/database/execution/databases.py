@@ -183,9 +183,10 @@ class Databases:
             ttl_runs=ttl_runs,
             closed_schema=root.schema.is_closed,
         )
-        self._update_record(database, record)
+        self.update_record(database, record)
 
-    def _update_record(self, database: ServerDatabase, record: DatabaseRecord) -> None:
+    def update_record(self, database: ServerDatabase, record: DatabaseRecord) -> None:
+        """Change fields of a record that each server derives from its graphs."""
         if record != database.record:
             database.record = record
             self.directory = self.directory.changed(DirectoryChange((record,)))
@@ -228,7 +229,7 @@ class Databases:
 
         ``other`` is a copy of the database that has applied the same log.
         """
-        self._update_record(database, database.record.with_graph_fields_of(other.record))
+        self.update_record(database, database.record.with_graph_fields_of(other.record))
         for own, theirs in ((database.base, other.base), (database, other)):
             if own is not None and theirs is not None:
                 own.take_graph_of(theirs)
@@ -351,6 +352,7 @@ class Databases:
         database = self._by_number[record.number] = ServerDatabase(record, self)
         if record.parent is not None:
             database.parent = self._by_number[record.parent]
+            self.branched[database.parent] = None
             database.base = ServerDatabase(structs.replace(record, number=~record.number), self)
         return database
 

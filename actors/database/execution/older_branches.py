@@ -1,21 +1,39 @@
-"""Keeps a user out of a branch that still shows what its parent now hides from that user.
+"""Keeps a user out of a branch that still shows what its parent has hidden from that user.
 
-A branch is an earlier state of its parent, so to read such data there is to read the past.
+A branch is an earlier state of its parent, so to read such data there is to read the past. What
+the parent still has is compared with the base when a transaction begins. What it deletes is
+compared at that commit, by every server. If a label or a key that any privilege tests differs then,
+the entity may have been hidden, and the branch's record keeps that name in ``hidden_by``.
 """
 
-from typing import TYPE_CHECKING
+from contextlib import suppress
+from typing import TYPE_CHECKING, Final
+
+from msgspec import structs
 
 from rayft._lazy_modules import LazyModule
+from rayft.actors.database.auth.roles import EVERY_DATABASE, HOME_DATABASE
+from rayft.actors.database.auth.users import Users
+from rayft.actors.database.databases.directory import DatabaseRecord
 from rayft.actors.database.execution.context import OpenTransaction
+from rayft.actors.database.execution.database import ServerDatabase
+from rayft.actors.database.execution.databases import Databases
 from rayft.actors.database.rpc.requests import ReadPart
+from rayft.actors.database.storage.damage import DamageError
 from rayft.bolt import status as codes
 from rayft.graph.authorization.privileges import Restrictions
 from rayft.graph.errors import ErrorText, GraphError
+from rayft.graph.storage.store import Root
 
 if TYPE_CHECKING:
     from rayft.graph.branches import hidden_since
 else:
     hidden_since = LazyModule("rayft.graph.branches.hidden_since")
+
+# A deletion is compared in the state machine's thread. So that is done only for the newest
+# branches, and for fewer if it is large. For the others, it counts as one of hidden data.
+_COMPARED_BRANCHES_MAX: Final = 32
+_COMPARED_ENTITIES_MAX: Final = 1 << 22
 
 
 def check_branch(transaction: OpenTransaction, restrictions: Restrictions) -> None:
@@ -36,14 +54,60 @@ def check_branch(transaction: OpenTransaction, restrictions: Restrictions) -> No
     if restrictions in passed:
         return
     now = parent.recent_root() if view is None else view.root
-    if hidden_since.has_hidden_since(base.recent_root(), now, restrictions):
-        raise GraphError(
-            ErrorText(
-                f"The branch '{branch.name}' still has data that '{parent.name}' has since hidden "
-                "from this user, so using it needs the privilege READ PAST.",
-                f"UPDATE BRANCH `{branch.name}` brings the branch up to date.",
-            ),
-            code=codes.FORBIDDEN,
-        )
+    has_hidden = hidden_since.has_hidden_since(base.recent_root(), now, restrictions)
+    if has_hidden or may_show_deleted(branch.record, restrictions):
+        raise needs_past(branch.record)
     if view is not None:
         branch.checked_users = view.index, passed | {restrictions}
+
+
+def may_show_deleted(branch: DatabaseRecord, restrictions: Restrictions) -> bool:
+    """Whether the parent may have hidden data of a branch from a user, and then deleted it."""
+    return hidden_since.tests_any(restrictions, branch.hidden_by)
+
+
+def needs_past(branch: DatabaseRecord) -> GraphError:
+    return GraphError(
+        ErrorText(
+            f"The branch '{branch.name}' may still have data that '{branch.parent_names[0]}' has "
+            "since hidden from this user, so this needs the privilege READ PAST.",
+            f"UPDATE BRANCH `{branch.name}` ON CONFLICT KEEP PARENT brings the branch up to date.",
+        ),
+        code=codes.FORBIDDEN,
+    )
+
+
+def watched_names(databases: Databases, users: Users, database: ServerDatabase) -> frozenset[str]:
+    """The labels and keys that privileges test in a database; none unless it has branches."""
+    if database not in databases.branched or not (tested := users.tested_names):
+        return frozenset()
+    places = database.record.number, EVERY_DATABASE, HOME_DATABASE
+    names = frozenset[str]().union(*(tested.get(place, ()) for place in places))
+    return names if names and databases.directory.branches_of(database.record) else frozenset()
+
+
+def note_deletions(
+    databases: Databases, parent: ServerDatabase, root: Root | None, names: frozenset[str]
+) -> None:
+    """Extend the ``hidden_by`` of a parent's branches for the step from its view to ``root``.
+
+    Whatever cannot be compared, because a graph is damaged, may have been hidden.
+    """
+    deleted = None
+    with suppress(DamageError):
+        deleted = None if root is None else hidden_since.deleted_between(parent.view(), root)
+    count = sum(map(len, deleted.values())) if deleted else 1
+    if not count:
+        return
+    for age, branch in enumerate(reversed(databases.with_branches(parent)[1:])):
+        assert branch.base is not None, "it is a branch"
+        known = branch.record.hidden_by
+        found = names.difference(known)
+        has_time = age < _COMPARED_BRANCHES_MAX and age * count < _COMPARED_ENTITIES_MAX
+        if found and deleted and has_time:
+            with suppress(DamageError):
+                roots = branch.base.view(), parent.view()
+                found = frozenset(hidden_since.differing_names(*roots, deleted, found))
+        if found:
+            hidden_by = tuple(sorted(found.union(known)))
+            databases.update_record(branch, structs.replace(branch.record, hidden_by=hidden_by))

@@ -39,6 +39,7 @@ from rayft.actors.database.databases.directory import (
 from rayft.actors.database.databases.standby_reports import Reports, StandbyReport
 from rayft.actors.database.execution.database import ServerDatabase, View
 from rayft.actors.database.execution.databases import Databases
+from rayft.actors.database.execution.older_branches import note_deletions, watched_names
 from rayft.actors.database.groups.copies import SharedState, stamped
 from rayft.actors.database.jobs.records import Jobs
 from rayft.actors.database.moves.protocol import Transit
@@ -274,7 +275,7 @@ class Replica:
         self._end_fragments()
         speculation = self.pending.popleft()
         for database, (root, version) in speculation.views.items():
-            self._note_write(database)
+            self._note_write(database, root)
             database.set_view(root, version, entry.index, entry.term)
             self.databases.written(database, root)
         self.outcomes.record(speculation.ids, entry.index)
@@ -308,7 +309,9 @@ class Replica:
         numbers = command.databases or repeat(0)
         for number, encoded in _by_number(command.write_sets, numbers).items():
             if self.has_branches or self.databases.get(number) is not None:
-                self._gathered.add(self.numbered(number), encoded)
+                self._gathered.add(database := self.numbered(number), encoded)
+                if watched_names(self.databases, self.users, database):
+                    self._apply_gathered()  # the state before each deletion is needed
         if self.pasts and any(map(self.pasts.get, command.databases or (0,))):
             self._apply_gathered()
             self.record_past(command.write_sets, numbers)
@@ -349,13 +352,15 @@ class Replica:
         if not database.is_suspended:
             try:
                 root = database.head
+                if watched_names(self.databases, self.users, database):
+                    database.view()  # keeps the state before, for ``_note_write``
                 with self.upgrade.decoding(self.format):
                     apply_logged(root, write_sets)
                 self.show_head(database)
                 return
             except DamageError:
                 self.databases.suspend(database)
-        self._note_write(database)
+        self._note_write(database, None)
         for encoded in write_sets if database.parent is not None else ():
             database.skip(decode_logged(encoded))
 
@@ -370,12 +375,15 @@ class Replica:
         except DamageError:
             self.databases.suspend(database)
 
-    def _note_write(self, database: ServerDatabase) -> None:
+    def _note_write(self, database: ServerDatabase, root: Root | None) -> None:
+        """Call this before ``root`` becomes a database's view. It is None for a damaged one."""
+        if names := watched_names(self.databases, self.users, database):
+            note_deletions(self.databases, database, root, names)
         self._written_at[database.record.number] = self.last_write_index = self.applied_index
 
     def show_head(self, database: ServerDatabase) -> None:
         """Make a database's head its committed graph, after an entry of another leader."""
-        self._note_write(database)
+        self._note_write(database, database.head)
         database.set_view_to_head()
         self.databases.written(database, database.head)
 
