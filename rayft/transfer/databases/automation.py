@@ -1,9 +1,11 @@
-"""Finds the triggers and the TTL schedule of a Rayft database, which an export or a copy omits.
+"""Finds what an export or a copy of a Rayft database omits: triggers, TTL schedule and denials.
 
-Both would change the data in the target by themselves, so the user must set them up there.
+The first two would change the data in the target by themselves, and denials need their roles. So
+the user must set them up there.
 """
 
 from collections.abc import Sequence
+from typing import Final
 
 import neo4j
 
@@ -12,11 +14,14 @@ from rayft.backup.remote_directory import listed
 from rayft.graph.cypher.syntax.literals import literal
 from rayft.transfer.databases.source_schema import Query, Row
 
+_DENIALS: Final = """SHOW PRIVILEGES YIELD * WHERE access = 'DENIED' AND (resource = 'READ'
+OR action IN ['access', 'traverse', 'read', 'match', 'database_actions', 'graph_actions'])"""
 
-def omitted_automation(query: Query) -> list[str]:
+
+def omitted_automation(query: Query, in_target: Query | None = None) -> list[str]:
     """Describe what is omitted, as far as the user may list it.
 
-    ``query`` must run each statement in a transaction of its own, since one may be refused.
+    The queries must run each statement in a transaction of its own, since one may be refused.
     """
     found = []
     for row in _rows(query, "SHOW TTL"):
@@ -29,7 +34,22 @@ def omitted_automation(query: Query) -> list[str]:
     if triggers := _rows(query, "SHOW TRIGGERS"):
         names = ", ".join(literal(row["trigger name"]) for row in triggers)
         found.append(f"the triggers {names}. DUMP DATABASE has their statements")
+    lacking = _denials(query, "HOME") - (_denials(in_target) if in_target else set())
+    if lacking:
+        found.append(
+            f"the denials for {listed(sorted({role for role, *_ in lacking}))}, without which "
+            "hidden data is readable. First give them to the target: SHOW PRIVILEGES AS COMMANDS "
+            "has their statements"
+        )
     return found
+
+
+def _denials(query: Query, *further_graphs: str) -> set[tuple[str, ...]]:
+    """The role, action, resource and segment of each denial that hides data in a database."""
+    names = (row["name"].partition("@")[0] for row in _rows(query, "CALL db.info()"))
+    graphs = {"*", *further_graphs, *names}
+    rows = (row for row in _rows(query, _DENIALS) if row["graph"] in graphs)
+    return {(r["role"] or "a user", r["action"], r["resource"], r["segment"]) for r in rows}
 
 
 def other_databases(query: Query, done: str, flag: str) -> list[str]:

@@ -73,7 +73,7 @@ def copy_database(
     nested = stores_nested(target)
     existing = _check_target(target, str(source), options) if target else SourceSchema()
     with ExitStack() as files:
-        graph, wanted = _read(files, source, options, nested, output)
+        graph, wanted = _read(files, source, target, options, nested, output)
         schema = missing_schema(wanted, existing, nested)
         if schema.problems:
             output.warn("\n  ".join(["This cannot be copied:", *schema.problems]))
@@ -106,6 +106,7 @@ def _check_target(target: ImportTarget, source: str, options: ImportOptions) -> 
 def _read(
     files: ExitStack,
     source: ClusterAddress,
+    target: ImportTarget | None,
     options: ImportOptions,
     nested: bool,
     output: ToolOutput,
@@ -124,7 +125,8 @@ def _read(
             graph = files.enter_context(SourceGraph(opened, database, nested))
             schema = read_schema(reading(opened, database), nested)
             if isinstance(opened, Database):
-                schema.problems += omitted_automation(reading(opened, database))
+                in_target = (lambda text: target.db.query(text).data()) if target else None
+                schema.problems += omitted_automation(reading(opened, database), in_target)
             with output.rows_bar(graph.counts.total) as progress:
                 schema.problems += graph.read(progress)
     except FileProblem as problem:

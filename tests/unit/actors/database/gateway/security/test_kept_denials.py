@@ -14,6 +14,7 @@ from neo4j.exceptions import ClientError, Forbidden, TransientError
 import rayft
 from rayft.actors.base import formats
 from rayft.actors.database.auth import kept_denials
+from rayft.actors.database.execution import older_branches
 from tests.servers.life.site import ADMINISTRATOR, PASSWORD, Site
 from tests.unit.backup.test_tools_on_groups import Groups
 
@@ -33,7 +34,7 @@ def as_bob(site: Site, text: str, on: str, server: int = 0, mode: str = neo4j.WR
         return session.run(text).values()
 
 
-def with_clerk(site: Site) -> Site:
+def with_clerk[T: Site](site: T) -> T:
     user = f"CREATE USER bob SET PASSWORD '{PASSWORD}' CHANGE NOT REQUIRED"
     run(site, "CREATE DATABASE staff", "CREATE ROLE clerk", user)
     run(site, "GRANT ROLE reader, clerk TO bob")
@@ -148,6 +149,23 @@ def test_beside_the_last_release_only_names_without_denials_change() -> None:
             session.run("CREATE OR REPLACE DATABASE staff").consume()
 
 
+def test_a_copy_needs_the_denials_or_a_choice_and_an_export_names_them(
+    site: Site, tmp_path: Path
+) -> None:
+    run(site, "CREATE DATABASE other", "DENY WRITE ON GRAPH staff TO clerk")
+    run(site, DENIAL.replace("staff", "neo4j"))
+    copy_database(site, "staff", "other")
+    run(site, DENIAL, "CREATE OR REPLACE DATABASE other")
+    with pytest.warns(UserWarning, match="denials for clerk"):
+        site.handle_of().use("staff").export(tmp_path / "staff.jsonl")
+    with pytest.raises(rayft.RayftError, match="nothing was imported"):
+        copy_database(site, "staff", "other")
+    assert as_bob(site, SALARY, "other") == []
+    run(site, DENIAL.replace("staff", "other"))
+    copy_database(site, "staff", "other")
+    assert as_bob(site, SALARY, "other") == [[None]]
+
+
 # --- Drawn sequences ------------------------------------------------------------------------------
 
 NAMES = ("staff", "people", "spare", "neo4j")
@@ -161,17 +179,54 @@ OPERATIONS = (
     "DROP ALIAS {} FOR DATABASE",
     "backup {}",
     "restore {}",
+    "restore all",
+    "copy {} {}",
+    "CREATE OR REPLACE BRANCH old FROM {}",
+    "DROP BRANCH old FROM {}",
+    "backup {}@old",
+    "move {}",
 )
+
+
+def carry_out(site: Groups, text: str, folder: Path, rng: random.Random) -> None:
+    verb, name, *rest = text.split()
+    backups = sorted(folder.glob("*.backup"))
+    with rayft.connect(site.address(), auth=(ADMINISTRATOR, PASSWORD)) as db:
+        if verb == "backup":
+            db.use(name).backup(folder / f"{len(backups):02}.backup")
+        elif verb == "restore":
+            into = db if name == "all" else db.use(name)
+            into.restore(rng.choice(backups), replace=True)
+        elif verb == "copy":
+            copy_database(site, name, rest[0], append=True)
+        elif verb == "move":
+            site.move(name, rng.randrange(2))
+        else:
+            run(site, text)
+
+
+def copy_database(site: Site, source: str, target: str, **options: Any) -> None:
+    options |= {"source_username": ADMINISTRATOR, "source_password": PASSWORD}
+    with rayft.connect(site.address(), auth=(ADMINISTRATOR, PASSWORD), database=target) as db:
+        db.import_files(f"bolt://{site.address()}", source_database=source, **options)
+
+
+@pytest.fixture
+def groups() -> Iterator[Groups]:
+    with Groups(1) as one:
+        with_clerk(one).add_group()
+        yield one
 
 
 @pytest.mark.parametrize("on_home", [False, True])
 @pytest.mark.parametrize(
-    "seed", [0, 1, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(2, 20))]
+    "seed", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 20))]
 )
 def test_no_sequence_shows_what_was_hidden(
-    site: Site, tmp_path: Path, seed: int, on_home: bool
+    groups: Groups, tmp_path: Path, seed: int, on_home: bool
 ) -> None:
     """A salary that was hidden stays so, and so does each that is loaded under such a name."""
+    site = groups
     rng = random.Random(seed)
     run(site, "CREATE ALIAS people FOR DATABASE staff")
     at_home = [
@@ -181,30 +236,24 @@ def test_no_sequence_shows_what_was_hidden(
     run(site, *(at_home if on_home else [DENIAL]))
     hidden_names = {"staff", "people"}
     hidden_salaries = {9}
-    backups: list[Path] = []
     history = []
-    with rayft.connect(site.address(), auth=(ADMINISTRATOR, PASSWORD)) as db:
-        for step in range(10, 55):
-            first, second = rng.sample(NAMES, 2)
-            text = rng.choice(OPERATIONS).format(first, second)
-            with suppress(ClientError, rayft.RayftError):
-                if text.startswith("backup"):
-                    db.use(first).backup(file := tmp_path / f"{step}.backup")
-                    backups.append(file)
-                elif not text.startswith("restore"):
-                    run(site, text)
-                elif backups:
-                    db.use(first).restore(rng.choice(backups), replace=True)
-                history.append(text)
-            listed = run(site, "SHOW DATABASES YIELD name, aliases RETURN aliases + name")
-            for name in sorted({name for (names,) in listed for name in names} & set(NAMES)):
-                salary = 10 * step + NAMES.index(name)
-                site.run("CREATE (:Person {salary: $salary})", name, salary=salary)
-                seen = {value for (value,) in as_bob(site, SALARY, name)} - {None}
-                assert not seen & hidden_salaries and not (seen and name in hidden_names), history
-                if not seen:
-                    hidden_names.add(name)
-                    hidden_salaries.add(salary)
+    carry_out(site, "backup staff", tmp_path, rng)
+    for step in range(10, 55):
+        text = rng.choice(OPERATIONS).format(*rng.sample(NAMES, 2))
+        with suppress(ClientError, rayft.RayftError):
+            carry_out(site, text, tmp_path, rng)
+            history.append(text)
+        listed = run(site, "SHOW DATABASES YIELD name, aliases RETURN aliases + name")
+        for name in sorted({name for (names,) in listed for name in names} & set(NAMES)):
+            salary = 10 * step + NAMES.index(name)
+            site.run("CREATE (:Person {salary: $salary})", name, salary=salary)
+            seen = {value for (value,) in as_bob(site, SALARY, name)} - {None}
+            for _ in site.run(f"SHOW BRANCHES FROM {name}"):
+                seen |= {value for (value,) in as_bob(site, SALARY, f"{name}@old")} - {None}
+            assert not seen & hidden_salaries and not (seen and name in hidden_names), history
+            if not seen:
+                hidden_names.add(name)
+                hidden_salaries.add(salary)
     assert len(history) > 10
 
 
@@ -222,9 +271,10 @@ def with_branch(site: Site, denial: str, change: str) -> None:
     run(site, denial, "GRANT BRANCH ON DATABASE staff TO clerk")
     as_bob(site, "CREATE BRANCH old FROM staff", "staff")
     assert as_bob(site, TEXTS, "staff@old") == [["a"]]
-    run(site, change, on="staff")
+    run(site, *change.split("; "), on="staff")
 
 
+@pytest.mark.parametrize("then", ["RETURN 1", "MATCH (n) DETACH DELETE n"])
 @pytest.mark.parametrize(
     ("denial", "change"),
     [
@@ -236,9 +286,10 @@ def with_branch(site: Site, denial: str, change: str) -> None:
     ],
 )
 def test_an_older_branch_does_not_show_what_is_hidden_today(
-    site: Site, denial: str, change: str
+    site: Site, denial: str, change: str, then: str
 ) -> None:
     with_branch(site, denial, change)
+    run(site, then, on="staff")
     for text in (TEXTS, "MATCH (n:Doc) SET n.x = 1 RETURN n.text", "CALL rayft.branch.diff()"):
         with pytest.raises(Forbidden, match=r"READ PAST.*UPDATE BRANCH"):
             as_bob(site, text, "staff@old")
@@ -257,6 +308,8 @@ def test_an_older_branch_does_not_show_what_is_hidden_today(
     [
         (SECRET, "MATCH (n:Doc) SET n:Other, n.text = 'b' CREATE (n)-[:CITES]->(:Secret)"),
         (SECRET, "MATCH (n) DETACH DELETE n"),
+        (SECRET, "CREATE (n) SET n:Secret; MATCH (n) SET n.level = 4; MATCH (n) DETACH DELETE n"),
+        (BY_LEVEL.format("(e)"), "MATCH (n:Doc) SET n.level = 2; MATCH (n:Note) DETACH DELETE n"),
         (BY_LEVEL.format("(e:Doc)"), "MATCH (d:Doc), (n:Note) SET d.level = 2, n.level = 4"),
         (TEXT_BY_LEVEL.format("(e)"), "MATCH (n:Note) SET n.level = 4"),
     ],
@@ -279,3 +332,73 @@ def test_followers_guard_older_branches_too(three: Site) -> None:
     for server in (1, 2, 3):
         with pytest.raises(Forbidden, match="READ PAST"):
             as_bob(three, TEXTS, "staff@old", server, neo4j.READ_ACCESS)
+
+
+HIDE_AND_DELETE = "MATCH (n:Doc) SET n:Secret; MATCH (n:Doc) DETACH DELETE n"
+
+
+def assert_closed(site: Site, branch: str = "staff@old", server: int = 0) -> None:
+    with pytest.raises(Forbidden, match="READ PAST"):
+        as_bob(site, TEXTS, branch, server, neo4j.READ_ACCESS)
+
+
+def test_a_merge_neither_shows_nor_restores_what_was_hidden_and_deleted(site: Site) -> None:
+    with_branch(site, SECRET, "RETURN 1")
+    run(site, "GRANT WRITE ON GRAPH staff TO clerk")
+    as_bob(site, "MATCH (n:Doc) SET n.level = 2", "staff@old")
+    run(site, *HIDE_AND_DELETE.split("; "), on="staff")
+    for text in (
+        "SHOW BRANCH CONFLICTS old",
+        "MERGE BRANCH old",
+        "MERGE BRANCH old ON CONFLICT KEEP BRANCH",
+        "UPDATE BRANCH old ON CONFLICT KEEP BRANCH",
+    ):
+        with pytest.raises(Forbidden, match="KEEP PARENT"):
+            as_bob(site, text, "staff")
+    as_bob(site, "UPDATE BRANCH old ON CONFLICT KEEP PARENT", "staff")
+    assert as_bob(site, TEXTS, "staff@old") == as_bob(site, TEXTS, "staff") == []
+
+
+def test_a_denial_between_the_label_and_the_deletion_counts(site: Site) -> None:
+    with_branch(site, DENIAL, "MATCH (n:Doc) SET n:Secret")
+    run(site, SECRET)
+    run(site, "MATCH (n:Doc) DETACH DELETE n", on="staff")
+    assert_closed(site)
+
+
+def test_a_reset_that_removes_hidden_data_counts(three: Site) -> None:
+    run(three, "ALTER DATABASE staff SET OPTION pastRetention '1 day'")
+    ((first,),) = run(three, "CALL rayft.past.states() YIELD bookmark", on="staff")
+    with_branch(three, SECRET, "MATCH (n:Doc) SET n:Secret")
+    run(three, f"RESET DATABASE staff TO '{first}'")
+    three.settle()
+    for server in (1, 2, 3):
+        assert_closed(three, server=server)
+
+
+def test_a_deletion_is_known_after_a_replay_a_checkpoint_and_a_restore(
+    three: Site, tmp_path: Path
+) -> None:
+    three.kill(3)
+    with_branch(three, SECRET, HIDE_AND_DELETE)
+    run(three, "ALTER DATABASE `staff@old` SET ACCESS READ WRITE", "CREATE BRANCH new FROM staff")
+    three.checkpoint(2)
+    three.kill(2)
+    three.start(2, 3)
+    run(three, "MATCH (n:Note) DELETE n", on="staff")
+    three.handle_of().use("staff").backup(file := tmp_path / "staff.backup")
+    three.handle_of().use("copy").restore(file)
+    three.settle()
+    for server in (1, 2, 3):
+        for name in ("staff", "copy"):
+            assert_closed(three, f"{name}@old", server)
+            assert as_bob(three, TEXTS, f"{name}@new", server, neo4j.READ_ACCESS) == []
+
+
+def test_a_deletion_that_is_not_compared_counts(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(older_branches, "_COMPARED_BRANCHES_MAX", 1)
+    with_branch(site, SECRET, "CREATE BRANCH new; MATCH (n:Note) DETACH DELETE n")
+    assert_closed(site)
+    assert as_bob(site, TEXTS, "staff@new") == [["a"]]
