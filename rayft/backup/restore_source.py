@@ -58,6 +58,7 @@ def chosen_state(
         raise BackupRefused(f"--until has no bookmark of group {group}. Give one, or a moment")
     if group and options.only:
         with choosing.last_state_of_group(location, names, group, until) as (saved, _):
+            saved.is_recovery = True
             yield saved
         return
     if group:
@@ -80,6 +81,7 @@ def chosen_state(
         else opened_saved(location, names[-1])
     ) as saved:
         _warn_of_unused_log(location, saved, names, output)
+        saved.is_recovery = not (name or moment or until.indexes or options.only)
         yield saved
 
 

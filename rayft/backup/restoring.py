@@ -7,9 +7,11 @@ logs on to a partly restored cluster. A database that the backup lacks is left a
 
 Settings and aliases come from the backup if all of a cluster's databases are restored, or if a
 database has to be created. A copy under another name gets no aliases, and is online and writable.
-Its time to live is stopped.
+Its time to live is stopped. Under its own name in a cluster that lacks it, a database may be such a
+copy or the recovery from a loss. If expired data is at stake, the user must say which.
 """
 
+import time
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, replace
@@ -76,6 +78,7 @@ class RestoreOptions:
     until: str = ""  # a moment, bookmarks or ``latest``, as ``Until.parse`` takes them
     cluster: str = ""  # the beginning of the cluster's id, if a folder has the backups of several
     lost_group: int = 0  # the group to give up, whose databases are restored into the others
+    ttl: bool | None = None  # whether time to live resumes; None leaves that to the circumstances
 
     def validate(self) -> None:
         """Raise ``ValueError`` for options that do not go together, or a wrong ``until``."""
@@ -282,9 +285,23 @@ class _RestoreRun:
                     )
             if holder:
                 self._check_target(backup, self._branches.get(record.number, []), name)
+            if self._choice.ttl is None and name == record.name:
+                self._check_expiry(backup, record)
         if self._choice.users:
             self.access.check_users(self._contents.directory, is_asked_for=asks_for_users)
         self.functions.check()
+
+    def _check_expiry(self, backup: SavedBackup, record: DatabaseRecord) -> None:
+        """Raise if expired data would be deleted, unless this cluster's schedule decides that."""
+        present = self._present.named(record.name)
+        if backup.is_recovery or (present is not None and present.uuid == record.uuid):
+            return
+        for one in (record, *self._branches.get(record.number, ())):
+            if one.ttl_runs is not None and backup.next_expiry(one) <= time.time():
+                raise BackupRefused(
+                    f"{one.name} has data that has expired by now, and time to live would delete "
+                    "it. Add --no_ttl to keep that data, or --ttl to resume the deletions"
+                )
 
     def _check_target(self, backup: SavedBackup, branches: list[DatabaseRecord], name: str) -> None:
         """Raise if the cluster refuses to replace a database.
@@ -312,8 +329,10 @@ class _RestoreRun:
             self._set_options(records[number], name)
             self.access.restore_denials(records[number], name)
             of_branches = (one for _, one in islice(graphs, 2 * len(branches)))
-            is_copy = name != records[number].name
-            self._uploader.send(graph, self._db.use(name), branches, of_branches, is_copy=is_copy)
+            ttl = self._choice.ttl
+            if ttl is None and name != records[number].name:
+                ttl = False
+            self._uploader.send(graph, self._db.use(name), branches, of_branches, ttl=ttl)
             if branches:
                 names = [branch.name.partition("@")[2] for branch in branches]
                 self.remarks.append(f"restored the branches of {name}: {listed(names)}")

@@ -26,6 +26,7 @@ from rayft.backup.locations import Location, location_of
 from rayft.backup.packs import Packs
 from rayft.backup.scratch import Scratch
 from rayft.graph.branches.own_work import work_state
+from rayft.graph.storage import ttl
 from rayft.graph.storage.store import Root
 
 
@@ -98,6 +99,9 @@ class SavedBackup:
         location: where the file is kept; by default the directory of ``path``.
     """
 
+    # Whether it was chosen as after a loss: a folder's newest state of all databases, or a group.
+    is_recovery = False
+
     def __init__(self, path: Path, name: str = "", location: Location | None = None) -> None:
         self._path = path
         self.name = name or str(path)
@@ -145,6 +149,11 @@ class SavedBackup:
             roots = self.load(scratch, {branch.number, ~branch.number})
             state = work_state(roots[~branch.number], roots[branch.number])
         return structs.replace(branch, restored_state=state)
+
+    def next_expiry(self, record: DatabaseRecord) -> float:
+        """The earliest ``ttl`` in a database that has time to live, in seconds since 1970."""
+        with Scratch() as scratch:
+            return ttl.next_expiry(self.load(scratch, {record.number})[record.number])
 
     def self_contained(self, scratch: Scratch) -> Iterator[bytes]:
         """The bytes of a backup file with the same graphs, which needs no other file."""

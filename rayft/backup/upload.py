@@ -77,12 +77,12 @@ class Uploader:
         branches: Sequence[DatabaseRecord] = (),
         branch_graphs: Iterable[SavedGraph] = (),
         *,
-        is_copy: bool = False,
+        ttl: bool | None = None,
     ) -> None:
         """Replace the graph of the database that ``db`` uses.
 
         ``branch_graphs`` holds two graphs for each branch: its base state, then its current state.
-        A copy arrives with time to live stopped.
+        ``ttl`` says whether time to live resumes. None leaves that to the leader.
         """
         if not self._is_checked or branches:
             self.check(db, branches)
@@ -93,14 +93,14 @@ class Uploader:
                 shown = (one.reporting(self._progress) for one in branch_graphs)
                 others = (one.blocks(scratch)[1] for one in shown)
                 blocks = _with_branches(blocks, others, tops)
-            self._send(db, self._begin(db, uuid, branches, is_copy), _parts(blocks), tops)
+            self._send(db, self._begin(db, uuid, branches, ttl), _parts(blocks), tops)
 
     @_nothing_done()
     def _begin(
-        self, db: Database, uuid: str, branches: Sequence[DatabaseRecord], is_copy: bool = False
+        self, db: Database, uuid: str, branches: Sequence[DatabaseRecord], ttl: bool | None = None
     ) -> str:
         """Begin a restore, and return its name."""
-        values: dict[str, Any] = {"replace": self._replace, "blocks": uuid, "copy": is_copy}
+        values: dict[str, Any] = {"replace": self._replace, "blocks": uuid, "ttl": ttl}
         values |= {"follows": self._follows, "branches": json.encode(branches)}
         return str(db.query("RESTORE DATABASE BEGIN", values).all()[0][0])
 

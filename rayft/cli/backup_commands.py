@@ -417,6 +417,11 @@ def _further_groups(db: Database) -> list[int]:
     "who runs it. They run only with --allow_user_functions.  [default: as for --users]",
 )
 @click.option(
+    "--ttl/--no_ttl",
+    default=None,
+    help="Whether time to live resumes, and deletes what has expired.  [default: not in a copy]",
+)
+@click.option(
     "--until",
     metavar="MOMENT",
     help=(

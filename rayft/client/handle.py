@@ -716,6 +716,7 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
         until: datetime | int | str | None = None,
         cluster: str = "",
         lost_group: int = 0,
+        ttl: bool | None = None,
     ) -> BackupHead:
         """Restore a backup as ``rayft restore`` does, and return its description.
 
@@ -734,7 +735,7 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
             users, branches, functions: whether to restore these. Existing users keep their
                 passwords. Functions run only where ``allow_user_functions`` is set.
             until: a moment, a bookmark or ``"latest"``, in a folder with an archived log.
-            cluster, lost_group: as the command's flags.
+            cluster, lost_group, ttl: as the command's flags.
 
         Raises:
             BackupRefused: the file is damaged or lacks the database, or the caller may not restore
@@ -748,10 +749,9 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
             remedy = f"Call restore on use({self.name!r}), or on use(None) for all databases"
             raise backup_files.BackupRefused(f"{doubt}. {remedy}")
         moment = "" if until is None else bookmark_of(until) if type(until) is int else str(until)
-        options = restoring.RestoreOptions(
-            source or "", target, replace, users, branches, functions, moment, cluster, lost_group
-        )
-        switches = dict.fromkeys(("replace", "users", "branches", "functions"), False)
+        chosen = source or "", target, replace, users, branches, functions, moment, cluster
+        options = restoring.RestoreOptions(*chosen, lost_group=lost_group, ttl=ttl)
+        switches = dict.fromkeys(("replace", "users", "branches", "functions", "ttl"), False)
         values = dict.fromkeys(("source", "until", "cluster", "lost_group"), "")
         output = ProgramOutput(switches | values, database="source")
         try:

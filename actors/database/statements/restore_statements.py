@@ -15,9 +15,9 @@ BACKUP LOG ($after, $archived, $archived_ms)
 RESTORE DATABASE BEGIN ($blocks, $replace)
     Returns one row, whose column ``restore`` identifies this restore. $blocks is the UUID of the
     graph whose blocks follow. $branches (JSON) lists the branches whose blocks are sent too. With
-    $follows, the restore fails unless the database is still a standby when the restore ends. With
-    $copy, time to live is stopped. The code BranchChanged refuses to discard the work in a branch
-    (``restoring/restore_branches.py``).
+    $follows, the restore fails unless the database is still a standby when the restore ends. $ttl
+    says whether time to live resumes. The code BranchChanged refuses to discard the work in a
+    branch (``restoring/restore_branches.py``).
 
 RESTORE DATABASE PART ($restore, $offset, $data)
     Sends the next bytes of the blocks. Returns one row: "done", or the reason why these
@@ -67,7 +67,7 @@ class BeginRestore(Struct, frozen=True):
     blocks: str  # the graph's UUID, or "" if it has none
     branches: tuple[DatabaseRecord, ...] = ()
     follows: bool = False
-    is_copy: bool = False  # whether the database gets another name than it had
+    ttl: bool | None = None  # whether time to live resumes, if the client has decided that
 
 
 class PartOfRestore(Struct, frozen=True):
@@ -141,7 +141,7 @@ def parse_restore(text: str, parameters: Mapping[str, Any]) -> RestoreStatement:
             _uuid(parameters),
             _decoded(parameters, "branches", tuple[DatabaseRecord, ...]) or (),
             parameters.get("follows") is True,
-            parameters.get("copy") is True,
+            None if parameters.get("ttl") is None else parameters["ttl"] is True,
         )
     restore = _value(parameters, "restore", str)
     if verb == "END":

@@ -160,6 +160,34 @@ def test_nothing_expires_in_a_copy_or_where_expiry_was_disabled(tmp_path: Path) 
         assert state("shop") == "enabled"
 
 
+@pytest.mark.parametrize(
+    ("place", "options", "state"),
+    [
+        ("all.backup", {"ttl": False}, "stopped"),
+        ("all.backup", {"ttl": True}, "enabled"),
+        ("folder/", {}, "enabled"),
+    ],
+)
+def test_expired_data_in_a_new_cluster_needs_a_choice_unless_all_is_recovered(
+    site: Site, tmp_path: Path, place: str, options: dict[str, bool], state: str
+) -> None:
+    expired = "CREATE (:TTL {v: 3, ttl: timestamp() - 1000})"
+    run(site, "ENABLE TTL EVERY '1000d'", "SHOW TTL", on="shop")
+    site.skip(2)
+    run(site, expired, on="shop")
+    back_up(site, path := f"{tmp_path}/{place}")
+    with Site(1) as other:
+        for name in ("shop", "")[: 1 + bool(options)]:
+            with pytest.raises(
+                rayft.RayftError, match=r"shop has data that has expired.*ttl=False"
+            ):
+                restore(other, path, name)
+        assert run(other, "SHOW DATABASE shop") == []
+        restore(other, path, users=False, **options)
+        assert other.run("SHOW TTL YIELD state", "shop") == [[state]]
+        assert state == "enabled" or values(other, "shop") == [1, 3]
+
+
 @pytest.mark.parametrize("has_users", [True, False])
 def test_a_user_of_another_cluster_does_not_lose_a_denial_unasked(
     site: Site, tmp_path: Path, has_users: bool

@@ -453,13 +453,13 @@ def _work_state(base: ServerDatabase | None, graph: Root | StoredRoot | None) ->
 def _stops_ttl(upload: _Upload, restored: Root) -> bool:
     """Whether a graph must arrive with time to live stopped, lest it delete what was wanted back.
 
-    That holds for a copy, and where the same graph is in use here with time to live disabled. A
-    stopped schedule is kept by ``restore_entries.adopted``.
+    Unless the client says so, that holds where the same graph is in use here with time to live
+    disabled. A stopped schedule is kept by ``restore_entries.adopted``.
     """
     if upload.asked.follows or not upload.has_ttl:
         return False
-    if upload.asked.is_copy:
-        return True
+    if upload.asked.ttl is not None:
+        return not upload.asked.ttl
     present = None if _is_lost(upload.database) else upload.database.head
     if present is None or not present.next_node_id or present.database != restored.database:
         return False
