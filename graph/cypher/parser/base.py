@@ -11,7 +11,7 @@ tree is measured where long chains such as ``1+1+1+...`` could have made it high
 """
 
 import math
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Final, NoReturn
 
 from rayft.graph import gql
@@ -185,12 +185,16 @@ class TokenCursor:
         self.at = at + 1
         return self.record_variable(self.values[at])
 
+    def list_of[T](self, read: Callable[[], T], separator: str = ",") -> tuple[T, ...]:
+        """Parse a list of one or more items, each with ``read``."""
+        items = [read()]
+        while self.accept(separator):
+            items.append(read())
+        return tuple(items)
+
     def property_path(self) -> str:
         """Parse the property key of an index, or a nested path such as ``address.city``."""
-        keys = [self.any_name("a property key")]
-        while self.accept("."):
-            keys.append(self.any_name("a property key"))
-        return joined_path(keys)
+        return joined_path(self.list_of(lambda: self.any_name("a property key"), "."))
 
     def any_name(self, what: str) -> str:
         """Consume and return a label, type, property key or alias. Keywords are allowed."""

@@ -353,10 +353,7 @@ class Parser(ExpressionParser):
         return s.With(_EVERYTHING, self.expression(), "FILTER", position=position)
 
     def _let(self, position: int) -> s.Clause:
-        items = [self._let_item()]
-        while self.accept(","):
-            items.append(self._let_item())
-        projection = replace(_EVERYTHING, items=tuple(items))
+        projection = replace(_EVERYTHING, items=self.list_of(self._let_item))
         return s.With(projection, None, "LET", position=position)
 
     def _let_item(self) -> s.ProjectionItem:
@@ -411,18 +408,13 @@ class Parser(ExpressionParser):
         if self.kinds[self.at] == "(" and self.kinds[self.at + 1] == ")":
             self.at += 2
             return []
-        keys = [self.expression()]
-        while self.accept(","):
-            keys.append(self.expression())
-        return keys
+        return list(self.list_of(self.expression))
 
     def ordering(self, projection: s.Projection) -> s.Projection:
         order_by: list[s.SortItem] = []
         if self.accept("ORDER"):
             self.expect("BY")
-            order_by.append(self._sort_item())
-            while self.accept(","):
-                order_by.append(self._sort_item())
+            order_by += self.list_of(self._sort_item)
         skip = self.expression() if self.accept("SKIP") or self.accept("OFFSET") else None
         limit = self.expression() if self.accept("LIMIT") else None
         return replace(projection, order_by=tuple(order_by), skip=skip, limit=limit)
@@ -460,9 +452,7 @@ class Parser(ExpressionParser):
         return s.SortItem(expression, False)
 
     def procedure_call(self, position: int) -> s.CallProcedure:
-        parts = [self.any_name("a procedure name")]
-        while self.accept("."):
-            parts.append(self.any_name("a procedure name"))
+        parts = self.list_of(lambda: self.any_name("a procedure name"), ".")
         arguments: tuple[s.Expression, ...] | None = None
         if self.accept("("):
             arguments = self._arguments()
@@ -497,9 +487,7 @@ class Parser(ExpressionParser):
     def _arguments(self) -> tuple[s.Expression, ...]:
         arguments: list[s.Expression] = []
         if not self.accept(")"):
-            arguments.append(self.expression())
-            while self.accept(","):
-                arguments.append(self.expression())
+            arguments += self.list_of(self.expression)
             if not self.accept(")"):
                 self.fail("','", "')'")
         return tuple(arguments)
@@ -521,19 +509,13 @@ class Parser(ExpressionParser):
             else:
                 self.fail("CREATE", "MATCH")
             self.expect("SET")
-            items.extend(self._set_items())
+            items += self.list_of(self._set_item)
         return s.Merge(
             with_own_values(pattern), tuple(on_create), tuple(on_match), position=position
         )
 
     def _set(self, position: int) -> s.Clause:
-        return s.Set(tuple(self._set_items()), position=position)
-
-    def _set_items(self) -> list[s.SetItem]:
-        items = [self._set_item()]
-        while self.accept(","):
-            items.append(self._set_item())
-        return items
+        return s.Set(self.list_of(self._set_item), position=position)
 
     def _set_item(self) -> s.SetItem:
         at = self.at
@@ -561,10 +543,7 @@ class Parser(ExpressionParser):
         return s.SetProperty(target.subject, target.key, value, position=position)
 
     def _remove(self, position: int) -> s.Clause:
-        items = [self._remove_item()]
-        while self.accept(","):
-            items.append(self._remove_item())
-        return s.Remove(tuple(items), position=position)
+        return s.Remove(self.list_of(self._remove_item), position=position)
 
     def _remove_item(self) -> s.RemoveItem:
         at = self.at
@@ -594,10 +573,7 @@ class Parser(ExpressionParser):
         return self._delete_items(True, position)
 
     def _delete_items(self, detach: bool, position: int) -> s.Clause:
-        expressions = [self.expression()]
-        while self.accept(","):
-            expressions.append(self.expression())
-        return s.Delete(tuple(expressions), detach, position=position)
+        return s.Delete(self.list_of(self.expression), detach, position=position)
 
     # ------------------------------------------------------------------ CALL
 

@@ -356,9 +356,7 @@ class PatternParser(TokenCursor):
         begin = self.at
         if not self.accept("("):
             return None
-        names = [self.name("a variable")]
-        while self.accept(","):
-            names.append(self.name("a variable"))
+        names = self.list_of(lambda: self.name("a variable"))
         if not 2 <= len(names) <= variables_max:
             most = ("", "", "", ", path", ", path, weight")[variables_max]
             self.error(f"{what.capitalize()} is written (relationship, node{most} | ...)", at=begin)

@@ -212,10 +212,7 @@ def _names(parser: Parser, what: str) -> tuple[s.Expression, ...]:
     if what == "databases" and kind in ANY_NAMES:
         parser.at += 1
         return (s.Literal(parser.values[at].lower()),)
-    names = [parser.expression()]
-    while parser.accept(","):
-        names.append(parser.expression())
-    return tuple(names)
+    return parser.list_of(parser.expression)
 
 
 def _what(parser: Parser) -> tuple[str, tuple[str, ...]]:

@@ -65,6 +65,7 @@ class CommandReader:
 
     def __init__(self, parser: Parser, form: Form, keywords: tuple[str, ...]) -> None:
         self.parser = parser
+        self.list_of = parser.list_of
         self.keywords = keywords
         self.name = " ".join(keywords)
         self._usage = form.usage or self.name
@@ -159,13 +160,6 @@ class CommandReader:
             self.fail(what)
         parser.at += 1
         return int(digits)
-
-    def list_of[T](self, read: Callable[[], T]) -> tuple[T, ...]:
-        """Parse a comma-separated list of one or more items, each with ``read``."""
-        items = [read()]
-        while self.accept(","):
-            items.append(read())
-        return tuple(items)
 
     def selection(self, what: str) -> ShowCommand | None:
         """Parse an optional YIELD, WHERE and RETURN. Errors name the command as ``SHOW what``."""

@@ -44,9 +44,7 @@ _WIDER: Final = frozenset({"tostring", "tostringlist", "tostringornull"})
 
 def read_call(parser: ExpressionParser) -> Expression:
     position = parser.starts[parser.at]
-    parts = [parser.any_name("a function name")]
-    while parser.accept("."):
-        parts.append(parser.any_name("a function name"))
+    parts = parser.list_of(lambda: parser.any_name("a function name"), ".")
     name = ".".join(parts).lower()
     parser.expect("(")
     # A user-defined function never gets the special syntax of a built-in with the same name.
