@@ -4,7 +4,6 @@ Heaps only grow, and all forks write to the same ones. So they also hold the val
 historical states and of refused writes.
 """
 
-from rayft.graph.storage.cells.tagged_cells import TaggedCells
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.writes.growth import counted_bytes
 from rayft.graph.storage.writes.index_upkeep import refresh_searches
@@ -15,16 +14,12 @@ def shared_bytes(root: Root) -> int:
 
     No data is read.
     """
-    size = counted_bytes(root) + sum([cells.heap.size_bytes for cells in _heap_owners(root)])
+    size = counted_bytes(root) + sum([cells.heap.size_bytes for cells in root.heap_owners()])
     return size + root.search_bytes()
 
 
 def measured_bytes(root: Root) -> int:
     """Estimate the bytes of a root's entities, properties and indexes, by scanning its cells."""
-    size = counted_bytes(root) + sum(cells.used_heap_bytes() for cells in _heap_owners(root))
+    size = counted_bytes(root) + sum(cells.used_heap_bytes() for cells in root.heap_owners())
     refresh_searches(root)
     return size + root.search_bytes()
-
-
-def _heap_owners(root: Root) -> list[TaggedCells]:
-    return [*root.node_columns.heap_owners(), *root.relationship_columns.heap_owners()]

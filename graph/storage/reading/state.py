@@ -19,6 +19,7 @@ from rayft.graph.storage.cells.packing import Packing
 from rayft.graph.storage.cells.properties import Properties
 from rayft.graph.storage.cells.relationships import RelationshipTable
 from rayft.graph.storage.cells.tables import MANY_NAMES
+from rayft.graph.storage.cells.tagged_cells import TaggedCells
 from rayft.graph.storage.index.search_entries import SearchEntries
 from rayft.graph.storage.index.sorted_entries import SortedEntries
 from rayft.graph.storage.projections.catalog import ProjectionCatalog
@@ -124,6 +125,10 @@ class RootState:
         kept = self.database, self.changes, self.projections, self.triggers
         self._become_fork_of(fork)
         self.database, self.changes, self.projections, self.triggers = kept
+
+    def heap_owners(self) -> list[TaggedCells]:
+        """The columns of nodes and relationships that keep values in a heap."""
+        return [*self.node_columns.heap_owners(), *self.relationship_columns.heap_owners()]
 
     def search_bytes(self) -> int:
         """The total size of the search indexes, both in memory and in mapped files."""

@@ -51,15 +51,11 @@ def compact(
     return changed
 
 
-def _heap_owners(root: RootState) -> list[TaggedCells]:
-    return [*root.node_columns.heap_owners(), *root.relationship_columns.heap_owners()]
-
-
 def takes_long(root: RootState) -> bool:
     """Whether ``compact`` would work on a large heap, which it cannot do incrementally."""
     return any(
         column.heap.count > LARGE_HEAP_VALUES and column.may_have_garbage(GARBAGE_PART)
-        for column in _heap_owners(root)
+        for column in root.heap_owners()
     )
 
 
@@ -71,7 +67,7 @@ def is_mostly_garbage(root: RootState) -> bool:
     return any(
         column.heap.size_bytes > _SHARED_HEAP_BYTES_MIN
         and column.heap.count > 4 * (column.counts[STRING] + column.counts[OBJECT])
-        for column in _heap_owners(root)
+        for column in root.heap_owners()
     )
 
 

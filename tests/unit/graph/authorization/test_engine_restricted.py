@@ -40,6 +40,7 @@ WITHHELD = [
     "exact_entries",
     "has_duplicates",
     "has_packs",
+    "heap_owners",
     "labels_members",
     "live_max",
     "member_keys",
