@@ -16,13 +16,13 @@ import numpy as np
 from rayft.graph.algorithms.neighbours import Neighbours
 from rayft.graph.algorithms.projection import node_ids, project
 from rayft.graph.algorithms.sampling import ALL, random_walks, sample_neighbourhoods
-from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures
+from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures, chunk_of
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import NODE, RELATIONSHIP, VECTOR, IndexInfo
 from rayft.graph.values.feature_arrays import Array, feature_array
-from rayft.graph.values.vector import Chunk, IntArray, Vector
+from rayft.graph.values.vector import Chunk, IntArray
 
 # Sampling one node's neighbours takes time quadratic in the fan-out.
 FAN_OUT_MAX: Final = 1_000
@@ -175,10 +175,10 @@ def _pages(
             rows.append((name, page.dtype.str, list(page.shape), data))
             size += _PAGE_BYTES if page.dtype.hasobject else page.nbytes
             if size >= _PAGE_BYTES:
-                yield _chunk(rows)
+                yield chunk_of(_OUTPUTS, rows)
                 rows, size = [], 0
     if rows:
-        yield _chunk(rows)
+        yield chunk_of(_OUTPUTS, rows)
 
 
 def _page_rows(values: Array) -> int:
@@ -190,11 +190,6 @@ def _narrowed(name: str, page: Array) -> Array:
     """Narrow ids and positions to 32 bits if they fit. Features keep their type."""
     is_narrow = " " not in name and page.max(initial=0) < 2**31
     return page.astype(np.int32, order="C", copy=False) if is_narrow else page
-
-
-def _chunk(rows: list[tuple[Any, ...]]) -> Chunk:
-    columns = zip(_OUTPUTS, zip(*rows, strict=True), strict=True)
-    return Chunk({name: Vector.objects(list(cells)) for (name, _), cells in columns}, len(rows))
 
 
 ARRAY_PROCEDURES: Procedures = {

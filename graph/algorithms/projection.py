@@ -26,7 +26,7 @@ from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, LimitError
 from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.storage.base.numbering import Numbering
-from rayft.graph.storage.reading.interface import GraphReads
+from rayft.graph.storage.reading.interface import GraphReads, scan_pages
 from rayft.graph.values.references import boxed
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
@@ -243,10 +243,7 @@ def node_ids(root: GraphReads, labels: Sequence[str] | None, budget: Budget) -> 
     """The ids of the nodes with one of ``labels``, or of all nodes, in ascending order."""
     found: list[IntArray] = []
     for label in (None,) if labels is None else sorted(set(labels)):
-        start: int | None = 0
-        while start is not None:
-            budget.check()
-            ids, start = root.scan_nodes(label, start, PAGE_ROWS)
+        for ids in scan_pages(root.scan_nodes, label, PAGE_ROWS, budget.check):
             budget.charge(ids.nbytes)
             found.append(ids)
     if not found:
@@ -285,12 +282,7 @@ def relationship_pages(
     ids: IntArray = np.empty(0, dtype=np.int64)
     yield positions[ids], positions[ids], {name: read(ids) for name, read in readers.items()}
     for type_name in (None,) if types is None else sorted(set(types)):
-        start: int | None = 0
-        while start is not None:
-            budget.check()
-            ids, start = root.scan_relationships(type_name, start, PAGE_ROWS)
-            if not len(ids):
-                continue
+        for ids in scan_pages(root.scan_relationships, type_name, PAGE_ROWS, budget.check):
             near, far = (positions[ends] for ends in root.relationship_ends(ids))
             kept = (near >= 0) & (far >= 0)
             if only is not None:

@@ -20,7 +20,7 @@ import numpy as np
 from rayft.graph.authorization.restricted.view import rules_by_data, stored_root
 from rayft.graph.storage.adjacency import Edges
 from rayft.graph.storage.base.copies import COPIES
-from rayft.graph.storage.reading.interface import GraphReads
+from rayft.graph.storage.reading.interface import GraphReads, scan_pages
 from rayft.graph.storage.reading.recorded import RecordedReads
 from rayft.graph.traversal.limits import SearchBudget
 from rayft.graph.traversal.subgraph import NO_IDS, Subgraph, stable_order
@@ -124,10 +124,6 @@ def _pages(
     """The sources, ids and targets of all relationships of some types. The first page is empty."""
     yield NO_IDS, NO_IDS, NO_IDS
     for name in (None,) if types is None else sorted({*types}, key=lambda n: root.type_id(n) or 0):
-        start: int | None = 0
-        while start is not None:
-            budget.check()
-            ids, start = root.scan_relationships(name, start, _PAGE_ROWS)
-            if len(ids):
-                sources, targets = root.relationship_ends(ids)
-                yield sources, ids, targets
+        for ids in scan_pages(root.scan_relationships, name, _PAGE_ROWS, budget.check):
+            sources, targets = root.relationship_ends(ids)
+            yield sources, ids, targets

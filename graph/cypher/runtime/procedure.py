@@ -9,7 +9,7 @@ chunks of typed columns (``compute``), and checks the statement's budget as it r
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any
@@ -19,9 +19,9 @@ from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.cypher.syntax.kinds import SUBGRAPH, shown
 from rayft.graph.errors import CypherSemanticError, CypherTypeError
 from rayft.graph.storage.reading.interface import GraphReads
-from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef, tighten
+from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef, objects, tighten
 from rayft.graph.values.semantics import type_name
-from rayft.graph.values.vector import Chunk
+from rayft.graph.values.vector import Chunk, Vector
 
 NOT_FOUND = "Neo.ClientError.Procedure.ProcedureNotFound"
 
@@ -130,9 +130,17 @@ class Procedure:
         if self.compute is not None:
             return self.compute(call, arguments)
         assert self.run is not None, "a procedure either runs or computes"
-        rows = list(self.run(call.root, arguments))
-        columns = {name: tighten([r[i] for r in rows]) for i, name in enumerate(self.columns)}
-        return [Chunk(columns, len(rows))]
+        return [chunk_of(self.outputs, list(self.run(call.root, arguments)), tighten)]
+
+
+def chunk_of(
+    outputs: Iterable[tuple[str, str]],
+    rows: Sequence[Sequence[Any]],
+    vector_of: Callable[[list[Any]], Vector] = objects,
+) -> Chunk:
+    """Turn a procedure's rows into columns. ``outputs`` has each column's name and type."""
+    named = {name: vector_of([row[i] for row in rows]) for i, (name, _) in enumerate(outputs)}
+    return Chunk(named, len(rows))
 
 
 Procedures = Mapping[str, Procedure]

@@ -19,6 +19,7 @@ from rayft.graph.library.apoc.support.values import (
     property_from,
     text_of,
 )
+from rayft.graph.storage.reading.interface import scan_pages
 from rayft.graph.values.references import NodeRef
 from rayft.graph.values.semantics import group_key
 from rayft.graph.values.sizes import check_size
@@ -83,11 +84,8 @@ def from_values(values: List) -> Map:
 )
 def from_nodes(context: Context, label: str, key: str) -> Map:
     found: dict[str, Any] = {}
-    start: int | None = 0
-    while start is not None:
-        context.deadline_check()
-        ids, start = context.root.scan_nodes(label, start, _PAGE)
-        values = context.root.node_property(ids, key).to_list() if len(ids) else []
+    for ids in scan_pages(context.root.scan_nodes, label, _PAGE, context.deadline_check):
+        values = context.root.node_property(ids, key).to_list()
         for id, value in zip(np.asarray(ids).tolist(), values, strict=True):
             if value is not None:
                 found[text_of(value)] = NodeRef(id)

@@ -20,7 +20,7 @@ from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.apoc.texts import camel_case
 from rayft.graph.storage.base.nested_values import has_null_inside
 from rayft.graph.storage.confirmations import Identity, Match
-from rayft.graph.storage.reading.interface import GraphReads
+from rayft.graph.storage.reading.interface import GraphReads, scan_pages
 from rayft.graph.storage.schema import NODE
 from rayft.graph.values.references import NodeRef, RelationshipRef
 from rayft.graph.values.semantics import NAN_KEY, group_key
@@ -51,10 +51,7 @@ class _NodesByKey:
         self._index = index_for(root, labels, keys) if known else None
         if known and self._index is None:
             rarest = min(labels, key=counts_of(root).label_count) if labels else None
-            start: int | None = 0
-            while start is not None:
-                call.budget.check()
-                ids, start = root.scan_nodes(rarest, start, _PAGE)
+            for ids in scan_pages(root.scan_nodes, rarest, _PAGE, call.budget.check):
                 self._remember(root, ids)
 
     def _remember(self, root: GraphReads, ids: IntArray) -> None:

@@ -14,6 +14,7 @@ from rayft.graph.errors import SchemaError
 from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.procedures.schema_commands import schema_write_set
 from rayft.graph.storage.base.nested_values import dotted
+from rayft.graph.storage.reading.interface import scan_pages
 from rayft.graph.storage.schema import (
     KEY,
     LABEL,
@@ -109,11 +110,8 @@ def distinct_values(call: Call, label: str, key: str) -> Iterator[Any]:
             f"There is no index on :{label}({key}).", code="Neo.ClientError.Schema.IndexNotFound"
         )
     found: dict[Any, Any] = {}
-    start: int | None = 0
-    while start is not None:
-        call.budget.check()
-        nodes, start = root.scan_nodes(label, start, _PAGE)
-        for value in root.node_property(nodes, key).to_list() if len(nodes) else ():
+    for nodes in scan_pages(root.scan_nodes, label, _PAGE, call.budget.check):
+        for value in root.node_property(nodes, key).to_list():
             if value is not None:
                 found.setdefault(repr(value), value)
     yield (list(found.values()),)

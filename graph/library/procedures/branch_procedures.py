@@ -12,13 +12,12 @@ from rayft.graph.branches.conflicts import definition
 from rayft.graph.branches.diff import DiffRow, Rule, diff
 from rayft.graph.branches.review import Reviewer
 from rayft.graph.cypher.runtime.budget import KeptPast
-from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures
+from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures, chunk_of
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.schema import IndexInfo
 from rayft.graph.storage.store import Root
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.element_ids import node_element_id, relationship_element_id
-from rayft.graph.values.references import objects
 from rayft.graph.values.vector import Chunk
 
 _ROWS: Final = 256
@@ -118,8 +117,7 @@ def _chunks(
 ) -> Iterator[Chunk]:
     while page := list(islice(rows, _ROWS)):
         call.budget.check()
-        columns = zip(outputs, zip(*page, strict=True), strict=True)
-        yield Chunk({name: objects(list(values)) for (name, _), values in columns}, len(page))
+        yield chunk_of(outputs, page)
 
 
 def _row(change: DiffRow, database: str) -> tuple[Any, ...]:

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from rayft.graph.authorization.rights import Right
-from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures
+from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures, chunk_of
 from rayft.graph.errors import ConflictError, GraphError
 from rayft.graph.library.procedures.cdc_selectors import check_selectors, is_selected
 from rayft.graph.storage.capture.change_capture import restated_change
@@ -16,7 +16,6 @@ from rayft.graph.storage.cdc.change_metadata import ChangeMetadata
 from rayft.graph.storage.progress_notes import is_bookkeeping
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values import UUID
-from rayft.graph.values.references import objects
 from rayft.graph.values.temporal.values import UTC
 from rayft.graph.values.vector import Chunk
 
@@ -129,10 +128,10 @@ def _query(call: Call, arguments: Row) -> Iterator[Chunk]:
                 rows.append((name, transaction, seq, metadata, event))
             if len(rows) >= _ROWS:
                 call.budget.check()
-                yield _chunk(_CHANGE, rows)
+                yield chunk_of(_CHANGE, rows)
                 rows = []
         call.budget.check()
-    yield _chunk(_CHANGE, rows)
+    yield chunk_of(_CHANGE, rows)
 
 
 def _is_of_note(event: dict[str, Any]) -> bool:
@@ -171,17 +170,12 @@ def _records(call: Call, arguments: Row) -> Iterator[Chunk]:
         raise _invalid(arguments[0], "it names a change in the middle of a transaction")
     for transaction, data in _transactions(root, number):
         call.budget.check()
-        yield _chunk(_RECORD, [(identifier(root, transaction), data)])
+        yield chunk_of(_RECORD, [(identifier(root, transaction), data)])
 
 
 def _status(root: GraphReads, arguments: Row) -> list[Row]:
     log = root.changes
     return [(log.mode, log.next - log.first, log.size, log.next - 1, log.following or None)]
-
-
-def _chunk(columns: tuple[tuple[str, str], ...], rows: list[Row]) -> Chunk:
-    named = {name: objects([row[i] for row in rows]) for i, (name, _) in enumerate(columns)}
-    return Chunk(named, len(rows))
 
 
 _ID: Final = (("id", "string"),)

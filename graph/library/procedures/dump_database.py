@@ -1,12 +1,12 @@
 """DUMP DATABASE, as in Memgraph: statements that create the graph, its indexes and constraints."""
 
 from collections.abc import Iterator
-from typing import Any, Final
+from typing import Final
 
 from rayft.graph.cypher.parser.graph_script import GraphScript
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.library.procedures.ttl_commands import ttl_statements
-from rayft.graph.storage.reading.interface import GraphReads
+from rayft.graph.storage.reading.interface import GraphReads, scan_pages
 from rayft.graph.storage.ttl import is_running
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
@@ -32,20 +32,11 @@ def _statements(call: Call, schema: list[str]) -> Iterator[str]:
     ttl, runs = ttl_statements(root.schema), is_running(root.schema)
     yield from () if runs else ttl
     yield from script.begin()
-    for ids in _pages(call, root.scan_nodes):
+    for ids in scan_pages(root.scan_nodes, None, _PAGE, call.budget.check):
         for node in root.nodes(ids):
             yield from script.node(node.id, node.labels, node.properties)
-    for ids in _pages(call, root.scan_relationships):
+    for ids in scan_pages(root.scan_relationships, None, _PAGE, call.budget.check):
         for found in root.relationships(ids):
             yield from script.relationship(found.start, found.end, found.type, found.properties)
     yield from script.finish(schema)
     yield from ttl if runs else ()
-
-
-def _pages(call: Call, scan: Any) -> Iterator[Any]:
-    start: int | None = 0
-    while start is not None:
-        call.budget.check()
-        ids, start = scan(None, start, _PAGE)
-        if len(ids):
-            yield ids

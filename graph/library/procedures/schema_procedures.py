@@ -1,10 +1,10 @@
 """Procedures that describe the schema and the graph's contents, as in Neo4j and APOC."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from itertools import product
 from typing import Any
 
-from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures
+from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures, chunk_of
 from rayft.graph.errors import GraphError, SchemaError
 from rayft.graph.library.apoc.support.type_names import apoc_type
 from rayft.graph.library.procedures.graph_schema import SchemaGroup, Survey, survey
@@ -12,7 +12,6 @@ from rayft.graph.storage.base.nested_values import dotted
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import EXISTS, KEY, NODE, UNIQUE
 from rayft.graph.values import Node, Relationship
-from rayft.graph.values.references import objects
 from rayft.graph.values.vector import Chunk
 
 Row = tuple[Any, ...]
@@ -43,12 +42,6 @@ def java_type(name: str) -> str:
     return _JAVA.get(name, "Any")
 
 
-def chunk(names: Iterable[tuple[str, str]], rows: list[Row]) -> list[Chunk]:
-    """Turn rows into the chunks that a procedure's ``compute`` returns."""
-    columns = {name: objects([row[i] for row in rows]) for i, (name, _) in enumerate(names)}
-    return [Chunk(columns, len(rows))]
-
-
 # types of properties
 
 
@@ -65,14 +58,14 @@ def _node_types(call: Call, arguments: Row) -> list[Chunk]:
     for group in survey(call.root, call.budget).nodes:
         name = "".join(f":`{label}`" for label in group.labels)
         rows += [(name, list(group.labels), *found) for found in _property_rows(group)]
-    return chunk(_NODE_TYPES, rows)
+    return [chunk_of(_NODE_TYPES, rows)]
 
 
 def _relationship_types(call: Call, arguments: Row) -> list[Chunk]:
     rows: list[Row] = []
     for name, group in survey(call.root, call.budget).relationships.items():
         rows += [(f":`{name}`", *found) for found in _property_rows(group)]
-    return chunk(_RELATIONSHIP_TYPES, rows)
+    return [chunk_of(_RELATIONSHIP_TYPES, rows)]
 
 
 _PROPERTY_TYPES = (
@@ -108,7 +101,7 @@ def _visualization(call: Call, arguments: Row) -> list[Chunk]:
         Relationship(-number, name, labels[one], labels[other], {"name": name})
         for number, (one, name, other) in enumerate(sorted(joined), 1)
     ]
-    return chunk(_LABEL_GRAPH, [(nodes, relationships)])
+    return [chunk_of(_LABEL_GRAPH, [(nodes, relationships)])]
 
 
 def _shown_label(root: GraphReads, label: str) -> dict[str, Any]:
@@ -165,7 +158,7 @@ def _meta(call: Call, arguments: Row) -> list[Chunk]:
         count = sum(joined[label, name, other] for other in others)
         shared: Row = (count, False, False, False, "RELATIONSHIP", True, None, count, 0, others, [])
         rows += [(label, name, *shared, "node"), (name, label, *shared, "relationship")]
-    return chunk(_META, rows)
+    return [chunk_of(_META, rows)]
 
 
 def described(root: GraphReads, entity: str, name: str, group: SchemaGroup) -> Iterator[Row]:

@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 
-from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures
+from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures, chunk_of
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.library.procedures.graph_schema import SchemaGroup, survey
 from rayft.graph.storage.base.nested_values import dotted
@@ -43,7 +43,7 @@ def _info(name: str = "") -> Any:
 
     def compute(call: Call, arguments: Row) -> Iterable[Chunk]:
         identity = call.root.database.replace("-", "").upper()
-        yield _chunk(_INFO, [(identity, name or call.budget.caller.database, None)])
+        yield chunk_of(_INFO, [(identity, name or call.budget.caller.database, None)])
 
     return compute
 
@@ -263,7 +263,7 @@ def _node_types(call: Call, arguments: Row) -> Iterable[Chunk]:
             rules = [rule for one in group.labels for rule in call.root.constraints_on(NODE, one)]
             keys = [key for rule in rules if rule.kind in (EXISTS, KEY) for key in rule.properties]
             rows += [(name, list(group.labels), *found) for found in _typed(group, keys)]
-    yield _chunk(_NODE_TYPES, rows)
+    yield chunk_of(_NODE_TYPES, rows)
 
 
 def _relationship_types(call: Call, arguments: Row) -> Iterable[Chunk]:
@@ -273,12 +273,7 @@ def _relationship_types(call: Call, arguments: Row) -> Iterable[Chunk]:
         ends = (list(found.nodes[source].labels), list(found.nodes[target].labels))
         if _chosen(arguments[0], ends[0], "Labels") and _chosen(arguments[0], (name,), "Rels"):
             rows += [(f":`{name}`", *ends, *each) for each in _typed(group)]
-    yield _chunk(_RELATIONSHIP_TYPES, rows)
-
-
-def _chunk(columns: tuple[tuple[str, str], ...], rows: list[Row]) -> Chunk:
-    named = {name: Vector.objects([row[i] for row in rows]) for i, (name, _) in enumerate(columns)}
-    return Chunk(named, len(rows))
+    yield chunk_of(_RELATIONSHIP_TYPES, rows)
 
 
 _NODE_TYPES = (("nodeType", "string"), ("nodeLabels", "list of string"), *_TYPED)

@@ -15,7 +15,7 @@ from rayft.graph.authorization.rights import FUNCTION_SUFFIX, Right
 from rayft.graph.cypher.functions.definition import Function, Functions
 from rayft.graph.cypher.functions.descriptions import Description
 from rayft.graph.cypher.runtime.evaluation import Context
-from rayft.graph.cypher.runtime.procedure import Call, Procedure
+from rayft.graph.cypher.runtime.procedure import Call, Procedure, chunk_of
 from rayft.graph.errors import CypherTypeError
 from rayft.graph.storage.overlay import NeedsRootError, Overlay
 from rayft.graph.storage.reading.recorded import RecordedReads
@@ -104,9 +104,9 @@ def user_procedure(
         for row in call(given, values):
             rows.append([cypher_value(name, value) for value in row])
             if len(rows) >= _ROWS:
-                yield _chunk(outputs, rows)
+                yield chunk_of(outputs, rows, tighten)
                 rows = []
-        yield _chunk(outputs, rows)
+        yield chunk_of(outputs, rows, tighten)
 
     return Procedure(
         name,
@@ -136,11 +136,6 @@ def _copied(value: Any) -> Any:
     if kind is Path:
         return Path(tuple(map(_copied, value.nodes)), tuple(map(_copied, value.relationships)))
     return with_user_zone(value) if kind is driver.DateTime else value
-
-
-def _chunk(outputs: tuple[tuple[str, str], ...], rows: list[list[Any]]) -> Chunk:
-    columns = {name: tighten([row[i] for row in rows]) for i, (name, _) in enumerate(outputs)}
-    return Chunk(columns, len(rows))
 
 
 def describe_function(name: str, inputs: Sequence[str], defaults: int, text: str) -> Description:

@@ -196,3 +196,21 @@ class GraphReads(Protocol):
     def relationship_entry(self, relationship: int) -> tuple[str, int, int] | None: ...
     def node_degree(self, node: int, direction: str, types: Types) -> int: ...
     def each_node(self, label: str | None) -> Iterator[int]: ...
+
+
+def scan_pages[Subject](
+    scan: Callable[[Subject, int, int], tuple[IntArray, int | None]],
+    subject: Subject,
+    rows_max: int,
+    check: Callable[[], object] = lambda: None,
+) -> Iterator[IntArray]:
+    """Yield all ids of a scan, such as ``scan_nodes`` of a label, in pages that are not empty.
+
+    ``check`` runs before each page is read, because many in a row may be hidden from a user.
+    """
+    start: int | None = 0
+    while start is not None:
+        check()
+        ids, start = scan(subject, start, rows_max)
+        if len(ids):
+            yield ids

@@ -5,11 +5,11 @@ operations of the write set.
 """
 
 from collections import defaultdict
-from collections.abc import Iterator
 from typing import Final
 
 from rayft.graph.errors import ConstraintError, RequiredPropertyError, SchemaError
 from rayft.graph.storage.reading.indexes import IndexReads
+from rayft.graph.storage.reading.interface import scan_pages
 from rayft.graph.storage.schema import (
     EXISTS,
     IMPLIED,
@@ -22,7 +22,6 @@ from rayft.graph.storage.schema import (
 from rayft.graph.storage.write_set import CreateConstraint, DropConstraint, WriteSet
 from rayft.graph.storage.writes.constraints import check_values
 from rayft.graph.storage.writes.graph_type_checks import stored_violations
-from rayft.graph.values.vector import IntArray
 
 _SCAN_ROWS: Final = 16_384  # drawn: 1..16
 
@@ -64,7 +63,8 @@ def check_stored_data(root: IndexReads, after: Schema, write_set: WriteSet) -> N
     """
     for (entity, name), rules in _affected(root.schema, after, write_set).items():
         on_values = [rule for rule in rules if rule.kind in (EXISTS, TYPE)]
-        for ids in _pages(root, entity, name):
+        scan = root.scan_nodes if entity == NODE else root.scan_relationships
+        for ids in scan_pages(scan, name, _SCAN_ROWS):
             for found in stored_violations(root, after, entity, ids):
                 raise _refused(found.message(after))
             try:
@@ -95,15 +95,6 @@ def _affected(
                 if old.keys - new.keys or old.exists > new.exists:
                     found.setdefault(subject, [])
     return found
-
-
-def _pages(root: IndexReads, entity: str, name: str | None) -> Iterator[IntArray]:
-    scan = root.scan_nodes if entity == NODE else root.scan_relationships
-    start: int | None = 0
-    while start is not None:
-        ids, start = scan(name, start, _SCAN_ROWS)
-        if len(ids):
-            yield ids
 
 
 def _refused(reason: str) -> ConstraintError:

@@ -37,7 +37,7 @@ from rayft.graph.storage.index.text_keys import TextIndex
 from rayft.graph.storage.index.vectors import VectorIndex
 from rayft.graph.storage.index.words import FulltextIndex
 from rayft.graph.storage.reading.indexes import IndexReads
-from rayft.graph.storage.reading.interface import GraphReads
+from rayft.graph.storage.reading.interface import GraphReads, scan_pages
 from rayft.graph.storage.schema import FULLTEXT, ORDERED, POINT, SEARCHED, TEXT, VECTOR, IndexInfo
 from rayft.graph.storage.write_set import CreateNodes, CreateRelationships
 from rayft.graph.values.vector import IntArray, Kind, Vector
@@ -162,9 +162,7 @@ def members_of(root: IndexReads | GraphReads, info: IndexInfo) -> Iterator[IntAr
         before = None
         if place:
             before = replace(info, more_labels=info.more_labels[: place - 1])
-        start: int | None = 0
-        while start is not None:
-            ids, start = root.scan_members(one, start, _SCAN_ROWS)
+        for ids in scan_pages(root.scan_members, one, _SCAN_ROWS):
             if before is not None:
                 ids = ids[~root.members(before, ids)]
             if len(ids):

@@ -33,6 +33,7 @@ from rayft.graph.storage.index.range_building import entries_of
 from rayft.graph.storage.index.ranges import complete
 from rayft.graph.storage.index.sorted_entries import SortedEntries
 from rayft.graph.storage.reading.indexes import IndexReads
+from rayft.graph.storage.reading.interface import scan_pages
 from rayft.graph.storage.schema import (
     CLOSED,
     DECLARED,
@@ -323,9 +324,7 @@ def _check_unique(root: IndexReads, index: Index, entries: SortedEntries) -> Non
 
 def _check_data(root: IndexReads, info: ConstraintInfo) -> None:
     """Raise ``ConstraintError`` for the first entity that lacks what the constraint requires."""
-    start: int | None = 0
-    while start is not None:
-        ids, start = root.scan_members(info, start, _SCAN_ROWS)
+    for ids in scan_pages(root.scan_members, info, _SCAN_ROWS):
         try:
             check_values(info, ids, root.values_of(info, ids))
         except RequiredPropertyError as error:
