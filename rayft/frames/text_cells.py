@@ -51,7 +51,6 @@ class TextCells(TypedCells):
     def __init__(self, array: Any, quoted: BoolArray | None = None) -> None:
         self.array = array
         self.quoted = quoted if quoted is not None and quoted.any() else None
-        self.parsed: dict[object, Vector] = {}  # the values for each way of reading the cells
 
     @staticmethod
     def of(cells: Sequence[Any]) -> TextCells | None:

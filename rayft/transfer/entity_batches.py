@@ -67,6 +67,10 @@ class Keys:
         """The id of one row."""
         return str(self.values[row])
 
+    def shown(self, row: int) -> str:
+        """The id of one row, for a message."""
+        return ", ".join(map(repr, self.text(row).split(KEY_SEPARATOR)))
+
     def texts(self) -> Sequence[Any]:
         """The ids of all rows."""
         values = self.values

@@ -12,6 +12,7 @@ from rayft.transfer.files import Files, Location, find_files
 from rayft.transfer.import_options import ImportOptions
 from rayft.transfer.import_target import ImportTarget, stores_nested
 from rayft.transfer.importer import ImportReport, check
+from rayft.transfer.keyed_rows import KeyedRows
 from rayft.transfer.mapping.description import describe
 from rayft.transfer.mapping.mapping_file import MappingFile, earlier_mapping
 from rayft.transfer.mapping.options import TOLERANCE, Choice, Question, encoding_question
@@ -49,6 +50,7 @@ class FileImport(ExitStack):
         output = self._output
         saved = MappingFile(self._options.mapping) if self._options.mapping else None
         files = self._decoded(locations, saved)
+        self.callback(files.spool.close)
         options = self._options
         if self._target and (options.undo or options.forget) and not options.only_reads:
             self._clean(self._target)
@@ -91,7 +93,7 @@ class FileImport(ExitStack):
         if options.dry_run:
             for path in plan.files.scripts:
                 check_script(path, plan.options.encoding_of(path))
-            report = check(plan.fitted_to(target).sources, target)
+            report = check(KeyedRows(plan.fitted_to(target).sources), target)
             show_report(report, self._output)
             if target and not (options.skip_existing or report.exceeds(options.bad_tolerance or 0)):
                 report.overlaps.refuse_partial(target)

@@ -30,6 +30,7 @@ from rayft.transfer.sources.address import SourceAddress, is_address
 from rayft.transfer.sources.catalog import Relation
 from rayft.transfer.sources.external import ExternalSources
 from rayft.transfer.sources.sql_tables import TableRequest, means_table
+from rayft.transfer.spool_file import SpoolFile
 from rayft.transfer.tables.arrow_tables import ParquetTable, parts_in
 from rayft.transfer.tables.csv_columns import parse_header
 from rayft.transfer.tables.csv_tables import CsvTable
@@ -38,7 +39,7 @@ from rayft.transfer.tables.json_tables import first_object, json_tables
 from rayft.transfer.tables.lake_folders import lake_format, refuse_lake_files
 from rayft.transfer.tables.part_names import is_numbered, is_part, partition_of, table_name
 from rayft.transfer.tables.sqlite_tables import sqlite_tables
-from rayft.transfer.tables.table import ParsedFiles, Table
+from rayft.transfer.tables.table import Table
 from rayft.transfer.tables.workbook_tables import workbook_tables
 from rayft.transfer.text_files import TextFile, open_bytes
 
@@ -98,8 +99,8 @@ class Files:
     # Whether the mapping that is being saved again ignores a column of a SQL table.
     was_ignored: IgnoresColumn | None = None
     saved_options: MappingOptions | None = None  # those of the mapping that is being saved again
+    spool: SpoolFile = field(default_factory=SpoolFile)
     _opened: list[NamedTable] | None = None  # the tables before ``reshape``
-    _parsed: ParsedFiles = field(default_factory=ParsedFiles)
     _exports: dict[Path, dict[Path, DeclaredTable]] = field(default_factory=dict)
 
     @property
@@ -234,7 +235,7 @@ class Files:
                 options.encoding_of,
                 options.dialect,
                 options.ignore_extra_columns,
-                self._parsed,
+                self.spool,
             )
             self.tables.append(NamedTable(table, kind, tuple(names)))
             return
@@ -292,12 +293,12 @@ class Files:
             TextFile(path, options.encoding_of(path))  # it refuses what it cannot decode
             self.scripts.append(path)
         elif form == "GraphML":
-            self.graphs.append(GraphMLSource(path, self._parsed))
+            self.graphs.append(GraphMLSource(path))
         else:
             file = TextFile(path, options.encoding_of(path))
             is_empty_export = _form(path) == ".jsonl" and not path.stat().st_size
             if not (is_graph_record(first_object(file)) or is_empty_export):
-                return json_tables(file, self.nested, self._parsed)
+                return json_tables(file, self.nested, self.spool)
             self.graphs.append(JsonLinesSource(file, self.nested))
         return []
 

@@ -9,7 +9,6 @@ key. TinkerPop uses the keys ``labelV`` and ``labelE`` instead.
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from functools import lru_cache
-from itertools import chain, repeat
 from pathlib import Path
 from typing import IO, Any, Final, NamedTuple
 from xml.etree.ElementTree import Element, ParseError, XMLPullParser, tostring
@@ -25,7 +24,6 @@ from rayft.transfer.entities import (
 )
 from rayft.transfer.entity_batches import Batch, batches_of
 from rayft.transfer.tables.csv_columns import is_type
-from rayft.transfer.tables.table import ParsedFiles
 from rayft.transfer.text_files import open_bytes
 from rayft.transfer.typed_lists import json_notes, list_text
 from rayft.transfer.typed_text import (
@@ -48,8 +46,6 @@ _LINE_BYTES: Final = 1 << 12  # a longer line is parsed in pieces, which keeps t
 _PARTS: Final = frozenset({"graphml", "key", "graph", "node", "edge", "hyperedge"})
 # The attributes that are no data: those of GraphML, of APOC, and of other namespaces.
 _STRUCTURE: Final = re.compile(r"(id|source|target|labels?|edgedefault|directed)$|parse\.|\{")
-# The estimated memory of a file's nodes, and also of its relationships, for each byte of the file.
-_EXPANSION: Final = 2
 
 
 # --- Writing --------------------------------------------------------------------------------------
@@ -182,25 +178,18 @@ def _local_name(tag: str) -> str:
 class GraphMLSource:
     """A GraphML file as a source of nodes and relationships."""
 
-    def __init__(self, path: Path, parsed: ParsedFiles) -> None:
+    def __init__(self, path: Path) -> None:
         self._path = path
-        self._parsed = parsed
-        self._size_bytes = 0
         self.lines = 0
         with open_bytes(path) as file:
             while piece := file.read(_PIECE):
-                self._size_bytes += len(piece)
                 self.lines += 2 * piece.count(b"\n")  # one pass for nodes, and one for edges
 
     def nodes(self) -> Iterator[Batch]:
-        return self._kept("node", batches_of(self._rows("node", "graph", "graphml")))
+        return batches_of(self._rows("node", "graph", "graphml"))
 
     def relationships(self) -> Iterator[Batch]:
-        return self._kept("edge", batches_of(self._rows("edge", "hyperedge")))
-
-    def _kept(self, kind: str, batches: Iterator[Batch]) -> Iterator[Batch]:
-        sizes = chain([_EXPANSION * self._size_bytes], repeat(0))
-        return self._parsed.blocks((self, kind), zip(batches, sizes, strict=False))
+        return batches_of(self._rows("edge", "hyperedge"))
 
     def _rows(self, *wanted: str) -> Iterator[NodeRow | RelationshipRow | Skipped]:
         keys: dict[str, _Key] = {}

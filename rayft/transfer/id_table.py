@@ -3,13 +3,15 @@
 The number of ids is unbounded, so a table that outgrows its share of the memory becomes a mapped
 file. A smaller one does not, because the system would write its scattered changes to the disk again
 and again. It is a hash table with open addressing. A slot has three 64-bit integers: two for the
-id's 128-bit fingerprint, and one for the node's sequence number in the import. Sequence numbers map
-to graph ids through runs of consecutive ids; a batch of new nodes forms one run.
+id's 128-bit fingerprint, and one for the node's sequence number in the import. An array maps
+sequence numbers to graph ids.
 
 The fingerprint of a non-negative integer is its value, whether it comes as a number or as text.
 That of another id consists of two 64-bit hashes, so collisions are negligible.
 """
 
+import math
+import os
 import secrets
 import tempfile
 from typing import Any, Final
@@ -26,33 +28,23 @@ from rayft.transfer.text_hashes import text_hashes
 # The placeholder for the id of a node that does not exist, or was rejected.
 NOWHERE: Final = -1
 _FIRST_SIZE: Final = 1 << 16
-_SLOT_BYTES: Final = 24
 _MEMORY_PARTS: Final = 16  # the table may take the available memory divided by this
 _FACTORS: Final = np.array([secrets.randbits(64) | 1 for _ in range(2)], np.uint64)
 _NUMBER: Final = 0  # the second half of an integer's fingerprint
 _DIGITS_MAX: Final = 19  # the longest numbers that always fit in 64 bits
-_SPAN_BITS: Final = 9  # a directory has the run of every 512th node
 # Marks a free slot, since a new table is filled with zeros. Node numbers are therefore stored plus
 # one.
 _FREE: Final = 0
 
 
 class IdTable:
-    """A hash table from file ids to node ids. Leaving its ``with`` block deletes it."""
+    """A hash table from file ids to node ids."""
 
     def __init__(self) -> None:
-        self._rows = _empty_slots(_FIRST_SIZE)
+        self._rows = _zeros(_FIRST_SIZE, 3)
         self._count = 0  # the number of keys
-        # For each run of consecutive ids: the number of its first node, and that node's id.
-        self._runs = np.empty((0, 2), np.int64)
-        self._directory: IntArray | None = None  # made by the first lookup after a change of runs
+        self._ids = _zeros(_FIRST_SIZE)
         self.known = 0  # the number of nodes whose graph ids are recorded
-
-    def __enter__(self) -> IdTable:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        del self._rows
 
     def add(self, keys: Keys, first: int) -> BoolArray:
         """Insert file ids, numbering new ones from ``first``. Returns a mask of the new ones."""
@@ -65,6 +57,10 @@ class IdTable:
 
     def find(self, keys: Keys) -> IntArray:
         """Look up the node id for each of a file's ids; ``NOWHERE`` for unknown ones."""
+        return self.ids(self.numbers(keys))
+
+    def numbers(self, keys: Keys) -> IntArray:
+        """Look up the sequence number for each of a file's ids; ``NOWHERE`` for unknown ones."""
         if not self._count:
             return np.full(len(keys.values), NOWHERE, np.int64)
         names = _names(keys)
@@ -79,34 +75,21 @@ class IdTable:
             left = left.take(more)
             names = names.take(more, axis=0)
             places = (places.take(more) + 1) & mask
-        return self._ids(numbers - 1)
+        return numbers - 1
 
     def add_graph_ids(self, ids: IntArray) -> None:
         """Record the graph's ids for the next nodes; ``NOWHERE`` for those that were refused."""
-        steps = np.diff(ids, prepend=NOWHERE - 2)
-        starts = np.flatnonzero((steps != 1) | (ids == 0))
-        runs = np.column_stack((starts + self.known, ids[starts]))
-        self._runs = np.concatenate((self._runs, runs))
-        self._directory = None
-        self.known += len(ids)
+        stop = self.known + len(ids)
+        if stop > len(self._ids):
+            grown = _zeros(2 * stop)
+            grown[: self.known] = self._ids[: self.known]
+            self._ids = grown
+        self._ids[self.known : stop] = ids
+        self.known = stop
 
-    def _ids(self, numbers: IntArray) -> IntArray:
-        if not len(self._runs):
-            return np.full(len(numbers), NOWHERE, np.int64)
-        starts, firsts = self._runs.T
-        if self._directory is None:
-            spans = np.arange((self.known >> _SPAN_BITS) + 2) << _SPAN_BITS
-            self._directory = starts.searchsorted(spans, "right") - 1
-        # A binary search is slow for unsorted numbers. It is needed only in a span with two runs.
-        spans = numbers >> _SPAN_BITS
-        runs = self._directory.take(spans, mode="clip")
-        rows = np.flatnonzero(runs != self._directory[1:].take(spans, mode="clip"))
-        runs[rows] = starts.searchsorted(numbers[rows], "right") - 1
-        first = firsts[runs]
-        found: IntArray = np.where(
-            (numbers < 0) | (first == NOWHERE), NOWHERE, first + numbers - starts[runs]
-        )
-        return found
+    def ids(self, numbers: IntArray) -> IntArray:
+        """The graph's ids of the nodes with these sequence numbers."""
+        return np.where(numbers < 0, NOWHERE, self._ids.take(numbers, mode="clip"))
 
     def _enter(self, names: npt.NDArray[np.int64]) -> tuple[IntArray, BoolArray]:
         """Insert fingerprints. Returns the slot of each one, and a mask of those that are new."""
@@ -133,7 +116,7 @@ class IdTable:
         if size == len(self._rows):
             return
         old = self._rows
-        self._rows = _empty_slots(size)
+        self._rows = _zeros(size, 3)
         for start in range(0, len(old), _FIRST_SIZE):
             some: Any = old[start : start + _FIRST_SIZE]
             some = some[some[:, 2] != _FREE]
@@ -141,12 +124,14 @@ class IdTable:
             self._rows[places, 2] = some[:, 2]
 
 
-def _empty_slots(size: int) -> npt.NDArray[np.int64]:
-    """Allocate a table in memory if it is small enough, and else in a file without a name."""
-    if size * _SLOT_BYTES <= _available_bytes() // _MEMORY_PARTS:
-        return np.zeros((size, 3), np.int64)
+def _zeros(*shape: int) -> npt.NDArray[np.int64]:
+    """Allocate an array in memory if it is small enough, and else in a file without a name."""
+    if 8 * math.prod(shape) <= _available_bytes() // _MEMORY_PARTS:
+        return np.zeros(shape, np.int64)
     with tempfile.TemporaryFile(prefix="rayft-import-") as file:
-        return np.asarray(np.memmap(file, np.int64, "w+", shape=(size, 3)))
+        if hasattr(os, "posix_fallocate"):  # otherwise, a full disk would kill the process
+            os.posix_fallocate(file.fileno(), 0, 8 * math.prod(shape))
+        return np.asarray(np.memmap(file, np.int64, "w+", shape=shape))
 
 
 def _available_bytes() -> int:

@@ -16,9 +16,8 @@ If the database rejects a batch because of one row, such as one that violates a 
 batch is bisected until that row is found. The row is then skipped.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from itertools import chain
 from typing import Any, Final
 
 import numpy as np
@@ -33,22 +32,23 @@ from rayft.graph.storage.base.distinct import distinct, without
 from rayft.graph.storage.confirmations import Confirmation, bounds_of
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
+from rayft.graph.values.arrow_texts import ArrowTexts
 from rayft.graph.values.nested.float_lists import FloatLists
+from rayft.graph.values.temporal.vector import TemporalVector
 from rayft.graph.values.vector import IntArray
 from rayft.transfer.checked_writes import ATTEMPTS_MAX, CheckedWrites
 from rayft.transfer.constraints import BatchCheck
 from rayft.transfer.entities import FileProblem, Skipped
 from rayft.transfer.entity_batches import (
     GRAPH_IDS,
-    KEY_SEPARATOR,
     Batch,
-    ImportInput,
     Keys,
     Matching,
 )
 from rayft.transfer.existing import SEVERAL, Existing, ExistingMatches
-from rayft.transfer.id_table import NOWHERE, IdTable
+from rayft.transfer.id_table import NOWHERE
 from rayft.transfer.import_target import ImportStopped, ImportTarget
+from rayft.transfer.keyed_rows import KeyedRows
 from rayft.transfer.planned_nodes import PlannedNodes
 from rayft.transfer.repetition import Overlaps, guess_would_overwrite
 from rayft.transfer.tables.table import BLOCK_ROWS
@@ -58,6 +58,7 @@ from rayft.transfer.unfinished import forget
 BATCH_BYTES: Final = 4 * 2**20
 # The most bytes of one row. A message of Bolt has at most 16 MiB.
 ROW_BYTES_MAX: Final = 16 * 2**20 - 2**16
+_SMALL_VALUES: Final = (ArrowTexts, FloatLists, TemporalVector)  # these have far lower limits
 # Without a tolerance, the most foreign keys without a node. More suggest a wrong mapping.
 DANGLING_MAX: Final = 1_000
 SKIPPED_KEPT: Final = 1_000  # the most skipped rows whose lines are kept for the report
@@ -228,20 +229,15 @@ class Importer:
         self._has_old_nodes = False  # whether any row has matched an existing node
         self.report = ImportReport()
 
-    def run(self, sources: Sequence[ImportInput], *, tracks_ids: bool = True) -> ImportReport:
+    def run(self, rows: KeyedRows) -> ImportReport:
         """Import everything that was not imported yet.
-
-        Without ``tracks_ids``, the nodes' ids must be distinct, and no row may refer to them.
 
         Raises:
             ImportStopped: too many rows had to be left out, or the cluster does not answer.
         """
         self._token = self._cluster.claim(_BEGIN, {"import": self._name, "files": self._files})
-        with IdTable() as table:
-            nodes = chain.from_iterable(source.nodes() for source in sources)
-            self._phase(_NODES, distinct_nodes(nodes, table) if tracks_ids else nodes, table)
-            rows = chain.from_iterable(source.relationships() for source in sources)
-            self._phase(_RELATIONSHIPS, with_ends(rows, table), table)
+        self._phase(_NODES, rows.nodes(), rows)
+        self._phase(_RELATIONSHIPS, rows.relationships(), rows)
         return self.report
 
     @property
@@ -262,7 +258,7 @@ class Importer:
                 f"({self._skipped_max or 0:,})"
             )
 
-    def _phase(self, phase: int, batches: Iterator[Batch], table: IdTable) -> None:
+    def _phase(self, phase: int, batches: Iterator[Batch], rows: KeyedRows) -> None:
         """Send the rows of one phase, except those that an earlier run has recorded."""
         found = self._cluster.run(_RECORDS, {"import": self._name, "phase": phase})
         records = [record for (record,) in reversed(found)]
@@ -281,7 +277,7 @@ class Importer:
             if done < len(batch):
                 self._send(phase, place, work, done, len(batch))
             if phase == _NODES:
-                table.add_graph_ids(np.maximum(work.matches.ids, NOWHERE))
+                rows.table.add_graph_ids(np.maximum(work.matches.ids, NOWHERE))
             place += len(batch)
 
     def _rows_that_keep_keys(self, work: _BatchWork, nodes: IntArray) -> IntArray:
@@ -420,7 +416,7 @@ class Importer:
 
 
 def check(
-    sources: Sequence[ImportInput],
+    rows: KeyedRows,
     database: ImportTarget | None,
     progress: Callable[[int], None] = lambda rows: None,
 ) -> ImportReport:
@@ -428,6 +424,7 @@ def check(
     report = ImportReport()
     existing = Existing(database) if database else None
     constraints = BatchCheck(database) if database else None
+    planned = PlannedNodes(rows.sources)
 
     def counted(batch: Batch) -> tuple[IntArray, int]:
         progress(len(batch) + len(batch.skipped))
@@ -435,6 +432,7 @@ def check(
         change = existing.first_change(batch, work.matches) if existing and batch.guessed else None
         if database and change:
             raise guess_would_overwrite(database, batch, *change)
+        work.lost = dict(unwritable(batch)) | work.lost
         if constraints:
             constraints.refuse(batch, work.matches.ids, work.lost)
         for row in work.skipped():
@@ -445,45 +443,16 @@ def check(
         report.overlaps.count(batch, work.matches.ids != _REFUSED, work.matches.ids >= 0)
         return work.matches.ids, len(batch) - len(work.lost) - old
 
-    with IdTable() as table, IdTable() as other_keys:
-        planned = PlannedNodes(sources, other_keys)
-        for batch in distinct_nodes(chain.from_iterable(s.nodes() for s in sources), table):
-            ids, new = counted(batch)
-            report.nodes += new
-            # Nothing is written, so new nodes get placeholder ids above any real id.
-            ids = np.where(ids == NOWHERE, 2**48 + table.known + np.arange(len(ids)), ids)
-            table.add_graph_ids(np.maximum(ids, NOWHERE))
-        for batch in with_ends(chain.from_iterable(s.relationships() for s in sources), table):
-            if batch.matching is not Matching.REMOVE:
-                report.relationships += counted(batch)[1]
+    for batch in rows.nodes():
+        ids, new = counted(batch)
+        report.nodes += new
+        # Nothing is written, so new nodes get placeholder ids above any real id.
+        ids = np.where(ids == NOWHERE, 2**48 + rows.table.known + np.arange(len(ids)), ids)
+        rows.table.add_graph_ids(np.maximum(ids, NOWHERE))
+    for batch in rows.relationships():
+        if batch.matching is not Matching.REMOVE:
+            report.relationships += counted(batch)[1]
     return report
-
-
-def distinct_nodes(batches: Iterable[Batch], table: IdTable) -> Iterator[Batch]:
-    """Yield batches of nodes without the rows whose id the import has seen before."""
-    number = 0
-    for batch in batches:
-        skipped = list(batch.skipped)
-        if batch.keys:
-            (keys,) = batch.keys
-            fresh = table.add(keys, number)
-            if batch.matching is not Matching.FIRST:
-                for row in np.flatnonzero(~fresh).tolist():
-                    reason = f"another node has the id {_shown(keys, row)}"
-                    skipped.append(Skipped(batch.origin(row), reason))
-            if not fresh.all():
-                batch = batch.take(fresh)
-        number += len(batch)
-        yield replace(batch, skipped=skipped)
-
-
-def with_ends(batches: Iterable[Batch], table: IdTable) -> Iterator[Batch]:
-    for batch in batches:
-        ends = [
-            np.array(keys.values) if keys.space == GRAPH_IDS else table.find(keys)
-            for keys in batch.keys
-        ]
-        yield replace(batch, ends=ends)
 
 
 def _looked_up(
@@ -561,19 +530,30 @@ def _confirmations(work: _BatchWork, old: IntArray) -> tuple[Confirmation, ...]:
     )
 
 
+def unwritable(batch: Batch, first: int = 0) -> Iterator[tuple[int, str]]:
+    """Yield each row that no message can hold, numbered from ``first``, with the reason."""
+    columns = batch.properties.values()
+    if not batch.maps and all(one.typed or isinstance(one, _SMALL_VALUES) for one in columns):
+        return
+    batch = replace(batch, keys=(), ends=[ids.clip(0) for ids in batch.ends])
+    try:
+        check_size(encode(batch.write_set(), matrices=True))
+    except GraphError as error:
+        if len(batch) == 1:
+            yield first, message_of(error).partition("\n")[0]
+        for half in np.array_split(np.arange(len(batch)), 2) if len(batch) > 1 else ():
+            yield from unwritable(batch.take(half), first + half.item(0))
+
+
 def check_size(row: bytes) -> None:
     """Raise ``LimitError`` if no message can hold this encoded row."""
     if len(row) > ROW_BYTES_MAX:
         raise LimitError(f"the row has {len(row):,} bytes, and at most {ROW_BYTES_MAX:,} fit")
 
 
-def _shown(keys: Keys, row: int) -> str:
-    return ", ".join(map(repr, keys.text(row).split(KEY_SEPARATOR)))
-
-
 def not_found(keys: Keys, row: int, several: bool) -> str:
     where = f" in the id space {keys.space}" if keys.space else ""
-    return f"{'several nodes have' if several else 'no node has'} the id {_shown(keys, row)}{where}"
+    return f"{'several nodes have' if several else 'no node has'} the id {keys.shown(row)}{where}"
 
 
 def _ahead[T](items: Iterator[T]) -> Iterator[T]:

@@ -22,6 +22,7 @@ from rayft.transfer.existing import has_first_nodes
 from rayft.transfer.files import Files, name_of
 from rayft.transfer.import_target import ImportStopped, ImportTarget
 from rayft.transfer.importer import Importer, ImportReport, TooManyBadRows, check
+from rayft.transfer.keyed_rows import KeyedRows
 from rayft.transfer.mapping.mapped_table import MappedTable, has_null_ends
 from rayft.transfer.mapping.mapping_file import (
     MappingFile,
@@ -233,22 +234,6 @@ class ImportPlan:
                 "matching existing nodes. --append imports them again, as duplicates"
             )
 
-    def rehearse(
-        self,
-        database: ImportTarget,
-        show_progress: ShowProgress,
-        skipped_max: int | None,
-        skips_existing: bool,
-    ) -> None:
-        """Read all rows, and raise ``FileProblem`` if some would be left out against the rules."""
-        if not self.sources:
-            return
-        with show_progress(self.row_count) as progress:
-            report = check(self.sources, database, progress)
-        report.refuse_bad_rows(skipped_max)
-        if not skips_existing:
-            report.overlaps.refuse_partial(database)
-
 
 @contextmanager
 def carried_out(
@@ -299,11 +284,18 @@ def carried_out(
             "--undo to delete what it imported and begin again, or --forget to keep and update "
             "that data"
         )
+    rows = KeyedRows(plan.sources)
     if not goes_on(cluster, [name, *(script.name for script in scripts)]):
         plan.refuse_doubles(cluster)
         # A file may well add columns to the nodes of another. A SQL table has all of its own.
         plan.refuse_renamed(cluster, [one for one in plan.tables if one.table.source_table])
-        plan.rehearse(cluster, show_progress, skipped_max, skips_existing)
+        rows = KeyedRows(plan.sources, found.spool)
+        if plan.sources:
+            with show_progress(plan.row_count) as progress:
+                rehearsed = check(rows, cluster, progress)
+            rehearsed.refuse_bad_rows(skipped_max)
+            if not skips_existing:
+                rehearsed.overlaps.refuse_partial(cluster)
     confirm(plan)
     named = shown or found.shown(", ".join(map(str, found.scripts)))
     cluster.begin_load(named, [one.mapping for one in plan.tables])
@@ -313,7 +305,7 @@ def carried_out(
     if plan.sources:
         with show_progress(plan.row_count) as progress:
             importer = Importer(cluster, name, shown, skipped_max=skipped_max, progress=progress)
-            report = import_rows(importer, plan.sources)
+            report = import_rows(importer, rows)
         runs.insert(0, importer)
     for script in scripts:
         with show_progress(0) as progress:
@@ -340,9 +332,9 @@ def goes_on(cluster: ImportTarget, names: Sequence[str]) -> bool:
     return bool(cut_off)
 
 
-def import_rows(importer: Importer, sources: Sequence[ImportInput]) -> ImportReport:
+def import_rows(importer: Importer, rows: KeyedRows) -> ImportReport:
     try:
-        return importer.run(sources)
+        return importer.run(rows)
     except QueryError:
         if importer.is_empty:
             importer.forget()

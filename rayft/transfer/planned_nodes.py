@@ -23,11 +23,11 @@ _FIRST_PLACEHOLDER: Final = 2**49  # above any real id
 
 
 class PlannedNodes:
-    """The nodes of ``sources``. They are read into the empty ``table`` when they are needed."""
+    """The nodes of ``sources``. They are read when they are needed."""
 
-    def __init__(self, sources: Sequence[ImportInput], table: IdTable) -> None:
+    def __init__(self, sources: Sequence[ImportInput]) -> None:
         self._sources = sources
-        self._table = table
+        self._table = IdTable()
         self._spaces: set[str] = set()
 
     def find(self, keys: Keys) -> IntArray:

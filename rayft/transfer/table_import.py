@@ -6,18 +6,18 @@ from typing import Final
 from uuid import uuid4
 
 from rayft.client.errors import QueryError
-from rayft.frames.typed_cells import TypedCells
 from rayft.graph.cypher.syntax.literals import quoted_name, shown
 from rayft.transfer.constraints import key_constraint_name, read_constraints
 from rayft.transfer.declared_schema import fitted_to_graph_type
 from rayft.transfer.entities import FileProblem, Skipped
 from rayft.transfer.entity_batches import Batch, ImportInput
 from rayft.transfer.import_target import ImportStopped, ImportTarget, rows_if_allowed
-from rayft.transfer.importer import Importer, ImportReport, check
+from rayft.transfer.importer import Importer, ImportReport, check, unwritable
+from rayft.transfer.keyed_rows import KeyedRows
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.model import TableMapping
 from rayft.transfer.repetition import pattern_of
-from rayft.transfer.tables.table import BLOCK_ROWS, Table
+from rayft.transfer.tables.table import Table
 
 _INDEXES: Final = "SHOW RANGE INDEXES YIELD labelsOrTypes, properties"
 _ARGUMENTS: Final = ("append=True", "skip_existing=True", "key=")
@@ -56,7 +56,7 @@ def import_tables(
     Args:
         append: rows without a key are new, even if the graph has equal entities.
         skip_existing: such rows were imported before, even if others were not.
-        tracks_ids: see ``Importer.run``.
+        tracks_ids: see ``KeyedRows``.
         progress: called with the row count of each batch.
 
     Raises:
@@ -81,7 +81,7 @@ def import_tables(
     constrain_keys(database, mapped)
     importer = Importer(database, uuid4().hex, names, skipped_max=0, progress=progress)
     try:
-        return importer.run(sources_of(mapped), tracks_ids=tracks_ids)
+        return importer.run(KeyedRows(sources_of(mapped), tracks_ids=tracks_ids))
     except (ImportStopped, FileProblem) as error:
         skipped = importer.report.skipped
         reason = _reason(skipped[-1]) if skipped else str(error)
@@ -103,17 +103,13 @@ def _rehearsed(
     """Find the bad rows without writing. The graph is only asked if it can add to the answer."""
     sources = sources_of(tables)
     if asks_graph or _has_other_constraints(database, tables):
-        return check(sources, database)
+        return check(KeyedRows(sources), database)
     report = ImportReport()
-    # A single batch is converted before it is written, and typed columns have no bad cells.
-    is_one_batch = len(tables) == 1 and tables[0].table.row_count <= BLOCK_ROWS
-    is_one_batch &= not any(end.create for one in tables for end in one.mapping.ends)
-    columns = (cells for one in tables for block in one.table.blocks() for cells in block.columns)
-    if not (is_one_batch or all(isinstance(cells, TypedCells) for cells in columns)):
-        for source in sources:
-            for batch in chain(source.nodes(), source.relationships()):
-                for row in batch.skipped:
-                    report.skip(row)
+    for source in sources:
+        for batch in chain(source.nodes(), source.relationships()):
+            large = (Skipped(batch.origin(row), reason) for row, reason in unwritable(batch))
+            for row in chain(batch.skipped, large):
+                report.skip(row)
     return report
 
 

@@ -21,6 +21,7 @@ from rayft.transfer.file_import import show_report
 from rayft.transfer.import_options import ImportOptions, WrongOptions
 from rayft.transfer.import_target import ImportTarget, stores_nested
 from rayft.transfer.importer import SHOWN_MAX, Importer, ImportReport, check
+from rayft.transfer.keyed_rows import KeyedRows
 from rayft.transfer.mapping.options import MappingOptions
 from rayft.transfer.plan import goes_on, import_rows
 from rayft.transfer.sources.address import PASSWORD_VARIABLE, is_address
@@ -78,7 +79,7 @@ def copy_database(
         if schema.problems:
             output.warn("\n  ".join(["This cannot be copied:", *schema.problems]))
         if options.dry_run or target is None:
-            report = check([graph], None)
+            report = check(KeyedRows([graph]), None)
             show_report(report, output)
             return report, not schema.problems
         if schema.problems and not (
@@ -155,14 +156,14 @@ def _write(
         )
     # The rows obey the source's constraints, so only those of the target can refuse one.
     if not unfinished(target) and read_constraints(target):
-        check([graph], target).refuse_bad_rows(skipped_max)
+        check(KeyedRows([graph]), target).refuse_bad_rows(skipped_max)
     target.begin_load(source)
     # Create constraints first, so that they check the imported rows. Create indexes last, because
     # building one from all rows is faster.
     refused = _create_all(target, schema.constraints, output)
     with output.rows_bar(graph.counts.total) as progress:
         importer = Importer(target, name, source, skipped_max=skipped_max, progress=progress)
-        report = import_rows(importer, [graph])
+        report = import_rows(importer, KeyedRows([graph]))
     copied = count_graph(lambda query: target.run(query, {}), id_at_start(target, name))
     refused += _create_all(target, schema.indexes, output)
     differences = graph.counts.differences(copied)

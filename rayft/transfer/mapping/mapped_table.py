@@ -10,7 +10,6 @@ import numpy as np
 
 from rayft.frames.text_cells import TextCells, null_mask, taken
 from rayft.graph.values.spreadsheets import unguarded
-from rayft.graph.values.temporal.vector import TemporalVector
 from rayft.graph.values.vector import IntArray, Kind, Vector
 from rayft.transfer.entities import Origin, Skipped
 from rayft.transfer.entity_batches import (
@@ -331,14 +330,8 @@ class _RowConverter:
     def vector(self, name: str) -> Vector:
         if name not in self._vectors:
             column = self._mapping.column(name)
-            raw = self._raw[name]
-            parsed = raw.parsed if isinstance(raw, TextCells) else {}
-            if column in parsed:  # by the dry run
-                return parsed[column]
             vector, wrong = column.vector(self.cells(name), self._allows_nested)
             self._vectors[name] = vector
-            if not wrong and (vector.typed or isinstance(vector, TemporalVector)):
-                parsed[column] = vector
             for row, reason in wrong.items():
                 short = reason if len(reason) < _SHOWN_CHARS else f"{reason[:_SHOWN_CHARS]}..."
                 self.refuse(row, f"column {column.name or name!r}: {short}")

@@ -29,7 +29,8 @@ from rayft.transfer.entity_batches import (
 from rayft.transfer.existing import SEVERAL, Existing
 from rayft.transfer.id_table import NOWHERE, IdTable
 from rayft.transfer.import_target import ImportTarget
-from rayft.transfer.importer import distinct_nodes, not_found, with_ends
+from rayft.transfer.importer import not_found
+from rayft.transfer.keyed_rows import KeyedRows, with_end_ids, with_end_numbers
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.refresh.constraint_check import check_constraints
 from rayft.transfer.refresh.difference import NEW, Difference, Following, RefreshRows
@@ -82,16 +83,11 @@ class TableComparison:
         self._new_keys: dict[NodeIdentity, tuple[dict[str, int], IntArray]] = {}
 
     def run(self, *, tracks_ids: bool) -> Difference:
-        """Compare the tables with the graph in one pass.
-
-        ``Importer.run`` explains ``tracks_ids``.
-        """
-        with IdTable() as table:
-            nodes = chain.from_iterable(source.nodes() for source in sources_of(self._tables))
-            ids = self._compare_nodes(distinct_nodes(nodes, table) if tracks_ids else nodes)
-            if tracks_ids:
-                table.add_graph_ids(ids)
-            self._compare_relationships(table)
+        """Compare the tables with the graph in one pass. ``KeyedRows`` explains ``tracks_ids``."""
+        rows = KeyedRows(sources_of(self._tables), tracks_ids=tracks_ids)
+        ids = self._compare_nodes(rows.nodes())
+        rows.table.add_graph_ids(ids)
+        self._compare_relationships(rows.table)
         self._find_detached()
         for matcher in (self._nodes, self._relationships):
             self._difference.confirmations += matcher.confirmations()
@@ -191,7 +187,8 @@ class TableComparison:
             is_followed = bool(self._following and self._following.has_filled)
             mapping, resolved = mapped.mapping, ResolvedKeys(is_followed=is_followed)
             types = [mapping.type] if mapping.type else []
-            for batch in self._reported(with_ends(mapped.relationships(), table)):
+            numbered = with_end_numbers(mapped.relationships(), table)
+            for batch in self._reported(with_end_ids(numbered, table)):
                 if batch.matching is not Matching.REMOVE:
                     self._match(self._relationships, self._with_all_ends(batch))
                 if batch.own_end is not None:

@@ -82,7 +82,7 @@ def refresh_tables(
     *,
     tracks_ids: bool = True,
 ) -> RefreshSummary:
-    """Synchronize the graph with the tables. ``Importer.run`` explains ``tracks_ids``.
+    """Synchronize the graph with the tables. ``KeyedRows`` explains ``tracks_ids``.
 
     Raises:
         FileProblem: a row is bad or breaks a constraint, or too much would be removed. Nothing was

@@ -5,8 +5,6 @@ keeps the transaction on the source short, and a source that fails does so befor
 """
 
 import hashlib
-import os
-import tempfile
 from collections import deque
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from copy import copy
@@ -20,6 +18,7 @@ from rayft.graph.errors import GraphError
 from rayft.graph.values.vector import IntArray
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.sources.cells import DECIMAL, FLAG, CellReader, SourceType
+from rayft.transfer.spool_file import SpoolFile
 from rayft.transfer.tables.csv_blocks import TableBlock, take_records
 from rayft.transfer.tables.csv_columns import NATIVE
 from rayft.transfer.tables.table import Table, block_rows
@@ -36,33 +35,27 @@ _COLUMN_TYPES: Final = {
 }
 
 
-class Spool:
-    """An unlinked temporary file of Arrow tables, which disappears even after a kill."""
+class Spool(SpoolFile):
+    """A temporary file of Arrow tables."""
 
     def __init__(self, *, shows_values: bool = True) -> None:
         self.shows_values = shows_values  # whether the notes of its tables may quote a value
-        self._file = tempfile.TemporaryFile(prefix="rayft-import-")  # noqa: SIM115
+        super().__init__()
         self.digest = hashlib.sha256()  # a hash of all rows, which identifies an interrupted import
-
-    def close(self) -> None:
-        self._file.close()
 
     def append(self, table: Any) -> range:
         """Append an Arrow table, and return its byte range in the file."""
         options = arrow.ipc.IpcWriteOptions(compression="lz4", use_threads=False)
-        sink, start = arrow.BufferOutputStream(), self._file.tell()
+        sink = arrow.BufferOutputStream()
         with arrow.ipc.new_stream(sink, table.schema, options=options) as stream:
             stream.write_table(table)
         data = sink.getvalue()
         self.digest.update(data)
-        self._file.write(data)
-        self._file.flush()
-        return range(start, start + len(data))
+        return self.add(data)
 
     def read(self, place: range) -> Any:
-        ipc = arrow.ipc
-        data = os.pread(self._file.fileno(), len(place), place.start)
-        return ipc.open_stream(data, options=ipc.IpcReadOptions(use_threads=False)).read_all()
+        options = arrow.ipc.IpcReadOptions(use_threads=False)
+        return arrow.ipc.open_stream(self.get(place), options=options).read_all()
 
 
 class SpooledTable(Table):

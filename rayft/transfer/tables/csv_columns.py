@@ -105,7 +105,7 @@ class ImportColumn:
         nulls = self.reading.nulls
         plain = stripped.with_nulls(is_blank | stripped.among(nulls) if nulls else is_blank)
         if quoted is None or self.type not in ("string", NATIVE) or not self.trimmed:
-            return TextCells(plain.array)  # a kept block must not keep the objects of its vector
+            return plain
         if self.type == NATIVE:  # blanks alone are missing, as among the dates of a workbook
             quoted = quoted & ~(is_blank & (cells.lengths > 0))
         kept = stripped if self.trims_members else cells

@@ -14,6 +14,7 @@ from rayft.actors.base.csv_reader import BadRecord
 from rayft.frames.text_cells import Quoted, TextCells, in_utf8
 from rayft.graph.values.spreadsheets import unguarded
 from rayft.transfer.entities import FileProblem
+from rayft.transfer.spool_file import SpoolFile
 from rayft.transfer.tables.csv_blocks import (
     NULL_WORDS,
     TableBlock,
@@ -29,7 +30,7 @@ from rayft.transfer.tables.csv_layouts import CsvLayout, above_header, find_layo
 from rayft.transfer.tables.csv_types import is_types_header, parse_types_header
 from rayft.transfer.tables.gremlin_headers import is_gremlin_header
 from rayft.transfer.tables.part_names import partition_of, table_name
-from rayft.transfer.tables.table import ParsedFiles, Table
+from rayft.transfer.tables.table import Table
 from rayft.transfer.tables.type_guess import ZERO_DATES
 from rayft.transfer.text_files import TextFile
 
@@ -55,9 +56,9 @@ class CsvTable(Table):
         encoding: Callable[[Path], str] = lambda path: "",
         dialect: str = "",
         ignore_extra_columns: bool = False,
-        parsed: ParsedFiles | None = None,
+        spool: SpoolFile | None = None,
     ) -> None:
-        self._parsed = parsed or ParsedFiles()
+        self._spool = spool or SpoolFile()
         self._cuts = ignore_extra_columns
         self.files = [TextFile(path, encoding(path)) for path in paths]
         layout, sample = _layout_of(self.files[0], delimiter, dialect)
@@ -154,12 +155,12 @@ class CsvTable(Table):
     def blocks(self) -> Iterator[TableBlock]:
         for file, dialect in zip(self.files, self._dialects, strict=True):
             try:
-                yield from self._parsed.blocks(file, self._blocks(file, dialect))
+                yield from self._spool.kept(file, self._blocks(file, dialect))
             except BadRecord as error:
                 raise FileProblem(f"{file.path}:{error.line}: {error}") from None
 
-    def _blocks(self, file: TextFile, dialect: CsvDialect) -> Iterator[tuple[TableBlock, int]]:
-        """Yield the records of one file below its header, in blocks with their sizes."""
+    def _blocks(self, file: TextFile, dialect: CsvDialect) -> Iterator[TableBlock]:
+        """Yield the records of one file below its header, in blocks."""
         own = self._layouts[file]
         header_line = own.header_line
         names = _folded(self._layout.header)
@@ -182,8 +183,7 @@ class CsvTable(Table):
             block.broken = [(line, why) for line, why in block.broken if line > header_line]
             block.file = str(file.path)
             if len(block.lines) or block.broken:
-                texts = map(in_utf8, block.columns)  # their parsed values take as much again
-                yield block, sum(2 * (bounds.nbytes + len(data)) for bounds, data in texts)
+                yield block
 
 
 def _layout_of(file: TextFile, delimiter: str, dialect: str) -> tuple[CsvLayout, list[str]]:

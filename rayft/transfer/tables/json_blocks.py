@@ -77,19 +77,18 @@ class JsonLines:
             lines = enumerate(text, 1)
             yield from ((number, decoded_line(one)) for number, one in lines if not one.isspace())
 
-    def batches(self) -> Iterator[tuple[tuple[IntArray, Columns] | NumberedRows, int]]:
-        """Yield the rows or their line numbers and columns, with the length of their text."""
+    def batches(self) -> Iterator[tuple[IntArray, Columns] | NumberedRows]:
+        """Yield the rows, or their line numbers and columns."""
         types: Types | None = {}  # None: Arrow cannot read this file
         for numbers, lines in self._pieces():
-            length = sum(map(len, lines))
             if types == {}:
                 types = _with_types_of(map(decoded_line, lines[:_PROBED_ROWS]), {})
             if types and (columns := _columns(lines, types)):
-                yield (numbers, columns), length
+                yield numbers, columns
             else:
                 rows = list(map(decoded_line, lines))
                 types = None if types is None else _with_types_of(rows, types)
-                yield list(zip(numbers.tolist(), rows, strict=True)), length
+                yield list(zip(numbers.tolist(), rows, strict=True))
 
     def _pieces(self) -> Iterator[tuple[IntArray, list[str]]]:
         """Yield up to ``BLOCK_ROWS`` lines at a time, with their numbers."""

@@ -7,27 +7,26 @@ one for each table. A document is read whole, JSON Lines line by line.
 
 import json
 import re
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from functools import partial
-from itertools import chain, islice, repeat
+from itertools import batched, chain, repeat
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 import numpy as np
 
-from rayft.frames.text_cells import TextCells
-from rayft.frames.typed_cells import TypedCells
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.entity_batches import id_text
+from rayft.transfer.spool_file import SpoolFile
 from rayft.transfer.tables.cell_forms import PATTERNS, is_rounded
 from rayft.transfer.tables.csv_blocks import TableBlock
 from rayft.transfer.tables.json_blocks import Columns, JsonLines, NumberedRows, with_distinct_keys
 from rayft.transfer.tables.native_values import PLAIN_TYPES
 from rayft.transfer.tables.part_names import partition_of, table_name
-from rayft.transfer.tables.table import BLOCK_ROWS, ForeignKey, ParsedFiles, Table
+from rayft.transfer.tables.table import BLOCK_ROWS, ForeignKey, Table
 from rayft.transfer.text_files import TextFile
 
 # The limit on distinct keys. With more, the keys are probably data, such as ids, and not column
@@ -35,7 +34,6 @@ from rayft.transfer.text_files import TextFile
 COLUMNS_MAX: Final = 2_000
 
 _WRAPPED_LISTS_MAX: Final = 20
-_OBJECTS_FACTOR: Final = 5  # Python's objects take about so many times the memory of columns
 
 _LINKS: Final = ("links", "edges")
 _NETWORKX: Final = ("directed", "multigraph")  # these describe the format of its graphs
@@ -70,17 +68,11 @@ class JsonTable(Table):
     split_by = ""  # the column by whose value ``--split`` has chosen its rows
 
     def __init__(
-        self,
-        name: str,
-        origin: str,
-        path: Path,
-        rows: Rows,
-        nested: bool,
-        parsed: ParsedFiles | None = None,
+        self, name: str, origin: str, path: Path, rows: Rows, nested: bool, spool: SpoolFile
     ) -> None:
         self.allows_nested = nested
         self.origin = origin
-        self._parsed = parsed
+        self._spool = spool
         self.rows = rows
         self._names: dict[str, None] = {}
         self._lists: dict[str, None] = {}
@@ -95,7 +87,7 @@ class JsonTable(Table):
     def derived(self, name: str, path: str, rows: Rows) -> JsonTable:
         """Make a table of the file's rows at ``path``, or without one, in this table's place."""
         origin = f"{self.paths[0]}[{path}]" if path else self.origin
-        table = JsonTable(name, origin, self.paths[0], rows, self.allows_nested)
+        table = JsonTable(name, origin, self.paths[0], rows, self.allows_nested, self._spool)
         table.sources = self.sources
         table.addresses = self.addresses
         table.omissions = {**self.omissions}
@@ -119,27 +111,20 @@ class JsonTable(Table):
             yield TableBlock(block.lines, columns, block.broken)
 
     def _parts(self) -> Iterator[_Part]:
-        parts = self._read()
-        return self._parsed.blocks(self.rows, parts) if self._parsed else (one for one, _ in parts)
+        return self._spool.kept(self.rows, self._read())
 
-    def _read(self) -> Iterator[tuple[_Part, int]]:
-        """Yield the parts with their estimated sizes, and note the names that they have."""
+    def _read(self) -> Iterator[_Part]:
+        """Yield the parts, and note the names that they have."""
         if isinstance(self.rows, JsonLines):
             batches = self.rows.batches()
         else:
-            remaining = iter(self.rows())
-            batches = zip(iter(lambda: list(islice(remaining, BLOCK_ROWS)), []), repeat(0))
-        for some, text_bytes in batches:
+            batches = map(list, batched(self.rows(), BLOCK_ROWS, strict=False))
+        for some in batches:
             if isinstance(some, list):
-                block, columns = self._part(some)
-                text_bytes *= _OBJECTS_FACTOR
+                yield self._part(some)
             else:
-                block = TableBlock(some[0], ())
-                columns = some[1]
-                self._add_names(columns)
-                if not all(map(_is_flat, columns.values())):
-                    text_bytes *= _OBJECTS_FACTOR
-            yield (block, columns), 2 * text_bytes + 8 * len(block.lines) * len(columns)
+                self._add_names(some[1])
+                yield TableBlock(some[0], ()), some[1]
 
     def _add_names(self, names: Iterable[str]) -> None:
         self._names.update(dict.fromkeys(names))
@@ -177,19 +162,12 @@ def _number_or_text(text: str | None) -> int | str | None:
     return int(text) if text and PATTERNS["long", ""].fullmatch(text) and text.isdigit() else text
 
 
-def _is_flat(cells: Sequence[Any]) -> bool:
-    """Whether a column stays in its buffers. Lists keep the objects that a refresh makes."""
-    return isinstance(cells, TextCells) or (isinstance(cells, TypedCells) and cells.vector.typed)
-
-
-def json_tables(
-    file: TextFile, nested: bool = False, parsed: ParsedFiles | None = None
-) -> list[Table]:
+def json_tables(file: TextFile, nested: bool, spool: SpoolFile) -> list[Table]:
     """Read the tables of a JSON or JSON Lines file. Raises ``FileProblem`` if it has none."""
     path, name = file.path, table_name(file.path)
     filled = (row for _, row in JsonLines(file)())
     if isinstance(next(filled, None), dict) and next(filled, None) is not None:
-        return [JsonTable(name, str(path), path, JsonLines(file), nested, parsed)]
+        return [JsonTable(name, str(path), path, JsonLines(file), nested, spool)]
     with file.open() as text:
         try:
             document = _from_split(json.load(text, object_pairs_hook=with_distinct_keys))
@@ -202,7 +180,7 @@ def json_tables(
         if is_keyed and not _is_wrapper(document):
             raise FileProblem(f"{path} is not a table: write its rows as a list of objects")
         rows = document if isinstance(document, list) else [document]
-        return [JsonTable(name, str(path), path, partial(enumerate, rows, 1), nested)]
+        return [JsonTable(name, str(path), path, partial(enumerate, rows, 1), nested, spool)]
     tables: list[JsonTable] = []
     by_position = [key for key in _LINKS if _names_by_position(lists.get(key), lists.get("nodes"))]
     if by_position:
@@ -217,7 +195,7 @@ def json_tables(
         is_wrapper = len(lists) == 1 and key in ("data", "rows", "records", "results", "items")
         numbered = partial(enumerate, rows, 1)
         tables.append(
-            JsonTable(name if is_wrapper else key, f"{path}[{key}]", path, numbered, nested)
+            JsonTable(name if is_wrapper else key, f"{path}[{key}]", path, numbered, nested, spool)
         )
         tables[-1].part = key
         if key in by_position:
@@ -231,7 +209,7 @@ def json_tables(
     rest = {k: v for k, v in document.items() if not (k in lists or k in syntax or v in _EMPTY)}
     if rest:
         tables.append(
-            JsonTable(f"{name}_file", str(path), path, partial(enumerate, [rest], 1), nested)
+            JsonTable(f"{name}_file", str(path), path, partial(enumerate, [rest], 1), nested, spool)
         )
         tables[-1].is_aside = True
     return [*tables]

@@ -19,8 +19,6 @@ BLOCK_ROWS: Final = 10_000
 # ``_NARROW_BLOCKS * BLOCK_ROWS`` rows.
 _NARROW_BLOCKS = 10
 _NARROW_COLUMNS_MAX: Final = 4
-# An import goes through its rows at least three times. It keeps this much of its parsed text files.
-KEPT_BYTES_MAX: Final = 256 * 2**20
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,32 +97,6 @@ class Table:
     def blocks(self) -> Iterator[TableBlock]:
         """Yield all rows in blocks. Raises ``FileProblem`` if the rest cannot be read."""
         raise NotImplementedError
-
-
-class ParsedFiles:
-    """Keeps the blocks of an import's files while they fit, so that those are parsed once."""
-
-    def __init__(self) -> None:
-        self._free_bytes = KEPT_BYTES_MAX
-        self._kept: dict[object, list[Any] | None] = {}  # None: the file is too large
-
-    def blocks[T](self, file: object, parsed: Iterator[tuple[T, int]]) -> Iterator[T]:
-        """Yield a file's blocks, which nobody may change. ``parsed`` gives them with sizes."""
-        if (kept := self._kept.get(file)) is not None:
-            yield from kept
-            return
-        found: list[T] = []
-        total_bytes = 0
-        for block, size_bytes in parsed:
-            found.append(block)
-            total_bytes += size_bytes
-            if total_bytes > self._free_bytes or file in self._kept:
-                self._kept.setdefault(file, None)
-                found.clear()
-            yield block
-        if file not in self._kept:
-            self._kept[file] = found
-            self._free_bytes -= total_bytes
 
 
 def block_rows(columns: Sequence[Sequence[Any]]) -> int:

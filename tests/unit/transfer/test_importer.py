@@ -11,6 +11,7 @@ from rayft.graph.storage.write_set_codec import encode
 from rayft.transfer.entity_batches import ImportInput
 from rayft.transfer.import_target import ImportStopped
 from rayft.transfer.importer import Importer, ImportReport
+from rayft.transfer.keyed_rows import KeyedRows
 from rayft.transfer.script_runner import ScriptRunner, check_script
 from rayft.transfer.unfinished import undo_all, unfinished
 from tests.unit.transfer.graph_stand_in import Crash, Graph, sources_in
@@ -28,7 +29,7 @@ def sources(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> list[ImportInput
 
 def imported(graph: Graph, sources: list[ImportInput], skipped_max: int = 9) -> ImportReport:
     importer = Importer(graph, "name", "files", skipped_max=skipped_max)
-    report = importer.run(sources)
+    report = importer.run(KeyedRows(sources))
     importer.forget()
     return report
 
@@ -38,7 +39,7 @@ def test_it_is_killed_after_any_of_its_writes(sources: list[ImportInput]) -> Non
         graph = Graph()
         graph.crash = crash
         try:
-            Importer(graph, "name", "files", skipped_max=9).run(sources)
+            Importer(graph, "name", "files", skipped_max=9).run(KeyedRows(sources))
             break
         except Crash:
             report = imported(graph, sources)

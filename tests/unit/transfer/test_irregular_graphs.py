@@ -10,6 +10,7 @@ from rayft.graph.engine import QueryLimits
 from rayft.graph.errors import GraphError
 from rayft.transfer.existing import has_first_nodes
 from rayft.transfer.importer import Importer
+from rayft.transfer.keyed_rows import KeyedRows
 from rayft.transfer.tables.csv_writer import CsvWriter
 from tests.queries.growth.steps import cost_of
 from tests.unit.transfer.graph_stand_in import Crash, Graph, sources_in
@@ -36,7 +37,7 @@ def ring(path: Path, rows: int, names: int):
 
 
 def imported(graph, sources):
-    return Importer(graph, "name", "files", skipped_max=9).run(sources)
+    return Importer(graph, "name", "files", skipped_max=9).run(KeyedRows(sources))
 
 
 @pytest.mark.parametrize("crash", [0, 3, 8])
@@ -83,7 +84,7 @@ def test_rows_of_many_types_find_what_the_graph_has(tmp_path, denied) -> None:
     for types in (20, 50):
         links.write_text(":START_ID,:END_ID,:TYPE\n" + "".join(f"a,a,T{n}\n" for n in range(types)))
         importer = Importer(graph, f"{types} types", "files", skipped_max=0)
-        report = importer.run(sources_in([nodes, links]))
+        report = importer.run(KeyedRows(sources_in([nodes, links])))
     assert (report.relationships, report.existing) == (30, 21)
 
 

@@ -53,22 +53,22 @@ def test_a_series_keeps_its_gaps(value: Any, dtype: str) -> None:
 @pytest.mark.parametrize("least", [0, -1])
 def test_an_integer_is_the_id_that_its_text_is(least: int) -> None:
     numbers = [least, 9, 10, *(10**n - less for n in range(2, 19) for less in (0, 1)), 2**63 - 1]
-    with IdTable() as table:
-        assert table.add(Keys("", np.array(numbers)), 0).all()
-        table.add_graph_ids(np.arange(len(numbers)))
-        found = table.find(Keys("", [*map(str, numbers), "09"]))
+    table = IdTable()
+    assert table.add(Keys("", np.array(numbers)), 0).all()
+    table.add_graph_ids(np.arange(len(numbers)))
+    found = table.find(Keys("", [*map(str, numbers), "09"]))
     assert found.tolist() == [*range(len(numbers)), NOWHERE]
 
 
 def test_a_text_that_only_resembles_a_number_is_another_id() -> None:
     texts = ["7", "07", "7 ", "+7", "7.0", "7a", "6:", "70", "0", "00", "", "\x07", "\u0667"]
     texts += [str(number) for number in (2**63 + 7, 2**64 + 7, 10**19 - 1, 10**19 + 7)]
-    with IdTable() as table:
-        assert table.add(Keys("", texts), 0).all()
-        ids = np.arange(len(texts)) * 2
-        table.add_graph_ids(ids)
-        assert table.find(Keys("", texts[::-1])).tolist() == ids[::-1].tolist()
-        assert table.find(Keys("", np.array([70, 0, 7, 8]))).tolist() == [14, 16, 0, NOWHERE]
+    table = IdTable()
+    assert table.add(Keys("", texts), 0).all()
+    ids = np.arange(len(texts)) * 2
+    table.add_graph_ids(ids)
+    assert table.find(Keys("", texts[::-1])).tolist() == ids[::-1].tolist()
+    assert table.find(Keys("", np.array([70, 0, 7, 8]))).tolist() == [14, 16, 0, NOWHERE]
 
 
 class Watched(Graph):

@@ -17,6 +17,7 @@ from rayft.transfer.existing import has_first_nodes
 from rayft.transfer.graphml import GraphMLWriter
 from rayft.transfer.importer import Importer
 from rayft.transfer.json_lines import JsonLinesWriter
+from rayft.transfer.keyed_rows import KeyedRows
 from rayft.transfer.script_runner import ScriptRunner
 from rayft.transfer.tables.csv_writer import CsvWriter
 from rayft.transfer.tables.parquet_files import ParquetWriter
@@ -173,7 +174,7 @@ def read(path: Path) -> Graph:
         runner.run(lambda: None)
     else:
         runner = Importer(graph, "name", "files", skipped_max=0)
-        runner.run(sources_in([path], nested=True))
+        runner.run(KeyedRows(sources_in([path], nested=True)))
         found = [has_first_nodes(graph, source) for source in sources_in([path], nested=True)]
         assert any(found), "a second import would be noticed"
     runner.forget()

@@ -13,7 +13,6 @@ from rayft.frames.typed_cells import TypedCells
 from rayft.graph.values.nested.lists import ListVector
 from rayft.transfer.entity_batches import id_text
 from rayft.transfer.mapping.cell_hashes import cell_hashes
-from rayft.transfer.tables import table
 from rayft.transfer.tables.csv_columns import NATIVE, ImportColumn
 from rayft.transfer.tables.declared_columns import with_declared_type
 
@@ -93,18 +92,3 @@ def test_hashes_do_not_depend_on_the_form(kind: str) -> None:
     lists = array_cells(pa.array(lists_of(VALUES[kind])))
     assert hashes(lists) == hashes(list(lists))
     assert len(set(hashes(lists))) == len(set(map(repr, lists)))
-
-
-@pytest.mark.parametrize(("bytes_max", "reads"), [(20, 1), (19, 3)])
-def test_a_file_is_parsed_once_if_it_fits(bytes_max: int, reads: int, monkeypatch) -> None:
-    monkeypatch.setattr(table, "KEPT_BYTES_MAX", bytes_max)
-    files = table.ParsedFiles()
-    finished = []
-
-    def parsed():
-        yield from [("a", 10), ("b", 10)]
-        finished.append(True)
-
-    assert next(files.blocks("file", parsed())) == "a"
-    assert [list(files.blocks("file", parsed())) for _ in range(3)] == [["a", "b"]] * 3
-    assert len(finished) == reads

@@ -95,7 +95,7 @@ def test_arrow_reads_only_plain_json_lines(line, is_for_arrow, tmp_path, monkeyp
     monkeypatch.setattr(json_blocks, "BLOCK_ROWS", 1)
     path = tmp_path / "rows.jsonl"
     path.write_text(f'{{"n": 1, "x": 1.5, "s": "é", "l": [0.5], "t": ["b"]}}\n\n{line}\n', "utf-8")
-    _, (second, _) = json_blocks.JsonLines(TextFile(path, "utf-8")).batches()
+    _, second = json_blocks.JsonLines(TextFile(path, "utf-8")).batches()
     assert isinstance(second, tuple) is is_for_arrow
     if is_for_arrow:
         expected = list(map(json.loads(line).get, "nxslt"))
@@ -123,25 +123,25 @@ def written(number: int) -> str:
 def test_ids_are_found_again(monkeypatch: pytest.MonkeyPatch, memory_bytes: int) -> None:
     monkeypatch.setattr(id_table, "machine_bytes", lambda: memory_bytes)
     random, model = Random(2), {}
-    with IdTable() as table:
-        for batch in range(20):
-            space = random.choice(["", "A"])
-            texts = [written(random.randrange(60_000)) for _ in range(3_000)]
-            new = [model.setdefault((space, text), len(model)) for text in texts]
-            before = table.known
-            fresh = table.add(Keys(space, texts), before)
-            assert sorted({n for n in new if n >= before}) == [
-                number for number, is_new in zip(new, fresh, strict=True) if is_new
-            ]
-            # The ids of the graph: with gaps, and a batch that was refused.
-            first = NOWHERE if batch == 3 else table.known + 7 * (batch // 2)
-            table.add_graph_ids(first + np.arange(fresh.sum()) * (first != NOWHERE))
-            if batch == 3:
-                refused = range(before, table.known)
-        for space, barred in product(("", "A", "B"), ("none", chr(0))):
-            texts = [text for n in range(0, 70_000, 7) if barred not in (text := written(n))]
-            for text, found in zip(texts, table.find(Keys(space, texts)).tolist(), strict=True):
-                number = model.get((space, text), -1)
-                assert (found == NOWHERE) is (number < 0 or number in refused)
-                assert found == NOWHERE or 0 <= found - number <= 7 * 20
-        assert isinstance(table._rows.base, np.memmap) is (memory_bytes < 2**30)
+    table = IdTable()
+    for batch in range(20):
+        space = random.choice(["", "A"])
+        texts = [written(random.randrange(60_000)) for _ in range(3_000)]
+        new = [model.setdefault((space, text), len(model)) for text in texts]
+        before = table.known
+        fresh = table.add(Keys(space, texts), before)
+        assert sorted({n for n in new if n >= before}) == [
+            number for number, is_new in zip(new, fresh, strict=True) if is_new
+        ]
+        # The ids of the graph: with gaps, and a batch that was refused.
+        first = NOWHERE if batch == 3 else table.known + 7 * (batch // 2)
+        table.add_graph_ids(first + np.arange(fresh.sum()) * (first != NOWHERE))
+        if batch == 3:
+            refused = range(before, table.known)
+    for space, barred in product(("", "A", "B"), ("none", chr(0))):
+        texts = [text for n in range(0, 70_000, 7) if barred not in (text := written(n))]
+        for text, found in zip(texts, table.find(Keys(space, texts)).tolist(), strict=True):
+            number = model.get((space, text), -1)
+            assert (found == NOWHERE) is (number < 0 or number in refused)
+            assert found == NOWHERE or 0 <= found - number <= 7 * 20
+    assert isinstance(table._rows.base, np.memmap) is (memory_bytes < 2**30)

@@ -1,0 +1,80 @@
+"""The batches of an import with their keys resolved, which the dry run and the write share."""
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+
+import numpy as np
+
+from rayft.transfer.entities import Skipped
+from rayft.transfer.entity_batches import GRAPH_IDS, Batch, ImportInput, Matching
+from rayft.transfer.id_table import IdTable
+from rayft.transfer.spool_file import SpoolFile
+
+
+class KeyedRows:
+    """Yields the nodes of ``sources`` without repeated ids, and then relationships with their ends.
+
+    The caller adds the graph's ids of all nodes to ``table`` in between. With a ``spool``, only the
+    first pass reads the sources and looks at their keys. Without ``tracks_ids``, the nodes' ids
+    must be distinct, and no row may refer to them.
+    """
+
+    def __init__(
+        self,
+        sources: Sequence[ImportInput],
+        spool: SpoolFile | None = None,
+        *,
+        tracks_ids: bool = True,
+    ) -> None:
+        self.sources = sources
+        self.table = IdTable()
+        self._spool = spool
+        self._tracks_ids = tracks_ids
+        self._name = object()
+
+    def nodes(self) -> Iterator[Batch]:
+        self.table.known = 0
+        return self._spool.kept((self._name, 0), self._nodes()) if self._spool else self._nodes()
+
+    def relationships(self) -> Iterator[Batch]:
+        batches = (batch for source in self.sources for batch in source.relationships())
+        numbered = with_end_numbers(batches, self.table)
+        kept = self._spool.kept((self._name, 1), numbered) if self._spool else numbered
+        return with_end_ids(kept, self.table)
+
+    def _nodes(self) -> Iterator[Batch]:
+        self.table = IdTable()
+        batches = (batch for source in self.sources for batch in source.nodes())
+        yield from distinct_nodes(batches, self.table) if self._tracks_ids else batches
+
+
+def distinct_nodes(batches: Iterable[Batch], table: IdTable) -> Iterator[Batch]:
+    """Yield batches of nodes without the rows whose id the import has seen before."""
+    number = 0
+    for batch in batches:
+        skipped = list(batch.skipped)
+        if batch.keys:
+            (keys,) = batch.keys
+            fresh = table.add(keys, number)
+            if batch.matching is not Matching.FIRST:
+                for row in np.flatnonzero(~fresh).tolist():
+                    reason = f"another node has the id {keys.shown(row)}"
+                    skipped.append(Skipped(batch.origin(row), reason))
+            if not fresh.all():
+                batch = batch.take(fresh)
+        number += len(batch)
+        yield replace(batch, skipped=skipped)
+
+
+def with_end_numbers(batches: Iterable[Batch], table: IdTable) -> Iterator[Batch]:
+    """Give relationships the sequence numbers of their ends, which are the same in each pass."""
+    return (replace(batch, ends=list(map(table.numbers, batch.keys))) for batch in batches)
+
+
+def with_end_ids(batches: Iterable[Batch], table: IdTable) -> Iterator[Batch]:
+    for batch in batches:
+        ends = [
+            np.array(keys.values) if keys.space == GRAPH_IDS else table.ids(numbers)
+            for keys, numbers in zip(batch.keys, batch.ends, strict=True)
+        ]
+        yield replace(batch, ends=ends)

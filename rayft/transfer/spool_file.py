@@ -1,0 +1,154 @@
+"""The temporary file in which an import keeps what it has read, so that it reads each source once.
+
+A block or a batch is stored as compressed JSON, followed by the buffers of its columns. Typed
+columns have the encoding of write sets.
+"""
+
+import json
+import secrets
+import struct
+import threading
+import weakref
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import fields
+from decimal import Decimal
+from functools import partial
+from itertools import islice
+from tempfile import SpooledTemporaryFile
+from typing import Any, Final
+
+import numpy as np
+
+from rayft.frames.extras import arrow
+from rayft.frames.text_cells import TextCells
+from rayft.frames.typed_cells import TypedCells
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.write_set_codec import ByteReader, write_vector
+from rayft.graph.values.arrow_texts import from_buffers
+from rayft.graph.values.nested.float_lists import FloatLists
+from rayft.graph.values.nested.lists import ListVector
+from rayft.graph.values.vector import Vector
+from rayft.transfer.entities import FileProblem, Origin, Skipped
+from rayft.transfer.entity_batches import Batch, Keys, Matching, NodeIdentity
+from rayft.transfer.tables.csv_blocks import TableBlock
+
+_MEMORY_BYTES: Final = 16 * 2**20  # a spool up to this size needs no disk
+_TAG: Final = secrets.token_hex(8)  # the key of an object that stands for a value that JSON lacks
+_RECORDS: Final = (TableBlock, Batch, Keys, NodeIdentity, Skipped, Origin)
+
+
+class SpoolFile:
+    """A file without a name, which no other account can read and which does not survive a kill."""
+
+    def __init__(self) -> None:
+        self._file = SpooledTemporaryFile(_MEMORY_BYTES, prefix="rayft-import-")  # noqa: SIM115
+        self._lock = threading.Lock()
+        self._kept: dict[object, list[tuple[range, int, int]]] = {}
+        self._close = weakref.finalize(self, self._file.close)
+
+    def close(self) -> None:
+        with suppress(OSError):  # a full disk has been reported
+            self._close()
+
+    def add(self, data: Any) -> range:
+        """Append bytes, and return their place. Raises ``FileProblem`` if the disk is full."""
+        try:
+            with self._lock:
+                start = self._file.seek(0, 2)
+                self._file.write(data)
+                self._file.flush()
+        except OSError as error:
+            self.close()
+            raise FileProblem(
+                f"the rows cannot be kept in a temporary file: {error}. The variable TMPDIR names "
+                "its directory: choose one with more room"
+            ) from None
+        return range(start, start + len(data))
+
+    def get(self, place: range) -> bytes:
+        with self._lock:
+            self._file.seek(place.start)
+            return self._file.read(len(place))
+
+    def kept[T](self, key: object, items: Iterator[T]) -> Iterator[T]:
+        """Yield ``items``, or their copies if an earlier call with ``key`` has yielded them all."""
+        if key in self._kept:
+            yield from (self._load(*place) for place in self._kept[key])
+            return
+        places = []
+        is_whole = True
+        for item in items:
+            try:
+                places += [self._store(item)] if is_whole else []
+            except GraphError, RecursionError, struct.error:  # a bad value has no encoding
+                is_whole = False
+            yield item
+        if is_whole:
+            self._kept[key] = places
+
+    def _store(self, item: Any) -> tuple[range, int, int]:
+        data = bytearray()
+        text = json.dumps(item, default=lambda value: {_TAG: _packed(data, value)}).encode()
+        data += text
+        return self.add(arrow.compress(data, "lz4")), len(data), len(text)
+
+    def _load(self, place: range, size_bytes: int, text_bytes: int) -> Any:
+        data = arrow.decompress(self.get(place), size_bytes, "lz4", asbytes=True)
+        return json.loads(data[-text_bytes:], object_hook=partial(_unpacked, data))
+
+
+def _packed(data: bytearray, value: Any) -> list[Any]:
+    """Describe a value by its kind and its parts, and append its buffers to ``data``."""
+    start = len(data)
+    match value:
+        case np.ndarray():
+            data += value.tobytes()
+            return ["array", value.shape, value.dtype.str, start]
+        case TextCells():
+            return ["texts", *value.buffers, value.nulls, value.quoted]
+        case TypedCells():
+            return ["cells", value.vector]
+        case FloatLists():
+            return ["matrix", value.matrix, ~value.null_mask()]
+        case ListVector():
+            return ["lists", value.sizes, value.elements(), ~value.null_mask()]
+        case Vector():
+            write_vector(data, value)
+            return ["vector", len(value), start, len(data)]
+        case Decimal():
+            return ["decimal", str(value)]
+        case Matching():
+            return ["matching", value.name]
+    members = {one.name: getattr(value, one.name) for one in fields(value)}
+    if maps := members.get("maps"):  # JSON would take a point or a duration for a list
+        values = Vector.objects([one for row in maps for one in row.values()])
+        members["maps"] = {_TAG: ["maps", list(map(list, maps)), values]}
+    tuples = [name for name, member in members.items() if type(member) is tuple]
+    return ["record", _RECORDS.index(type(value)), members, tuples]
+
+
+def _unpacked(data: bytes, found: dict[str, Any]) -> Any:
+    match found.get(_TAG):
+        case ["array", shape, dtype, start]:
+            return np.ndarray(shape, dtype, data, start).copy()
+        case ["texts", offsets, utf8, nulls, quoted]:
+            return TextCells(TextCells(from_buffers(offsets, utf8)).with_nulls(nulls).array, quoted)
+        case ["cells", vector]:
+            return TypedCells(vector)
+        case ["matrix", matrix, present]:
+            return FloatLists(matrix, present)
+        case ["lists", sizes, elements, present]:
+            return ListVector.of_elements(sizes, elements, None if present.all() else present)
+        case ["vector", count, start, stop]:
+            return ByteReader(data, start, stop).vector(count)
+        case ["decimal", text]:
+            return Decimal(text)
+        case ["matching", name]:
+            return Matching[name]
+        case ["maps", names, vector]:
+            values = iter(vector.to_list())
+            return [dict(zip(row, islice(values, len(row)), strict=True)) for row in names]
+        case ["record", kind, members, tuples]:
+            return _RECORDS[kind](**members | {name: tuple(members[name]) for name in tuples})
+    return found

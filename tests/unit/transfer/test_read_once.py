@@ -1,0 +1,169 @@
+"""An import reads each source once, and finds all bad rows before its first write."""
+
+import errno
+import json
+import os
+import tempfile
+from dataclasses import fields, is_dataclass
+from decimal import Decimal
+
+import numpy as np
+import pyarrow as pa
+import pytest
+from neo4j.spatial import CartesianPoint
+from neo4j.time import Date, Duration
+
+import rayft
+from rayft.frames.arrow_values import array_cells
+from rayft.frames.text_cells import Quoted, TextCells
+from rayft.frames.typed_cells import TypedCells
+from rayft.graph.values.vector import Vector
+from rayft.transfer import id_table, importer, spool_file
+from rayft.transfer.entities import NodeRow, Origin, Skipped
+from rayft.transfer.entity_batches import batches_of
+from rayft.transfer.spool_file import SpoolFile
+from rayft.transfer.tables import csv_blocks
+from rayft.transfer.tables.csv_blocks import TableBlock
+
+VALUES = [
+    1,
+    0.5,
+    "é",
+    [1],
+    ["a"],
+    b"x",
+    Date(2024, 2, 29),
+    Duration(days=1),
+    CartesianPoint((1, 2)),
+]
+
+
+def plain(value):
+    if is_dataclass(value):
+        return {one.name: plain(getattr(value, one.name)) for one in fields(value)}
+    if isinstance(value, TypedCells):
+        return type(value), type(value.vector), [(type(cell), cell) for cell in value]
+    if isinstance(value, Vector | np.ndarray):
+        return value.to_list() if isinstance(value, Vector) else value.tolist()
+    if isinstance(value, dict):
+        return {name: plain(member) for name, member in value.items()}
+    return list(map(plain, value)) if type(value) in (list, tuple) else value
+
+
+def batch(maps):
+    rows = [NodeRow(str(n), ["A"], one, Origin("\udc80.csv", n)) for n, one in enumerate(maps)]
+    (found,) = batches_of([*rows, Skipped(Origin("a", 9), "why")])
+    return found
+
+
+def block(cells):
+    return TableBlock(np.arange(len(cells)), [cells], [(7, "why")], "a.csv")
+
+
+@pytest.mark.parametrize(
+    "item",
+    [
+        block(TextCells.picked(["a", None, "", Quoted(" é "), "\udc00"])[1:]),
+        block(TextCells.picked([])),
+        block([2**70, float("nan"), Decimal("0.10"), {"a": [None, True]}, "\udc00", -0.0]),
+        block(array_cells(pa.array([1, None, -(2**63)]))),
+        block(array_cells(pa.array([[1, 2], None, []]))),
+        block(array_cells(pa.array([["a", "b"], None] * 1024))),
+        block(array_cells(pa.array([[0.5] * 64, None], pa.list_(pa.float32())))),
+        batch([{"a": value} for value in VALUES]),
+        batch([{"a": value} for value in VALUES]).take(np.arange(0)),
+        batch([{f"p{n}": value} for n, value in enumerate(VALUES * 9)]),
+        batch([]),
+    ],
+)
+def test_a_copy_equals_its_original(item) -> None:
+    spool = SpoolFile()
+    assert list(spool.kept("key", iter([item]))) == [item]
+    (copy,) = spool.kept("key", iter([]))
+    assert repr(plain(copy)) == repr(plain(item))
+
+
+def test_items_are_read_again_unless_all_were_stored() -> None:
+    spool = SpoolFile()
+    assert next(spool.kept("key", iter([1, 2]))) == 1
+    assert len(list(spool.kept("key", iter([1, batch([{"a": [2**70]}])])))) == 2
+    assert [list(spool.kept("key", iter(some))) for some in ([3], [4])] == [[3], [3]]
+
+
+@pytest.fixture
+def db():
+    with rayft.open() as opened:
+        yield opened
+
+
+@pytest.fixture
+def spools(monkeypatch, tmp_path):
+    """Make spools use the disk, and list their files."""
+    made = []
+    create = tempfile.TemporaryFile
+
+    def listed(**arguments):
+        made.append(create(**arguments))
+        status = os.fstat(made[-1].fileno())
+        assert (status.st_nlink, status.st_mode & 0o077) == (0, 0)
+        return made[-1]
+
+    monkeypatch.setattr(spool_file, "_MEMORY_BYTES", 1)
+    monkeypatch.setattr(tempfile, "TemporaryFile", listed)
+    return made
+
+
+def count(db) -> int:
+    return db.query("MATCH (n) RETURN count(n)").single()[0]
+
+
+def test_files_are_parsed_and_keys_are_checked_once(db, spools, tmp_path, monkeypatch) -> None:
+    (tmp_path / "people.csv").write_text("id,name\na,Ann\nb,Bob\n")
+    (tmp_path / "knows.csv").write_text("from,to\na,b\nb,a\n")
+    calls = []
+
+    def count_calls(owner, name):
+        function = getattr(owner, name)
+        monkeypatch.setattr(owner, name, lambda *given: calls.append(name) or function(*given))
+
+    count_calls(csv_blocks, "_regular_block")
+    count_calls(id_table, "_names")
+    db.import_files(
+        nodes={"Person": tmp_path / "people.csv"},
+        relationships={"KNOWS": tmp_path / "knows.csv"},
+        start="from=Person",
+        end="to=Person",
+    )
+    pairs = db.query("MATCH (a)-->(b) RETURN collect(a.name + b.name)").single()[0]
+    assert sorted(pairs) == ["AnnBob", "BobAnn"]
+    assert calls == ["_regular_block"] * 2 + ["_names"] * 3
+    assert [file.closed for file in spools] == [True]
+
+
+def test_a_full_temporary_disk_stops_an_import_before_it_writes(db, tmp_path, monkeypatch) -> None:
+    def full(**_):
+        raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+
+    monkeypatch.setattr(spool_file, "_MEMORY_BYTES", 1)
+    monkeypatch.setattr(tempfile, "TemporaryFile", full)
+    (tmp_path / "people.csv").write_text("id:ID,name\na,Ann\n")
+    with pytest.raises(ValueError, match=r"No space left on device\. The variable TMPDIR"):
+        db.import_files(tmp_path / "people.csv")
+    assert count(db) == 0
+
+
+@pytest.mark.parametrize("form", ["csv", "jsonl", "graph", "frame"])
+def test_a_huge_row_stops_an_import_before_it_writes(form, db, tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr(importer, "ROW_BYTES_MAX", 2000)
+    monkeypatch.setattr(importer, "BATCH_BYTES", 100)
+    rows = [{"id": n, "body": "x" * size} for n, size in enumerate([200, 200, 3000])]
+    records = [{"type": "node", "id": row["id"], "properties": row} for row in rows]
+    lines = ["id,body", *(f"{row['id']},{row['body']}" for row in rows)]
+    lines = lines if form == "csv" else map(json.dumps, records if form == "graph" else rows)
+    path = tmp_path / ("rows.csv" if form == "csv" else "rows.jsonl")
+    path.write_text("\n".join(lines))
+    with pytest.raises(ValueError, match=r"the row has 3,0\d\d bytes"):
+        db.import_nodes(pa.Table.from_pylist(rows), "A") if form == "frame" else db.import_files(
+            path
+        )
+    assert count(db) == 0
