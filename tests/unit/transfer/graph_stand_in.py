@@ -47,6 +47,7 @@ class Graph:
         self.ids = IdAllocator(0, 0)
         self.done: set[str] = set()
         self.crash = 0
+        self.before = self.after = None
         self.limits = QueryLimits()
         self.warnings: list[str] = []
 
