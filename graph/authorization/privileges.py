@@ -20,6 +20,7 @@ from functools import cached_property, lru_cache
 from typing import NamedTuple
 
 from rayft.graph.authorization.property_conditions import PropertyCondition
+from rayft.graph.storage.base.names import ROWS
 
 # A reserved property key that no entity has. Removing it from an entity changes nothing, and only
 # locks the entity. Using this key does not count as creating a new property name.
@@ -206,6 +207,9 @@ class Restrictions:
         }
         for each, condition in (*((one, None) for one in self.privileges), *self.conditional):
             places.setdefault((each.action, each.of_nodes, each.key), []).append((each, condition))
+            if each.denied and each.action is GraphAction.READ and each.key is not None:
+                # That property has the keys of merged nodes, and the names of all properties.
+                places.setdefault((each.action, each.of_nodes, ROWS), []).append((each, condition))
         return {
             place: _rule([*own, *places[place[0], place[1], None]]) for place, own in places.items()
         }

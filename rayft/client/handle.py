@@ -499,6 +499,7 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
         key: str | Sequence[str] | None = None,
         append: bool = False,
         skip_existing: bool = False,
+        part: str = "",
     ) -> ImportSummary:
         """Make a node of each row of a frame, with its columns as properties, in bulk.
 
@@ -517,6 +518,7 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
                 ``append`` or ``skip_existing``.
             append: without ``key``, create a node for every row, even if an equal node exists.
             skip_existing: without ``key``, skip each row for which an equal node exists.
+            part: the part of the graph that the rows fill, such as a source or a day.
 
         Raises:
             FrameError: a key is missing or duplicated, a row cannot be stored, or a choice is
@@ -525,7 +527,7 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
             QueryError, NotReachable: a part may have been written. With ``key`` or
                 ``skip_existing``, repeating the call completes the import without duplicates.
         """
-        return frame_import.import_nodes(self, frame, label, key, append, skip_existing)
+        return frame_import.import_nodes(self, frame, label, key, append, skip_existing, part)
 
     def import_relationships(
         self,
@@ -538,6 +540,7 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
         missing_nodes: Literal["raise", "create", "skip"] = "raise",
         append: bool = False,
         skip_existing: bool = False,
+        part: str = "",
     ) -> ImportSummary:
         """Make a relationship of each row of a frame, with its other columns as properties.
 
@@ -555,11 +558,11 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
             missing_nodes: what happens if a row's node does not exist. ``"raise"`` fails before the
                 first write. ``"create"`` creates the node, with the key ``id`` if its label is new.
                 ``"skip"`` skips the row, and also rows whose start or end is null.
-            frame, append, skip_existing: as for ``import_nodes``, which raises the same exceptions.
+            frame, append, skip_existing, part: as for ``import_nodes``, with the same exceptions.
         """
         ends = start, end
         return frame_import.import_relationships(
-            self, frame, type, ends, key, missing_nodes, append, skip_existing
+            self, frame, type, ends, key, missing_nodes, append, skip_existing, part
         )
 
     def import_networkx(

@@ -42,6 +42,8 @@ class RefreshMethods:
         dry_run: bool = False,
         max_removed: float = REMOVED_FRACTION_MAX,
         keep_nodes: bool = False,
+        part: str = "",
+        unclaimed: Literal["", "take", "leave"] = "",
     ) -> RefreshSummary:
         """Make the nodes of a label equal to the rows of a frame, by writing only the difference.
 
@@ -64,6 +66,9 @@ class RefreshMethods:
             keep_nodes: a node that is missing from the frame is not deleted, and only loses the
                 first label. With ``["Pilot", "Person"]``, a former pilot stays a person, and an
                 existing person can become a pilot.
+            part: only what this part has loaded is compared and deleted.
+            unclaimed: ``"take"`` facts whose source is not known for the frame's, or ``"leave"``
+                them. By default they stop the refresh.
 
         Raises:
             FrameError: a row is invalid or violates a constraint, or ``max_removed`` would be
@@ -71,8 +76,10 @@ class RefreshMethods:
                 refuses a write; the message then says what was written.
             QueryError, NotReachable: a part may have been written. Repeat the call to finish.
         """
-        options = refresh.RefreshOptions(dry_run, max_removed, keep_nodes=keep_nodes)
-        return frame_import.refresh_nodes(cast("Database", self), frame, label, key, options)
+        options = refresh.RefreshOptions(
+            dry_run, max_removed, keep_nodes=keep_nodes, unclaimed=unclaimed
+        )
+        return frame_import.refresh_nodes(cast("Database", self), frame, label, key, options, part)
 
     def refresh_relationships(
         self,
@@ -85,6 +92,8 @@ class RefreshMethods:
         missing_nodes: Literal["raise", "create", "skip"] = "raise",
         dry_run: bool = False,
         max_removed: float = REMOVED_FRACTION_MAX,
+        part: str = "",
+        unclaimed: Literal["", "take", "leave"] = "",
     ) -> RefreshSummary:
         """Make the relationships of a type between two labels equal to the rows of a frame.
 
@@ -92,12 +101,12 @@ class RefreshMethods:
             frame, start, end, missing_nodes: as for ``import_relationships``.
             key: the columns that tell the relationships between two nodes apart. Without a key, a
                 row updates the most similar relationship that no other row matches exactly.
-            dry_run, max_removed: as for ``refresh_nodes``. That method also describes the
-                exceptions, and which properties are kept.
+            dry_run, max_removed, part, unclaimed: as for ``refresh_nodes``. That method also
+                describes the exceptions, and which properties are kept.
         """
-        ends, options = (start, end), refresh.RefreshOptions(dry_run, max_removed)
+        options = refresh.RefreshOptions(dry_run, max_removed, unclaimed=unclaimed)
         return frame_import.refresh_relationships(
-            cast("Database", self), frame, type, ends, key, missing_nodes, options
+            cast("Database", self), frame, type, (start, end), key, missing_nodes, options, part
         )
 
     def refresh_files(
@@ -117,7 +126,7 @@ class RefreshMethods:
             skip_missing_nodes: skip relationships whose start or end node does not exist. By
                 default such a row stops the refresh.
             options: the options of ``import_files`` for parsing the files and mapping them to the
-                graph.
+                graph, and ``part`` and ``unclaimed``.
         """
         options |= {"dry_run": dry_run, "max_removed": max_removed, "keep_nodes": keep_nodes}
         options["skip_missing_nodes"] = skip_missing_nodes

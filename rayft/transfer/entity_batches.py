@@ -17,6 +17,7 @@ import numpy.typing as npt
 
 from rayft.frames.extras import compute
 from rayft.frames.text_cells import TextCells, taken
+from rayft.graph.storage.base.names import PART
 from rayft.graph.storage.write_set import CreateNodes, CreateRelationships, Operation, WriteSet
 from rayft.graph.values.vector import IntArray, Vector
 from rayft.transfer.entities import NodeRow, Origin, RelationshipRow, Skipped
@@ -126,6 +127,12 @@ class Batch:
         """Whether the rows find their entities by a key."""
         return self.match_by is not None and self.matching is not Matching.NEVER
 
+    def in_part(self, part: str) -> Batch:
+        """Give the rows the property by which new entities belong to a part, if it has a name."""
+        if not part:
+            return self
+        return replace(self, properties=self.properties | {PART: Vector.constant(part, len(self))})
+
     def take(self, rows: npt.NDArray[Any]) -> Batch:
         """Return a batch of the rows that an index array or a Boolean mask selects."""
         numbers = np.arange(len(self))[rows]
@@ -155,7 +162,8 @@ class Batch:
         """The properties of each row, without nulls."""
         columns = {name: vector.to_list() for name, vector in self.properties.items()}
         for row in range(len(self)):
-            cells = self.maps[row] if self.maps else {name: c[row] for name, c in columns.items()}
+            cells = {name: column[row] for name, column in columns.items()}
+            cells = {**self.maps[row], **cells} if self.maps else cells
             yield {name: value for name, value in cells.items() if value is not None}
 
     def write_set(self, first: int = 0) -> WriteSet:

@@ -12,6 +12,8 @@ all entities that this run has not created itself.
 Integer and string keys are sent to ``rayft.import.find`` as one encoded column, and the ids come
 back as a column, too. Other lookups return a single row of lists, because the driver is slow with
 many rows.
+
+A merged node is also found by the keys that it has kept. For many rows, those are read once.
 """
 
 import re
@@ -19,10 +21,12 @@ from collections import defaultdict
 from collections.abc import Hashable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 from itertools import chain, compress, product, repeat
 from typing import Any, Final
 
 import numpy as np
+from msgspec import json
 
 from rayft.client.errors import QueryError
 from rayft.frames.text_cells import TextCells
@@ -30,7 +34,8 @@ from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.errors import GraphError
 from rayft.graph.library.procedures.bulk_procedures import FIND_NODES, SEVERAL, encode_column
 from rayft.graph.library.procedures.key_checks import KeyCheck, end_codes
-from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.base.distinct import among, distinct
+from rayft.graph.storage.base.names import MERGED, PART, ROWS
 from rayft.graph.values.driver_types import DateTime
 from rayft.graph.values.number_vectors import NumberVector, is_driver_vector
 from rayft.graph.values.temporal.values import date_time_of_instant, epoch_nanos, named_zone
@@ -48,6 +53,8 @@ from rayft.transfer.entity_batches import (
 )
 from rayft.transfer.id_table import NOWHERE
 from rayft.transfer.import_target import ImportTarget
+from rayft.transfer.refresh.stored import joined_ids, owners
+from rayft.transfer.shared_entities import SharedEntities, kept_key, kept_keys
 from rayft.transfer.typed_lists import list_text
 from rayft.transfer.typed_text import DEFAULT_READING, parse_scalar, type_of
 
@@ -61,6 +68,7 @@ _KEYS_A_CALL: Final = {Kind.INT: 200_000, Kind.STRING: 20_000}
 _PLACES_A_KEY_MAX: Final = 4
 # A column with more distinct keys is looked up in round trips of its own.
 _SHARED_KEYS_MAX: Final = 2_000
+_SOUGHT_KEYS_MAX = 1_000  # for more keys, the rows of all merged nodes of a label are read
 _FIRST_NODES: Final = 5
 _ID_MAX: Final = 2**62
 # If a batch has more labels or types than this, a single query first finds out which of them exist.
@@ -81,6 +89,10 @@ _FIND: Final = f"CALL {FIND_NODES}($label, $key, $values) YIELD ids RETURN ids"
 _FIND_EACH: Final = f"UNWIND $calls AS c CALL {FIND_NODES}(c[0], c[1], c[2]) YIELD ids RETURN ids"
 _LABELS: Final = "CALL db.labels() YIELD label RETURN collect(label)"
 _TYPES: Final = "CALL db.relationshipTypes() YIELD relationshipType AS t RETURN collect(t)"
+_MERGED: Final = f"MATCH (x:{MERGED}) UNWIND labels(x) AS label RETURN label, collect(id(x))"
+_MENTIONING: Final = f"""
+MATCH (x:{MERGED}) WHERE coalesce(x.{ROWS} =~ $form, true) RETURN collect(id(x))
+"""
 _BETWEEN: Final = """
 UNWIND $ids AS i MATCH (a)-[r:{type}]->(b) WHERE id({end}) = i AND id(r) <= $last
 RETURN collect(id(r)), collect(id(a)), collect(id(b)), collect({fits}) AS fits, {properties}
@@ -112,11 +124,13 @@ class Existing:
         self._created_nodes = CreatedIds(of_nodes=True)
         self._created_relationships = CreatedIds(of_nodes=False)
         self._shared: set[str] = set()  # patterns, as in ``_last_ids``
+        self._listed = SharedEntities(database, of_nodes=True)  # the merged nodes that were read
+        self._kept_keys: dict[NodeIdentity, dict[str, int]] = {}
 
     def nodes_with(self, keys: Keys) -> IntArray:
         """Look up the node for each id; ``NOWHERE`` if none matches, ``SEVERAL`` if many do."""
         identity, wanted, places = _distinct_keys(keys)
-        return self._look_up(identity, wanted)[places]
+        return self._with_merged(identity, wanted, self._look_up(identity, wanted))[places]
 
     def nodes_with_each(self, columns: Sequence[Keys]) -> list[IntArray]:
         """Do ``nodes_with`` for several columns. The short ones share one round trip."""
@@ -132,8 +146,43 @@ class Existing:
         for number, (identity, wanted, places) in enumerate(lookups):
             data = answers.get(number)
             ids = self._look_up(identity, wanted) if data is None else np.frombuffer(data, "<i8")
-            found.append(ids[places])
+            found.append(self._with_merged(identity, wanted, ids)[places])
         return found
+
+    @cached_property
+    def _merged(self) -> dict[str, IntArray]:
+        return {name: np.sort(ids) for name, ids in self._database.run(_MERGED, {})}
+
+    def _with_merged(self, identity: NodeIdentity, wanted: Vector, ids: IntArray) -> IntArray:
+        """Add the merged nodes that have kept keys. A node that has a key itself comes first."""
+        if not len(wanted) or (merged := self._merged.get(identity.label)) is None:
+            return ids
+        rows = np.flatnonzero((ids == NOWHERE) | among(ids, merged))
+        texts = [*map(str, wanted.take(rows).to_list())]
+        if len(wanted) <= _SOUGHT_KEYS_MAX and {*identity.types} <= {"long", "string"}:
+            kept = self._kept_by(identity, self._mentioning(texts, merged))
+        elif (kept := self._kept_keys.get(identity)) is None:
+            kept = self._kept_keys[identity] = self._kept_by(identity, merged)
+        ids = ids.copy()
+        for row, text in zip(rows.tolist(), texts, strict=True):
+            own = self._listed.listings.get(ids.item(row), ())
+            if text in kept:
+                ids[row] = kept[text]
+            elif any(kept_key(one, identity.properties) == text for one in own):
+                ids[row] = SEVERAL  # the node has this value from the row of another label
+        return ids
+
+    def _mentioning(self, texts: Sequence[str], merged: IntArray) -> IntArray:
+        """Have the server find the merged nodes that may keep these keys, or hide their rows."""
+        firsts = (json.encode(text.partition(KEY_SEPARATOR)[0]).decode()[1:-1] for text in texts)
+        form = f'(?s).*:"?({"|".join(map(re.escape, firsts))})"?[,}}].*'
+        found = self._database.run(_MENTIONING, {"form": form})[0][0] if texts else []
+        return np.intersect1d(np.array(found, np.int64), merged)
+
+    def _kept_by(self, identity: NodeIdentity, nodes: IntArray) -> dict[str, int]:
+        self._listed.read(nodes)
+        listings = {node: self._listed.listings[node] for node in nodes.tolist()}
+        return kept_keys(listings, identity.label, identity.properties)
 
     def _look_up(self, identity: NodeIdentity, wanted: Vector) -> IntArray:
         ids, start = np.empty(len(wanted), np.int64), 0
@@ -226,6 +275,9 @@ class Existing:
     def note_refused(self, batch: Batch) -> None:
         """Record that other clients write to the labels or types of a batch, too."""
         self._shared.update(_pattern(batch, names[0]) for names in batch.names if names)
+        self._listed = SharedEntities(self._database, of_nodes=True)
+        self._kept_keys.clear()
+        vars(self).pop("_merged", None)
 
     def created(self, batch: Batch) -> CreatedIds:
         """The entities of a batch's kind that this run has created. The caller adds to them."""
@@ -268,9 +320,15 @@ class Existing:
             for start in range(0, len(ids), _IDS_A_QUERY):
                 some = ids[start : start + _IDS_A_QUERY]
                 for node, properties in self._database.run(query, {"ids": some}):
-                    nodes.setdefault(hash(_fingerprint(properties)), []).append(node)
+                    if self._may_repeat(properties):
+                        nodes.setdefault(hash(_fingerprint(properties)), []).append(node)
         likes = (self._keyless[label].get(hash(_fingerprint(row))) for row in batch.rows())
         return [ids.pop() if ids else NOWHERE for ids in likes]
+
+    def _may_repeat(self, properties: Mapping[str, Any]) -> bool:
+        """Whether a row without a key may stand for an entity. Two named parts share none."""
+        part = self._database.part
+        return not part or properties.get(PART, part) == part
 
     def _relationships(
         self, batch: Batch, kind: str, last: int, rows: IntArray, found: ExistingMatches
@@ -301,7 +359,8 @@ class Existing:
         candidates = rows[has_candidate]
         stored = zip(*ids, maps or repeat({}), strict=False)
         for relationship, *ends, properties in compress(stored, may_match.tolist()):
-            if match_by is not None or relationship not in self._taken:
+            is_free = relationship not in self._taken and self._may_repeat(properties)
+            if match_by is not None or is_free:
                 known[*ends, _fingerprint(properties, match_by)].append(relationship)
                 at_node[ends[own]].append(relationship)
         starts, ends = (ids.tolist() for ids in batch.ends)
@@ -316,9 +375,26 @@ class Existing:
                 found.ids[row] = likes.pop()
             elif likes:
                 found.ids[row] = likes[0]
+                likes.append(likes.pop(0))  # a merge may have made two rows parallel
+                if batch.single and self._database.part:
+                    found.stale[row] = [one for one in at_node[pair[own]] if one not in likes]
             elif batch.single and pair[own] in at_node:
                 found.stale[row] = at_node.pop(pair[own])
         found.seen.append(stored_ids[np.isin(stored_codes, row_codes[found.ids[rows] == NOWHERE])])
+        if found.stale:
+            nodes = dict(zip(candidates.tolist(), (starts, ends)[own], strict=True))
+            self._keep_others(nodes, found)
+
+    def _keep_others(self, nodes: Mapping[int, int], found: ExistingMatches) -> None:
+        """Let a foreign key replace no relationship that another part or row may have given."""
+        part = self._database.part
+        stale = np.fromiter(chain(*found.stale.values()), np.int64)
+        own = set(stale[owners(self._database, stale, of_nodes=False).own].tolist())
+        self._listed.read(np.intersect1d([*nodes.values()], joined_ids([*self._merged.values()])))
+        listings = self._listed.listings
+        for row, ids in found.stale.items():
+            is_alone = sum(one.part == part for one in listings.get(nodes[row], ())) < 2
+            found.stale[row] = [one for one in ids if one in own and is_alone]
 
 
 def _key_search(
@@ -440,7 +516,7 @@ def _fingerprint(properties: Mapping[str, Any], names: Sequence[str] | None = No
     return frozenset(
         (name, _comparable(value))
         for name, value in properties.items()
-        if names is None or name in names
+        if (name != PART if names is None else name in names)
     )
 
 

@@ -91,6 +91,8 @@ class FileImport(ExitStack):
         options = self._options
         target = self._target
         if options.dry_run:
+            if target:
+                target.name_part(plan.options.part)
             for path in plan.files.scripts:
                 check_script(path, plan.options.encoding_of(path))
             report = check(KeyedRows(plan.fitted_to(target).sources), target)

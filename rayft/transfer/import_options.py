@@ -38,6 +38,7 @@ class ImportOptions:
     max_removed: float = REMOVED_FRACTION_MAX
     skip_missing_nodes: bool = False
     keep_nodes: bool = False
+    unclaimed: str = ""
     source_username: str = ""
     source_password: str = field(default="", repr=False)
     source_database: str = ""
@@ -93,7 +94,12 @@ class ImportOptions:
     def guards(self, *, has_flags: bool) -> RefreshOptions:
         """The options of a refresh."""
         return RefreshOptions(
-            self.dry_run, self.max_removed, self.skip_missing_nodes, self.keep_nodes, has_flags
+            self.dry_run,
+            self.max_removed,
+            self.skip_missing_nodes,
+            self.keep_nodes,
+            has_flags,
+            self.unclaimed,
         )
 
 

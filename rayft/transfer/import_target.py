@@ -16,6 +16,7 @@ from rayft.client.handle_result import Result
 from rayft.client.query_runner import QueryOptions, retry_pauses
 from rayft.graph.errors import ErrorText
 from rayft.graph.notifications import VECTOR_NOT_INDEXED
+from rayft.transfer.entities import FileProblem
 
 if TYPE_CHECKING:
     from rayft.client.handle import Database
@@ -29,6 +30,8 @@ _WARNINGS_MAX: Final = 20
 # The most bytes of a load's files, and of its labels or types, in the metadata of its commits.
 _FILES_BYTES_MAX: Final = 140
 _NAMES_BYTES_MAX: Final = 80
+_PART_BYTES_MAX: Final = 80
+_BEGUN: Final = "MATCH (p:RayftImport {import: $name}) WHERE p.token CONTAINS '@' RETURN p.token"
 
 
 class ImportStopped(Exception):
@@ -42,6 +45,8 @@ class ImportTarget:
     Statements without an idempotency key still run, so that an import can delete its records.
     """
 
+    part = ""  # the part of the graph that the load fills
+
     def __init__(self, db: Database, operation: str = "import") -> None:
         """Raises ``QueryError`` inside a transaction, since each batch commits by itself."""
         self.db = db.use(db.name)
@@ -51,36 +56,39 @@ class ImportTarget:
         WORK.set(None)
         self.warnings: list[str] = []  # the server's warnings about the imported rows
         self.before: str | None = None  # the state before the load's first write
+        self.token = token_hex(8)  # identifies the load in its progress records
 
-    def begin_load(self, files: str, mappings: Sequence[TableMapping] = ()) -> None:
-        """Name the writes that follow, so that the past shows them as one import or refresh."""
+    def name_part(self, part: object) -> None:
+        """Raise ``FileProblem`` unless ``part`` is a name, or is empty."""
+        if not isinstance(part, str) or len(part.encode(errors="replace")) > _PART_BYTES_MAX:
+            raise FileProblem(
+                f"a part is named by a text of up to {_PART_BYTES_MAX} bytes. Nothing was written."
+            )
+        self.part = part
+
+    def begin_load(self, files: str, mappings: Sequence[TableMapping] = (), name: str = "") -> None:
+        """Name the writes that follow, so that the past shows them as one import or refresh.
+
+        If the import ``name`` was interrupted, they belong to that.
+        """
         references = [one for mapping in mappings for one in (*mapping.ends, *mapping.references)]
         labels = [label for mapping in mappings for label in mapping.labels]
         load = {
             "files": files.encode(errors="replace")[-_FILES_BYTES_MAX:].decode(errors="ignore"),
             "labels": _first_names([*labels, *(one.label for one in references if one.create)]),
             "types": _first_names([*(one.type for one in mappings), *(r.type for r in references)]),
+            "part": self.part or None,
         }
-        self._runner.metadata = {**self._runner.metadata, JOB: token_hex(8), LOAD: load}
-        self.before = bookmark_of(self._runner.bookmark)
+        self.token = f"{token_hex(8)}@{bookmark_of(self._runner.bookmark)}"
+        for (token,) in self.run(_BEGUN, {"name": name}) if name else ():
+            self.token = token
+        job, _, self.before = self.token.partition("@")
+        self._runner.metadata = {**self._runner.metadata, JOB: job, LOAD: load}
 
     @property
     def after(self) -> str | None:
         """The state after the load's writes so far; None if no load has begun."""
         return self.before and bookmark_of(self._runner.bookmark)
-
-    def claim(self, statement: str, parameters: dict[str, Any]) -> str:
-        """Run a statement that stores ``$token`` unless it finds one, and returns the stored one.
-
-        That is unique to a load. If it is an interrupted load's, this run counts as part of that.
-        """
-        own = f"{self._runner.metadata.get(JOB)}@{self.before}"
-        ((token,),) = self.run(statement, {**parameters, "token": own})
-        job, _, before = token.partition("@")
-        if before and token != own:
-            self._runner.metadata = {**self._runner.metadata, JOB: job}
-            self.before = before
-        return str(token)
 
     def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
         """Run a statement and return its rows.

@@ -51,6 +51,7 @@ from rayft.transfer.import_target import ImportStopped, ImportTarget
 from rayft.transfer.keyed_rows import KeyedRows
 from rayft.transfer.planned_nodes import PlannedNodes
 from rayft.transfer.repetition import Overlaps, guess_would_overwrite
+from rayft.transfer.shared_entities import updates
 from rayft.transfer.tables.table import BLOCK_ROWS
 from rayft.transfer.unfinished import forget
 
@@ -235,7 +236,8 @@ class Importer:
         Raises:
             ImportStopped: too many rows had to be left out, or the cluster does not answer.
         """
-        self._token = self._cluster.claim(_BEGIN, {"import": self._name, "files": self._files})
+        start = {"import": self._name, "token": self._cluster.token, "files": self._files}
+        ((self._token,),) = self._cluster.run(_BEGIN, start)
         self._phase(_NODES, rows.nodes(), rows)
         self._phase(_RELATIONSHIPS, rows.relationships(), rows)
         return self.report
@@ -360,7 +362,7 @@ class Importer:
         merged = bool(len(old) or len(keeping) or stale or undone_by_id)
         record: dict[str, Any] = {**key, "count": stop - start, "made": len(new)}
         record.update(found=len(old), replaced=len(stale), merged=merged)
-        data = encode(_write_set(work, new, old, stale, keeping), matrices=True)
+        data = encode(_write_set(self._cluster, work, new, old, stale, keeping), matrices=True)
         if len(data) > BATCH_BYTES and stop - start > 1:
             return False
         check_size(data)
@@ -492,16 +494,21 @@ def _matrix_bytes(batch: Batch, start: int, stop: int) -> int:
 
 
 def _write_set(
-    work: _BatchWork, new: IntArray, old: IntArray, stale: Sequence[int], keeping: IntArray
+    database: ImportTarget,
+    work: _BatchWork,
+    new: IntArray,
+    old: IntArray,
+    stale: Sequence[int],
+    keeping: IntArray,
 ) -> WriteSet:
     batch = replace(work.batch, keys=())
-    changes = (batch if len(new) == len(batch) else batch.take(new)).write_set()
+    created = batch if len(new) == len(batch) else batch.take(new)
+    changes = created.in_part(database.part).write_set()
     if len(old) and batch.match_by is not None:
         ids, rows = work.matches.ids[old], batch.take(old)
         update = changes.set_relationship_property if batch.ends else changes.set_node_property
-        for name, values in rows.properties.items():
-            if name not in batch.match_by:
-                update(ids, name, values)
+        for entities, name, values in updates(database, rows, ids):
+            update(entities, name, values)
         for kind, labels in enumerate(() if batch.ends else batch.names):
             for label in labels[1:]:
                 changes.add_label(ids[rows.kinds == kind], label)

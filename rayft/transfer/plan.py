@@ -192,6 +192,7 @@ class ImportPlan:
             text = text.replace(unused, "")
         flags = (*options.unnest, *options.split, *options.of_files().convention)
         text += "".join(f" {flag}" for flag in flags)
+        text += f" part {options.part}" * bool(options.part)
         return text + " without extra columns" * options.ignore_extra_columns
 
     def save(self, path: Path, original: MappingFile | None = None) -> ImportPlan:
@@ -259,6 +260,9 @@ def carried_out(
     """
     if plan.append and skips_existing:
         raise FileProblem("nothing was imported: choose either --append or --skip-existing")
+    if plan.options.part and plan.files.scripts:
+        raise FileProblem("nothing was imported: the statements of a script belong to no --part")
+    cluster.name_part(plan.options.part)
     # Computed before the plan is adapted, so that the import can resume after the graph type has
     # changed.
     meaning = plan.meaning
@@ -298,7 +302,7 @@ def carried_out(
                 rehearsed.overlaps.refuse_partial(cluster)
     confirm(plan)
     named = shown or found.shown(", ".join(map(str, found.scripts)))
-    cluster.begin_load(named, [one.mapping for one in plan.tables])
+    cluster.begin_load(named, [one.mapping for one in plan.tables], name if cut_off else "")
     constrain_keys(cluster, plan.tables)
     report = ImportReport()
     runs: list[Importer | ScriptRunner] = [*scripts]

@@ -15,6 +15,7 @@ from typing import Final
 import numpy as np
 
 from rayft.graph.cypher.syntax.literals import quoted_name
+from rayft.graph.storage.base.names import PART
 from rayft.graph.values.vector import BoolArray
 from rayft.transfer.constraints import read_constraints
 from rayft.transfer.entities import FileProblem
@@ -97,7 +98,8 @@ class Overlaps:
             if not overlap.matched:
                 continue
             pattern = pattern_of(name, ends)
-            ((stored,),) = database.run(f"MATCH {pattern} RETURN count(x)", {})
+            query = f"MATCH {pattern} WHERE coalesce(x.{PART}, '') = $part RETURN count(x)"
+            ((stored,),) = database.run(query, {"part": database.part})
             is_complete = overlap.rows == overlap.matched == stored
             if not (is_complete and overlap.has_further_labels(database, pattern)):
                 entities = "relationships" if ends else "nodes"

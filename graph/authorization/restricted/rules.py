@@ -3,6 +3,7 @@
 from functools import lru_cache
 
 from rayft.graph.authorization.privileges import AccessRule, GraphAction, Restrictions
+from rayft.graph.storage.base.names import ROWS
 from rayft.graph.storage.schema import NODE, RANGE, UNIQUE, ConstraintInfo, IndexInfo
 
 
@@ -17,7 +18,7 @@ class ReadRules:
         self._keys: dict[tuple[bool, str | None], AccessRule | None] = {}
         given = (*restrictions.privileges, *(each for each, _ in restrictions.conditional))
         for of_nodes, found in ((True, self.nodes), (False, self.relationships)):
-            for key in {None, *(each.key for each in given)}:
+            for key in {None, ROWS, *(each.key for each in given)}:
                 rule = restrictions.rule(GraphAction.READ, of_nodes=of_nodes, key=key)
                 self._keys[of_nodes, key] = None if _implies(found, rule) else rule
         # Indexed by ``of_nodes``: whether a visible entity can have a hidden property.

@@ -7,6 +7,7 @@ from rayft.graph.cypher.runtime.procedure import Call, Procedures
 from rayft.graph.library.apoc.algorithms import ALGORITHMS
 from rayft.graph.library.apoc.export import EXPORT
 from rayft.graph.library.apoc.grouping import GROUPING
+from rayft.graph.library.apoc.keyed_merges import KEYED_MERGES
 from rayft.graph.library.apoc.locking import LOCKING
 from rayft.graph.library.apoc.merging import MERGING
 from rayft.graph.library.apoc.periodic import PERIODIC
@@ -47,6 +48,7 @@ APOC_SPACES = (
     ALGORITHMS,
     EXPORT,
     GROUPING,
+    KEYED_MERGES,
     LOCKING,
     MERGING,
     PERIODIC,

@@ -5,6 +5,7 @@ second gives properties for a column of ids. Each call returns one page: the row
 the columns in the encoding of write sets (``write_set_codec.py``).
 
 A hidden property reads as a missing one, so a refresh first asks ``rayft.import.unreadable``.
+Only a read of an entity's hidden part or rows fails, since a load would take it for its own.
 """
 
 from collections.abc import Iterable, Iterator
@@ -13,11 +14,13 @@ from typing import Any, Final
 
 from rayft.graph.authorization.restricted.reads import pages
 from rayft.graph.authorization.restricted.rules import read_rules
+from rayft.graph.authorization.restricted.view import stored_root
 from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures
-from rayft.graph.errors import CypherArgumentError
+from rayft.graph.errors import CypherArgumentError, ErrorText
 from rayft.graph.library.procedures.bulk_procedures import decoded_column
+from rayft.graph.storage.base.names import PART, ROWS
 from rayft.graph.storage.write_set_codec import ByteReader, write_vector
-from rayft.graph.values.vector import Chunk, Kind, Vector
+from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 SCAN: Final = "rayft.import.scan"
 READ: Final = "rayft.import.read"
@@ -74,11 +77,23 @@ def _read(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
         ids = ids[: root.rows_that_fit(ids, of_nodes=of_nodes)]
     alive = root.nodes_alive(ids) if of_nodes else root.relationships_alive(ids)
     read = root.node_property if of_nodes else root.relationship_property
+    for key in {PART, ROWS}.intersection(keys) if root.restrictions else ():
+        _check_visible(call, ids[alive], key, of_nodes)
     columns = (read(ids, key) for key in keys)
     if not alive.all():  # deleted or hidden entities get nulls
         places = alive.cumsum() * alive
         columns = (_after_null(read(ids[alive], key)).take(places) for key in keys)
     yield Chunk({"page": _page(call, len(ids), columns)}, 1)
+
+
+def _check_visible(call: Call, ids: IntArray, key: str, of_nodes: bool) -> None:
+    seen, held = (
+        (root.node_property if of_nodes else root.relationship_property)(ids, key).null_mask()
+        for root in (call.root, stored_root(call.root))
+    )
+    if (seen != held).any():
+        cause = f"This user may not read {key}, which says what other sources have loaded."
+        raise CypherArgumentError(ErrorText(cause, "Load as a user who may read all properties."))
 
 
 def _after_null(values: Vector) -> Vector:

@@ -14,6 +14,10 @@ from rayft.graph.errors import LimitError
 from rayft.graph.limits import CATALOG_NAMES_MAX
 from rayft.graph.storage.base.forked_dict import COPIED_MAX, Layered, forked
 
+# The label and the properties that say whose rows an entity stands for (``library/listings.py``).
+MERGED = "RayftMerged"
+PART = "rayftPart"
+ROWS = "rayftRows"
 # A name is similar if it needs at most one edit per three characters. Swapping two adjacent
 # characters counts as one edit.
 _DISTANCE_MAX = 0.34

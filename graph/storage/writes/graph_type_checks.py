@@ -20,7 +20,7 @@ from rayft.graph.errors import GraphTypeError
 from rayft.graph.storage import entity_changes as e
 from rayft.graph.storage import write_set as w
 from rayft.graph.storage.base.layers import SLICE_KEYS
-from rayft.graph.storage.base.names import similar_names
+from rayft.graph.storage.base.names import MERGED, PART, ROWS, similar_names
 from rayft.graph.storage.reading.indexes import IndexReads
 from rayft.graph.storage.schema import (
     CLOSED_SCHEMA,
@@ -38,7 +38,7 @@ from rayft.graph.values.vector import IntArray, Vector
 # dump script gives each node a temporary label and key while it runs.
 _PROGRESS_LABELS: Final = frozenset({"RayftImport", "RayftWrite"})
 _SCRIPT_LABEL, _SCRIPT_KEY = "RayftExport", "rayftExportId"
-TOOL_LABELS: Final = _PROGRESS_LABELS | {_SCRIPT_LABEL}
+TOOL_LABELS: Final = _PROGRESS_LABELS | {_SCRIPT_LABEL, MERGED}
 
 # Up to this many entities, reading one by one is faster than using arrays.
 _FEW_ROWS: Final = 16  # drawn: 0..4
@@ -395,7 +395,7 @@ class _GraphTypeCheck:
 
     def _allows_key(self, entity: str, names: _Names, key: str) -> bool:
         for name in names:
-            if key in self._schema.declaration(entity, name).keys:
+            if key in self._schema.declaration(entity, name).keys or key in (PART, ROWS):
                 return True
         if entity != NODE:
             return False

@@ -207,6 +207,18 @@ def _repeated_option(flag: str, metavar: str, text: str, *name: str) -> Callable
         "labels and types that are missing from the input."
     ),
 )
+@_text_option(
+    "--part",
+    "",
+    "NAME",
+    "The part of the graph that the rows fill, such as a source or a day. A refresh deletes only "
+    "there.",
+)
+@click.option(
+    "--unclaimed",
+    type=click.Choice(["take", "leave"]),
+    help="With --refresh: take facts whose source is not known for this input's, or leave them.",
+)
 @click.option(
     "--max-removed",
     type=click.FloatRange(0, 1),
@@ -326,9 +338,12 @@ def _options(
     elif not options.refresh and (
         options.skip_missing_nodes
         or options.keep_nodes
+        or options.unclaimed
         or options.max_removed != REMOVED_FRACTION_MAX
     ):
-        raise WrongOptions("--keep-nodes, --max-removed and --skip-missing-nodes need --refresh.")
+        raise WrongOptions(
+            "--unclaimed, --keep-nodes, --max-removed and --skip-missing-nodes need --refresh."
+        )
     password = source_password(files, options, flags["source_password_file"])
     return replace(options, source_password=password), source
 

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 type Paths = Sequence[str | os.PathLike[str]]
 
-_GUARDS: Final = {"max_removed", "skip_missing_nodes", "keep_nodes"}
+_GUARDS: Final = {"max_removed", "skip_missing_nodes", "keep_nodes", "unclaimed"}
 _OF_SOURCES: Final = TABLE_OPTIONS | {
     "nodes",
     "relationships",

@@ -2,7 +2,7 @@
 
 The arguments of the handle's methods become a mapping (``transfer/mapping/model.py``). Keys and the
 ends of relationships are checked before the first write. Nothing is guessed from names or values:
-the types come from the frame, and the roles of the columns from the caller.
+the types come from the graph or else the frame, and the roles of the columns from the caller.
 """
 
 from __future__ import annotations
@@ -38,6 +38,7 @@ from rayft.transfer.entity_batches import (
 from rayft.transfer.existing import SEVERAL, Existing
 from rayft.transfer.id_table import NOWHERE
 from rayft.transfer.import_target import ImportStopped, ImportTarget, stores_nested
+from rayft.transfer.mapping.graph_types import with_graph_types
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.model import Reference, TableMapping
 from rayft.transfer.refresh.run import RefreshOptions, check_ends, refresh_tables
@@ -71,6 +72,7 @@ def import_nodes(
     key: Any,
     append: bool,
     skip_existing: bool,
+    part: str,
 ) -> ImportSummary:
     """Import the rows of a frame as nodes, for ``Database.import_nodes``."""
     frame = _KeyedFrame(source, _zones(db))
@@ -78,22 +80,29 @@ def import_nodes(
     if frame.is_blank:
         return ImportSummary()
     mapping = _node_mapping(frame, labels, key)
-    with _database(db) as database:
+    with _database(db, "import", part) as database:
         table = frame.table(stores_nested(database))
+        mapping = with_graph_types(database, table, mapping)
         return _import(database, [(table, mapping)], append, skip_existing, tracks_ids=False)
 
 
 def refresh_nodes(
-    db: Database, source: Any, label: str | Sequence[str], key: Any, options: RefreshOptions
+    db: Database,
+    source: Any,
+    label: str | Sequence[str],
+    key: Any,
+    options: RefreshOptions,
+    part: str,
 ) -> RefreshSummary:
     """Synchronize a label's nodes with the rows of a frame, for ``Database.refresh_nodes``."""
     frame = _KeyedFrame(source, _zones(db))
     mapping = _node_mapping(frame, _labels(label), key)
     if not mapping.key:
         raise _refused("key must name the column or columns that identify a node")
-    with _database(db, "refresh") as database, notebook_progress(frame.row_count) as progress:
-        table = MappedTable(frame.table(stores_nested(database)), mapping)
-        return refresh_tables(database, [table], options, progress, tracks_ids=False)
+    with _database(db, "refresh", part) as database, notebook_progress(frame.row_count) as progress:
+        table = frame.table(stores_nested(database))
+        mapped = MappedTable(table, with_graph_types(database, table, mapping))
+        return refresh_tables(database, [mapped], options, progress, tracks_ids=False)
 
 
 def _labels(label: str | Sequence[str]) -> tuple[str, ...]:
@@ -118,13 +127,14 @@ def import_relationships(
     missing_nodes: str,
     append: bool,
     skip_existing: bool,
+    part: str,
 ) -> ImportSummary:
     """Import the rows of a frame as relationships, for ``Database.import_relationships``."""
     _check_relationships(kind, missing_nodes)
     frame = _KeyedFrame(source, _zones(db))
     if frame.is_blank:
         return ImportSummary()
-    with _database(db) as database:
+    with _database(db, "import", part) as database:
         table, mapping, count = _relationship_table(database, frame, kind, ends, key, missing_nodes)
         report = _import(database, [(table, mapping)], append, skip_existing)
     # ``report.matched`` is not used, because it also counts the end nodes that were found.
@@ -140,11 +150,12 @@ def refresh_relationships(
     key: Any,
     missing_nodes: str,
     options: RefreshOptions,
+    part: str,
 ) -> RefreshSummary:
     """Synchronize a relationship type with a frame, for ``Database.refresh_relationships``."""
     _check_relationships(kind, missing_nodes)
     frame = _KeyedFrame(source, _zones(db))
-    with _database(db, "refresh") as database, notebook_progress(frame.row_count) as progress:
+    with _database(db, "refresh", part) as database, notebook_progress(frame.row_count) as progress:
         check_ends(database, [_reference(database, frame, one, create=False) for one in ends])
         table, mapping, count = _relationship_table(database, frame, kind, ends, key, missing_nodes)
         summary = refresh_tables(database, [MappedTable(table, mapping)], options, progress)
@@ -181,13 +192,13 @@ def _relationship_table(
         ids = [_node_of_each_row(database, frame, one, missing_nodes) for one in (start, end)]
         kept = (ids[0] >= 0) & (ids[1] >= 0)
         frame.replace_ends((start, end), ids)
-        start = Reference((_START,), start.label, (_START,), GRAPH_IDS)
-        end = Reference((_END,), end.label, (_END,), GRAPH_IDS)
+        start = Reference((_START,), start.label, start.key, GRAPH_IDS)
+        end = Reference((_END,), end.label, end.key, GRAPH_IDS)
         columns = columns and (_START, _END, *(name for name in columns if name not in named))
     typed = frame.columns(unstored=(*start.columns, *end.columns))
     mapping = TableMapping(type=kind, key=columns, start=start, end=end, columns=typed)
     table = frame.table(stores_nested(database), None if kept.all() else kept)
-    return table, mapping, int(np.count_nonzero(kept))
+    return table, with_graph_types(database, table, mapping), int(np.count_nonzero(kept))
 
 
 def import_networkx(
@@ -452,10 +463,12 @@ def _zones(db: Database) -> Adjust:
 
 
 @contextmanager
-def _database(db: Database, operation: str = "import") -> Iterator[ImportTarget]:
+def _database(db: Database, operation: str = "import", part: str = "") -> Iterator[ImportTarget]:
     """Yield an ``ImportTarget`` for the handle, and convert import errors to public ones."""
     try:
-        yield ImportTarget(db, operation)
+        database = ImportTarget(db, operation)
+        database.name_part(part)
+        yield database
     except (FileProblem, ImportStopped) as error:
         raise FrameError(str(error)) from None
 

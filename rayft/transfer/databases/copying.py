@@ -157,7 +157,7 @@ def _write(
     # The rows obey the source's constraints, so only those of the target can refuse one.
     if not unfinished(target) and read_constraints(target):
         check(KeyedRows([graph]), target).refuse_bad_rows(skipped_max)
-    target.begin_load(source)
+    target.begin_load(source, (), name)
     # Create constraints first, so that they check the imported rows. Create indexes last, because
     # building one from all rows is faster.
     refused = _create_all(target, schema.constraints, output)

@@ -12,7 +12,8 @@ from typing import Final, NamedTuple
 
 import numpy as np
 
-from rayft.graph.storage.base.distinct import common, distinct
+from rayft.graph.storage.base.distinct import among, common, distinct
+from rayft.graph.storage.base.names import PART, ROWS
 from rayft.graph.values.vector import IntArray
 from rayft.transfer.entity_batches import KEY_SEPARATOR, Batch, Keys, id_text
 from rayft.transfer.existing import SEVERAL, Existing
@@ -23,12 +24,18 @@ from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.refresh.difference import NEW, RefreshChanges, RefreshRows
 from rayft.transfer.refresh.hashes import cell_hashes
 from rayft.transfer.refresh.matching import as_stored
-from rayft.transfer.refresh.stored import StoredEntities, read_each
+from rayft.transfer.refresh.sharing import SharedChanges
+from rayft.transfer.refresh.stored import StoredEntities, joined_ids, owners, read_each
 
 NodeKey = tuple[str, tuple[str, ...]]  # a label, and the properties by which rows refer to it
 
 _BY_LABEL: Final = """
 UNWIND $ids AS i MATCH (n) WHERE id(n) = i UNWIND labels(n) AS label RETURN label, collect(i)
+"""
+_NEEDED_BY_OTHERS: Final = f"""
+UNWIND $ids AS i MATCH (n) WHERE id(n) = i AND (coalesce(n.{PART}, n.{ROWS}) IS NOT NULL
+    OR EXISTS {{ (n)-[r]-() WHERE coalesce(r.{PART}, r.{ROWS}) IS NOT NULL }})
+RETURN 1 LIMIT 1
 """
 
 
@@ -90,6 +97,7 @@ class NodeChanges:
     def __init__(self, database: ImportTarget) -> None:
         self._database = database
         self._existing = Existing(database)
+        self._shared = SharedChanges(database, of_nodes=True)
         self._created_count = 0
         self._kept: set[int] = set()  # the stored nodes that a changed row still stands for
         self._new_keys: dict[NodeKey, dict[str, int]] = {}
@@ -121,6 +129,8 @@ class NodeChanges:
             ids[numbers] = self._with_new_ids(rows.ids)
         self._add_rows(matched)
         self.deleted -= self._kept
+        if self.deleted and self._database.run(_NEEDED_BY_OTHERS, {"ids": list(self.deleted)}):
+            raise RefreshNeeded("a deleted row's node is merged, or another part needs it")
         return found
 
     def _old_nodes(self, tables: Sequence[ChangedRows]) -> list[IntArray]:
@@ -164,11 +174,31 @@ class NodeChanges:
         return ids
 
     def _add_rows(self, matched: Sequence[MatchedRows]) -> None:
-        for rows in compared(self._database, matched, of_nodes=True):
+        ids = distinct(joined_ids([one.ids[one.ids < NEW] for one in matched]))
+        others = ids[~owners(self._database, ids, of_nodes=True).own]
+        groups = compared(self._database, matched, of_nodes=True)
+        for one, rows in zip(matched, groups, strict=True):
             changes = self.labels[rows.names[0]]
             changes.rows.append(rows)
             changes.row_count += len(rows.ids)
+            if len(numbers := np.flatnonzero(among(rows.ids, others))):
+                self._share(one, rows, numbers)
+        self._shared.finish(self.labels)
         self._new_keys.clear()
+
+    def _share(self, matched: MatchedRows, rows: RefreshRows, numbers: IntArray) -> None:
+        """Add rows of shared nodes. Only a refresh changes their keys, or tells links apart."""
+        batch, _, changes = matched
+        key = batch.match_by or ()
+        is_rekeyed = np.any([rows.differs[name][numbers] for name in key], axis=0)
+        self._shared.add_rows(rows, numbers, key)
+        nodes = set(rows.ids[numbers].tolist())
+        parts = ([one.part for one in self._shared.listings[node]] for node in nodes)
+        has_links = changes and changes.table.mapping.references
+        is_unclear = has_links and any(some.count("") > 1 for some in parts)
+        rekeyed = {*rows.ids[numbers][is_rekeyed].tolist()} - self._shared.keyed.keys()
+        if self._shared.strays or rekeyed or is_unclear or (changes and changes.omitted):
+            raise RefreshNeeded(f"a row of a shared node :{rows.names[0]} has changed")
 
     def add_implied(self, tables: Sequence[ChangedRows]) -> None:
         """Add the nodes that references with the option ``create`` make or update."""

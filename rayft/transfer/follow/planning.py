@@ -137,6 +137,8 @@ class Planner:
         self._names.hold(guarded_places(earlier.tables, self._guards))
         self._options = self._outdated.options(request.given.tables)
         self._saved = request.read_mapping()
+        if request.given.tables.part or (self._saved and self._saved.options.part):
+            raise FileProblem("a subscriber fills no named part. Leave out --part")
         self._shapes: dict[Relation, str] = {}  # of the chosen tables
         self._notes: list[str] = []
         snapshot.on_chosen = self._set_precedents

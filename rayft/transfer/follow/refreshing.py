@@ -134,6 +134,7 @@ class TableRefresh:
             lambda rows: self._check(),
             skips_missing=True,
             keeps_nodes=False,
+            answer="leave",
             following=self._following,
         )
         return self._comparison.run(tracks_ids=True)
@@ -148,7 +149,7 @@ class TableRefresh:
         rows = _table(mapped).with_lines(lines)
         columns = {n: mapping.column(n) for n in rows.header}
         columns |= {n: replace(columns[n], name="") for n in columns if n not in names.columns}
-        found = RelationshipChanges(self._graph, NodeChanges(self._graph))
+        found = RelationshipChanges(self._graph, NodeChanges(self._graph), is_stream=False)
         if mapping.ends:
             named = MappedTable(rows, replace(mapping, columns=columns))
             yield (

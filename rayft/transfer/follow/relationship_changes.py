@@ -12,6 +12,7 @@ from typing import Any, Final
 import numpy as np
 
 from rayft.graph.cypher.syntax.literals import quoted_name
+from rayft.graph.storage.base.names import PART, ROWS
 from rayft.graph.values.vector import BoolArray, IntArray
 from rayft.transfer.entity_batches import Batch, Keys, Matching
 from rayft.transfer.follow.errors import RefreshNeeded
@@ -42,7 +43,10 @@ class RelationshipChanges:
     Those that lack a node are left out, and listed in ``unlinked``.
     """
 
-    def __init__(self, database: ImportTarget, nodes: NodeChanges) -> None:
+    def __init__(
+        self, database: ImportTarget, nodes: NodeChanges, *, is_stream: bool = True
+    ) -> None:
+        self._is_stream = is_stream
         self._database = database
         self._nodes = nodes
         self._created_count = 0
@@ -63,10 +67,12 @@ class RelationshipChanges:
         start, end = map(quoted_name, link.labels)
         query = (
             f"UNWIND $values AS value MATCH (a)-[r:{quoted_name(link.type)}]->(b) "
-            f"WHERE {condition or 'true'} AND a:{start} AND b:{end} "
-            "RETURN collect(id(r)), collect(id(a)), collect(id(b))"
+            f"WHERE {condition or 'true'} AND a:{start} AND b:{end} AND r.{PART} IS NULL "
+            f"RETURN collect(id(r)), collect(id(a)), collect(id(b)), count(r.{ROWS})"
         )
-        ((ids, starts, ends),) = self._database.run(query, {"values": list(values)})
+        ((ids, starts, ends, shared),) = self._database.run(query, {"values": list(values)})
+        if shared and self._is_stream:
+            raise RefreshNeeded(f"a part shares a relationship :{link.type}")
         found = dict(zip(ids, zip(starts, ends, strict=True), strict=True))
         self._ends |= found
         return found

@@ -8,15 +8,19 @@ value has the same type.
 
 from collections import Counter
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import cached_property
 from typing import Final
 
+from rayft.frames.text_cells import TextCells
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.transfer.constraints import Constraint, read_constraints
 from rayft.transfer.declared_schema import COLUMN_TYPES
 from rayft.transfer.import_target import ImportTarget, rows_if_allowed
+from rayft.transfer.mapping.model import TableMapping
 from rayft.transfer.table_import import has_range_index
 from rayft.transfer.tables.cell_forms import types_of_text
+from rayft.transfer.tables.table import Table
 from rayft.transfer.typed_text import DEFAULT_READING
 from rayft.transfer.unfinished import first_imported_id
 
@@ -114,6 +118,22 @@ class GraphTypes:
         pattern = (_NODES if of_nodes else _RELATIONSHIPS).format(quoted_name(owner))
         query = _SAMPLE.format(pattern=pattern, name=quoted_name(name))
         return _prevailing_type(*self._database.run(query, self._first_imported_ids)[0])
+
+
+def with_graph_types(database: ImportTarget, table: Table, mapping: TableMapping) -> TableMapping:
+    """Let a frame's columns of text take the types of their properties, where nothing is lost."""
+    types = GraphTypes(database)
+    owner = mapping.type or mapping.labels[0]
+    columns = dict(mapping.columns)
+    is_known = owner in (types.relationship_types if mapping.ends else types.labels)
+    block = next(table.blocks(), None) if is_known else None
+    for name, cells in zip(table.header, block.columns, strict=True) if block else ():
+        column = mapping.column(name)
+        if TextCells.of(cells):
+            kind = types.type_of(owner, column.name, of_nodes=not mapping.ends)
+            if kind not in ("", "string"):
+                columns[name] = replace(column, type=kind, keeps_misfits=True)
+    return replace(mapping, columns=columns)
 
 
 def _prevailing_type(type_names: Sequence[str], values: Sequence[str | float]) -> str:

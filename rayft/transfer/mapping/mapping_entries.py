@@ -93,6 +93,7 @@ class TableEntry(_Strict):
 
 class MappingDocument(_Strict, kw_only=True):
     source: str = ""
+    part: str = ""
     tables: list[TableEntry]
     delimiter: str = ""
     encoding: str = ""

@@ -83,6 +83,7 @@ class MappingFile:
             split=document.split,
             convention=document.convention,
             leave_out=document.leave_out,
+            part=document.part,
         )
 
     def replace_entries(self, entries: list[TableEntry]) -> None:
@@ -464,6 +465,7 @@ def _document(
         split=options.split,
         convention=options.of_files().convention,
         leave_out=options.leave_out,
+        part=options.part,
         seen_tables=seen_tables,
     )
 

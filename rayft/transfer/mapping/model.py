@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from rayft.transfer.entities import FileProblem
+from rayft.transfer.entity_batches import GRAPH_IDS
 from rayft.transfer.tables.csv_columns import NATIVE, ImportColumn
 
 
@@ -105,6 +106,7 @@ class TableMapping:
             "each reference needs a type": not all(one.type for one in self.references),
             "a reference needs a label, and as many key properties as columns": any(
                 (one.space is None or one.label or one.create)
+                and one.space != GRAPH_IDS
                 and (not one.label or len(one.key) != len(one.columns))
                 for one in references
             ),

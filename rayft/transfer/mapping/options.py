@@ -85,6 +85,7 @@ class MappingOptions:
     type_column: tuple[str, ...] = ()  # COLUMN with the type of each relationship
     leave_out: tuple[str, ...] = ()  # the name of an omission, or * for all
     convention: tuple[str, ...] = ()  # TABLE=VALUE: one table's encoding, decimal, dates or century
+    part: str = ""  # the part of the graph that the rows fill, such as a source or a day
 
     @property
     def reading(self) -> TextConventions:
@@ -126,6 +127,7 @@ class MappingOptions:
                 c for c in conventions if _option_of(c.rpartition("=")[2]) == "encoding"
             ),
             leave_out=tuple(dict.fromkeys((*other.leave_out, *self.leave_out))),
+            part=self.part or other.part,
         )
 
     def checked(self) -> MappingOptions:

@@ -9,6 +9,7 @@ import numpy as np
 
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.storage.base.distinct import among
+from rayft.graph.storage.base.names import MERGED
 from rayft.graph.values.vector import BoolArray, IntArray
 from rayft.transfer.entity_batches import Keys, NodeIdentity
 from rayft.transfer.existing import Existing
@@ -78,6 +79,7 @@ class GraphKeys:
             for (keys,) in self._database.run(query, before):
                 found[label] = keys
         found.pop("RayftImport", None)
+        found.pop(MERGED, None)
         return found
 
     def targets(self, ids: Sequence[str]) -> list[Target]:

@@ -3,19 +3,18 @@
 A node table is compared with all nodes that have its first label. Relationships are compared with
 those of the same type between the same labels, so refreshing the ``HAS_CUSTOMER`` of orders leaves
 that of invoices alone. Nodes that references create are only added or updated: other nodes of their
-label are not removed.
+label are not removed. Nor is anything removed that another part has loaded (``unclaimed.py``).
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import chain
-from typing import Final
 
 import numpy as np
 
 from rayft.graph.storage.base.distinct import among, common, distinct, without
-from rayft.graph.values.vector import IntArray
+from rayft.graph.values.vector import BoolArray, IntArray
 from rayft.transfer.checked_writes import key_rule
 from rayft.transfer.entities import Origin, Skipped
 from rayft.transfer.entity_batches import (
@@ -37,11 +36,10 @@ from rayft.transfer.refresh.difference import NEW, Difference, Following, Refres
 from rayft.transfer.refresh.hashes import cell_hashes
 from rayft.transfer.refresh.matching import Matcher
 from rayft.transfer.refresh.resolved_keys import ResolvedKeys
-from rayft.transfer.refresh.stored import check_readable, joined_ids, read_each
-from rayft.transfer.table_import import sources_of
-
-_ATTACHED: Final = "UNWIND $ids AS i MATCH (n)-[r]-() WHERE id(n) = i RETURN collect(id(r))"
-_NODES_A_QUERY: Final = 5_000
+from rayft.transfer.refresh.stored import StoredEntities, check_readable, joined_ids, read_each
+from rayft.transfer.refresh.unclaimed import Sparing
+from rayft.transfer.shared_entities import kept_keys
+from rayft.transfer.table_import import Key, sources_of
 
 
 class TableComparison:
@@ -49,6 +47,7 @@ class TableComparison:
 
     With ``skips_missing``, a relationship whose end node is missing is skipped instead of being an
     error. With ``keeps_nodes``, a node that is missing from the input only loses its label.
+    ``answer`` is ``RefreshOptions.unclaimed``.
     """
 
     def __init__(
@@ -59,6 +58,7 @@ class TableComparison:
         *,
         skips_missing: bool,
         keeps_nodes: bool,
+        answer: str,
         following: Following | None = None,
     ) -> None:
         self._database = database
@@ -66,6 +66,7 @@ class TableComparison:
         self._progress = progress
         self._skips_missing = skips_missing
         self._following = following
+        self._answer = answer
         self._existing = Existing(database)
         self._implied = {(t.mapping.labels[0], label) for t in tables for label in t.added_labels}
         self._nodes = Matcher(
@@ -74,11 +75,15 @@ class TableComparison:
             adopts_nodes=keeps_nodes,
             implied=self._implied,
             keeps_origins=bool(following),
+            answer=answer,
         )
-        self._relationships = Matcher(database, of_nodes=False, keeps_origins=bool(following))
+        self._relationships = Matcher(
+            database, of_nodes=False, keeps_origins=bool(following), answer=answer
+        )
         self._difference = Difference(
             self._nodes.changes, self._relationships.changes, keeps_nodes=keeps_nodes
         )
+        self._sparing = Sparing(database, self._difference, answer)
         self._linked: dict[tuple[str, int, str], IntArray] = {}
         self._new_keys: dict[NodeIdentity, tuple[dict[str, int], IntArray]] = {}
 
@@ -88,8 +93,16 @@ class TableComparison:
         ids = self._compare_nodes(rows.nodes())
         rows.table.add_graph_ids(ids)
         self._compare_relationships(rows.table)
-        self._find_detached()
+        for label in () if self._difference.keeps_nodes else self._nodes.changes:
+            self._sparing.spare_nodes(label, self._tables)
+        if left := self._nodes.shared.left:
+            self._sparing.detach_own(np.array(left), self._relationships.settle())
+        whose = "no part has" if self._database.part else "named parts have"
         for matcher in (self._nodes, self._relationships):
+            for name, count in () if self._answer else (+matcher.doubtful).items():
+                self._difference.doubts.append(
+                    f"{count:,} rows for :{name} find what {whose} loaded"
+                )
             self._difference.confirmations += matcher.confirmations()
         if self._following is None:
             self._difference.seen_nodes = self._nodes.seen()
@@ -150,15 +163,22 @@ class TableComparison:
         ids = nodes.settle()
         self._new_keys.clear()
         for label in dict.fromkeys(labels[0] for labels in numbers):
-            stored, changes = nodes.stored(label), nodes.changes[label]
+            stored, others, is_listed, _ = nodes.holdings(label)
+            changes = nodes.changes[label]
             changes.stored_count = len(stored.ids)
-            changes.removed = without(stored.ids[~stored.claimed], ids)
-            if self._following:
-                changes.removed = without(changes.removed, self._following.kept_nodes)
+            kept = self._following.kept_nodes if self._following else ids[:0]
+            changes.removed = without(without(stored.ids[~stored.claimed], ids), kept)
+            labels = [name for names in numbers if names[0] == label for name in names]
+            keys = {t.mapping.key_properties for t in self._tables if not t.mapping.ends} - {()}
+            listed = without(others.ids[is_listed], kept)
+            nodes.shared.release(changes, listed, labels, keys, nodes.columns[label])
+        nodes.shared.finish(nodes.changes)
         if len(set(chain(*numbers))) > 1:
             self._compare_labels({key: ids[joined_ids(rows)] for key, rows in numbers.items()})
+        lost = self._difference.lost_labels
+        for label, some in nodes.shared.lost_labels.items():
+            lost[label] = joined_ids([lost.get(label, ids[:0]), np.array(some)])
         if self._difference.keeps_nodes:
-            lost = self._difference.lost_labels
             for label, changes in nodes.changes.items():
                 lost[label] = joined_ids([lost.get(label, ids[:0]), changes.removed])
         return ids
@@ -171,18 +191,18 @@ class TableComparison:
             return distinct(ids[ids < NEW])
 
         gained, lost = self._difference.gained_labels, self._difference.lost_labels
-        kept = having(bool)
+        kept = without(having(bool), np.fromiter(self._nodes.shared.listings, np.int64))
         named = {one for labels in nodes for one in labels if (labels[0], one) not in self._implied}
         for label in dict.fromkeys(chain(*nodes)):
-            wanted, stored = having({label}.issubset), self._nodes.stored(label).ids
+            wanted, stored = having({label}.issubset), self._nodes.members(label).ids
             gained[label] = without(wanted, stored)
             if label in named:
                 lost[label] = common(without(stored, wanted), kept)
         self._count_changed(joined_ids([*gained.values(), *lost.values()]))
 
     def _compare_relationships(self, table: IdTable) -> None:
-        # For each relationship type, its pairs of (start label, end label). "" means any label.
-        between: dict[str, set[tuple[str, ...]]] = defaultdict(set)
+        # For each relationship type, the labels and keys of its two ends. "" means any label.
+        between: dict[str, set[tuple[Key, Key]]] = defaultdict(set)
         for mapped in self._tables:
             is_followed = bool(self._following and self._following.has_filled)
             mapping, resolved = mapped.mapping, ResolvedKeys(is_followed=is_followed)
@@ -196,25 +216,47 @@ class TableComparison:
                 types += chain(*batch.names) if mapping.type_column else ()
             self._write_foreign_keys(resolved.removals(self._database))
             for name in types:
-                between[name].add(tuple(end.label for end in mapping.ends))
+                start, end = mapping.ends
+                between[name].add(((start.label, start.key), (end.label, end.key)))
             for one in mapping.references:
                 for own in mapping.labels[:1] or self._nodes.changes:
-                    between[one.type].add((one.label, own) if one.reverse else (own, one.label))
+                    near = own, mapping.key_properties
+                    far = one.label, one.key
+                    between[one.type].add((far, near) if one.reverse else (near, far))
         self._relationships.settle()
         for name, pairs in between.items():
-            stored, changes = self._relationships.stored(name), self._relationships.changes[name]
-            is_meant = stored.claimed.copy()
-            others = np.flatnonzero(~is_meant)
-            for labels in pairs:
-                places = others
-                for label, ids in zip(labels, stored.ends, strict=True):
-                    if label and len(places):
-                        places = places[among(ids[places], self._nodes.stored(label).ids)]
-                is_meant[places] = True
+            stored, others, is_listed, _ = self._relationships.holdings(name)
+            changes = self._relationships.changes[name]
+            is_meant = stored.claimed | self._are_between(stored, ~stored.claimed, pairs)
             changes.stored_count = int(np.count_nonzero(is_meant))
             changes.removed = stored.ids[is_meant & ~stored.claimed]
-            if self._following:
-                changes.removed = without(changes.removed, self._following.kept_relationships)
+            kept = self._following.kept_relationships if self._following else changes.removed[:0]
+            changes.removed = without(changes.removed, kept)
+            listed = without(others.ids[self._are_between(others, is_listed, pairs)], kept)
+            columns = self._relationships.columns[name]
+            self._relationships.shared.release(changes, listed, [name], (), columns)
+            self._sparing.spare_relationships(name, stored, pairs)
+            # The part has another table of this type, or the revert of a merge has left these.
+            if self._database.part and self._answer != "leave":
+                strays = without(stored.ids[~is_meant], self._difference.detached)
+                changes.stored_count += len(strays)
+                changes.removed = joined_ids([changes.removed, strays])
+                text = f"relationships :{name} of this part lead between other labels"
+                self._sparing.doubt(changes, strays, text)
+        self._relationships.shared.finish(self._relationships.changes)
+
+    def _are_between(
+        self, stored: StoredEntities, mask: BoolArray, pairs: Iterable[tuple[Key, Key]]
+    ) -> BoolArray:
+        """Which of the relationships in ``mask`` lead between the labels of one of ``pairs``."""
+        found = np.zeros(len(mask), np.bool_)
+        for pair in pairs:
+            places = np.flatnonzero(mask)
+            for (label, _), ids in zip(pair, stored.ends, strict=True):
+                if label and len(places):
+                    places = places[among(ids[places], self._nodes.members(label).ids)]
+            found[places] = True
+        return found
 
     def _with_all_ends(self, batch: Batch) -> Batch:
         """Look up in the graph the end nodes that the input lacks. Drop rows where that fails."""
@@ -233,7 +275,8 @@ class TableComparison:
         return batch if is_kept.all() else replace(batch, keys=()).take(is_kept)
 
     def _compare_foreign_keys(self, batch: Batch, nodes: IntArray, resolved: ResolvedKeys) -> None:
-        (writes,) = stored_foreign_keys(self._database, [(batch, nodes)])
+        shared = self._nodes.shared.listings
+        (writes,) = stored_foreign_keys(self._database, [(batch, nodes)], shared)
         self._write_foreign_keys(writes)
         if batch.key_values and batch.single:
             resolved.add(batch, nodes, self._linked_nodes(batch.names[0][0], *batch.single))
@@ -241,10 +284,10 @@ class TableComparison:
     def _linked_nodes(self, kind: str, own_end: int, label: str) -> IntArray:
         """The stored nodes at ``own_end`` of a relationship whose other end has ``label``."""
         if (kind, own_end, label) not in self._linked:
-            ends = self._relationships.stored(kind).ends
+            ends = self._relationships.members(kind).ends
             nodes = ends[own_end]
             if label and len(nodes):
-                nodes = nodes[among(ends[1 - own_end], self._nodes.stored(label).ids)]
+                nodes = nodes[among(ends[1 - own_end], self._nodes.members(label).ids)]
             self._linked[kind, own_end, label] = distinct(nodes)
         return self._linked[kind, own_end, label]
 
@@ -277,6 +320,7 @@ class TableComparison:
         ids[among(ids, outdated)] = NOWHERE
         if written:
             new = np.array([written.get(text, NOWHERE) for text in keys.texts()], np.int64)
+            new[new == ids] = NOWHERE
             ids = np.where(new == NOWHERE, ids, np.where(ids == NOWHERE, new, SEVERAL))
         return ids
 
@@ -286,12 +330,22 @@ class TableComparison:
         Returns {key: id} for the nodes that it adds or changes, and the ids of the nodes that must
         no longer be found by their stored key.
         """
-        written: dict[str, int] = {}
-        outdated = [self._difference.deleted(of_nodes=True)]
+        shared = self._nodes.shared
+        label = identity.label
+        lost = {*shared.lost_labels.get(label, ())}
+        merged = {
+            node: shared.listings[node]
+            for node, (labels, keys) in shared.keyed.items()
+            if label in labels and keys >= {*identity.properties} and node not in lost
+        }
+        written = kept_keys(merged, label, identity.properties)
+        outdated = [self._difference.deleted(of_nodes=True), np.array([*merged, *lost], np.int64)]
         if changes := self._nodes.changes.get(identity.label):
             outdated.append(changes.removed)
+        others = distinct(np.fromiter(shared.listings, np.int64))
         for rows in chain.from_iterable(one.rows for one in self._nodes.changes.values()):
             if identity.label in rows.names and rows.properties.keys() >= {*identity.properties}:
+                rows = rows.take(np.flatnonzero(~among(rows.ids, others)))
                 outdated.append(rows.ids)
                 columns = (rows.properties[name].to_list() for name in identity.properties)
                 for node, *key in zip(rows.ids.tolist(), *columns, strict=True):
@@ -300,23 +354,14 @@ class TableComparison:
                         written[text] = node if written.get(text, node) == node else SEVERAL
         return written, distinct(joined_ids(outdated))
 
-    def _find_detached(self) -> None:
-        difference, attached = self._difference, []
-        nodes = difference.deleted(of_nodes=True)
-        for start in range(0, len(nodes), _NODES_A_QUERY):
-            some = nodes[start : start + _NODES_A_QUERY].tolist()
-            attached.append(np.array(self._database.run(_ATTACHED, {"ids": some})[0][0], np.int64))
-        others = without(distinct(joined_ids(attached)), difference.removed_relationships)
-        difference.detached = others
-
 
 def stored_foreign_keys(
-    database: ImportTarget, batches: Sequence[tuple[Batch, IntArray]]
+    database: ImportTarget, batches: Sequence[tuple[Batch, IntArray]], shared: Container[int] = ()
 ) -> Iterator[list[RefreshRows]]:
     """Yield, for each batch, the foreign key values to write as properties of its rows' nodes.
 
     Each batch comes with the node of each of its rows. As in an import, a value is stored if it
-    matches no node, or if the property exists already.
+    matches no node, or if the property exists already and the node is not ``shared``.
     """
     old_rows = [np.flatnonzero((nodes >= 0) & (nodes < NEW)) for _, nodes in batches]
     reads = [
@@ -334,6 +379,7 @@ def stored_foreign_keys(
                 is_kept = ~stored.null_mask()
                 rows = old[some][is_kept]
                 differs[rows] = cell_hashes(stored.take(is_kept)) != cell_hashes(values.take(rows))
+                differs[[row for row in rows[differs[rows]] if nodes.item(row) in shared]] = False
             if len(ids := nodes[differs]):
                 cells = {name: values.take(differs)}
                 writes.append(RefreshRows((), ids, (), cells, {name: differs[differs]}))

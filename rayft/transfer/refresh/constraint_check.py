@@ -95,8 +95,9 @@ class _ConstraintCheck:
             is_meant = is_added | np.isin(rows.ids, stored)
             for place, name in enumerate(properties):
                 if name in rows.properties:
-                    cells = rows.properties[name].take(is_meant).to_list()
-                    for entity, cell in zip(rows.ids[is_meant].tolist(), cells, strict=True):
+                    is_set = is_meant & (is_added | rows.differs.get(name, False))
+                    cells = rows.properties[name].take(is_set).to_list()
+                    for entity, cell in zip(rows.ids[is_set].tolist(), cells, strict=True):
                         values[entity][place] = cell
         return values
 

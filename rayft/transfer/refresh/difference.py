@@ -1,6 +1,6 @@
 """``Difference``: the changes that a refresh must make to the graph, and their counts."""
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
@@ -9,6 +9,7 @@ import numpy as np
 
 from rayft.graph.library.procedures.key_checks import KeyRule
 from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.base.names import PART, ROWS
 from rayft.graph.storage.confirmations import Confirmation
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 from rayft.transfer.constraints import Constraint
@@ -62,11 +63,32 @@ class RefreshChanges:
     # The ids of nodes whose labels or stored foreign key values change.
     also_changed: IntArray = field(default_factory=lambda: np.arange(0))
 
+    # The writes to shared entities that lose a row, and stay for their others.
+    released: list[RefreshRows] = field(default_factory=list)
+    spared: int = 0  # the entities without a row that stay for another source's sake
+    # For each property, the pairs of a stored value's type and the other one that replaces it.
+    retyped: dict[str, Counter[tuple[str, str]]] = field(default_factory=dict)
+
+    @property
+    def released_count(self) -> int:
+        return sum(len(rows.ids) for rows in self.released)
+
     def summary(self) -> RefreshSummary:
         added = sum(len(rows.added) for rows in self.rows)
         updated = [rows.ids[rows.changed] for rows in self.rows]
         changed = len(distinct(joined_ids([self.also_changed, *updated])))
-        return RefreshSummary(added, changed, len(self.removed), self.row_count - added - changed)
+        cells: Counter[str] = Counter()
+        for rows in (*self.rows, *self.released):
+            cells.update({name: int(mask.sum()) for name, mask in rows.differs.items()})
+        return RefreshSummary(
+            added,
+            changed,
+            len(self.removed),
+            self.row_count - added - changed,
+            kept=self.released_count + self.spared,
+            properties={name: n for name, n in cells.items() if n and name not in (PART, ROWS)},
+            retyped={name: pairs.most_common(1)[0][0] for name, pairs in self.retyped.items()},
+        )
 
 
 @dataclass(slots=True)
@@ -133,6 +155,7 @@ class Difference:
     skipped: int = 0
     bad_rows: ImportReport = field(default_factory=ImportReport)
     lacks_nodes: bool = False  # whether some of the bad rows refer to a node that is missing
+    doubts: list[str] = field(default_factory=list)  # about whose facts the refresh would change
     violations: list[Violation] = field(default_factory=list)
     node_handovers: Handovers = field(default_factory=Handovers)
     relationship_handovers: Handovers = field(default_factory=Handovers)
@@ -151,7 +174,7 @@ class Difference:
     def rows(self, *, of_nodes: bool) -> list[RefreshRows]:
         """Return the added and changed rows of all labels (``of_nodes``) or of all types."""
         named = self.labels if of_nodes else self.types
-        return [rows for changes in named.values() for rows in changes.rows]
+        return [rows for changes in named.values() for rows in (*changes.rows, *changes.released)]
 
     def deleted(self, *, of_nodes: bool) -> IntArray:
         """Return the ids of the nodes (``of_nodes``) or relationships that the refresh deletes."""
@@ -176,6 +199,7 @@ class Difference:
             changed=sum(part.changed for part in parts),
             removed=len(self.removed_nodes) + len(self.removed_relationships),
             unchanged=sum(part.unchanged for part in parts),
+            kept=sum(part.kept for part in parts),
             detached=len(self.detached),
             skipped=self.skipped,
             labels=labels,

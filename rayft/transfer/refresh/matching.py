@@ -2,23 +2,28 @@
 
 First, each row claims a stored entity that is exactly equal to it, and only the rows without one
 stay in memory. After the last batch, those are paired with the unclaimed entities (``pairing.py``).
+That concerns only the entities of the refresh's own part. A row with a key also finds the others,
+and then shares them (``sharing.py``).
 """
 
 from collections import Counter, defaultdict
 from collections.abc import Container, Hashable, Sequence
+from dataclasses import replace
 from typing import NamedTuple
 
 import numpy as np
 
 from rayft.graph.errors import GraphError
-from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.storage.confirmations import Confirmation, bounds_of
 from rayft.graph.storage.write_set import CreateNodes, WriteSet
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 from rayft.transfer.checked_writes import id_ranges
 from rayft.transfer.entities import FileProblem, Origin
 from rayft.transfer.entity_batches import Batch
+from rayft.transfer.existing import SEVERAL, Existing
 from rayft.transfer.import_target import ImportTarget
+from rayft.transfer.importer import not_found
 from rayft.transfer.refresh.difference import (
     NEW,
     FormerKey,
@@ -27,10 +32,12 @@ from rayft.transfer.refresh.difference import (
 )
 from rayft.transfer.refresh.hashes import cell_hashes
 from rayft.transfer.refresh.pairing import identities, paired
+from rayft.transfer.refresh.sharing import SharedChanges
 from rayft.transfer.refresh.stored import (
     StoredEntities,
     check_readable,
     joined_ids,
+    owners,
     read_pages,
 )
 
@@ -41,6 +48,21 @@ class _MatchShape(NamedTuple):
     key: tuple[str, ...]
     retyped: tuple[str, ...]
     former_key: FormerKey | None
+    is_keyed: bool
+
+
+class Holdings(NamedTuple):
+    """The entities of a label or type, by whose they are."""
+
+    own: StoredEntities  # those of the refresh's part alone
+    others: StoredEntities
+    is_listed: BoolArray  # which of the others that part lists, too
+    # Those that a row without a key may repeat, because the row or the entity has no part.
+    unclaimed: StoredEntities
+
+    @property
+    def is_new_part(self) -> bool:
+        return not (len(self.own.ids) or self.is_listed.any())
 
 
 class Matcher:
@@ -60,7 +82,14 @@ class Matcher:
         adopts_nodes: bool = False,
         implied: Container[tuple[str, str]] = (),
         keeps_origins: bool = False,
+        answer: str = "",
     ) -> None:
+        self._answer = answer
+        self._existing = Existing(database)
+        self._holdings: dict[str, Holdings] = {}
+        self.shared = SharedChanges(database, of_nodes=of_nodes, answer=answer)
+        # By label or type: the rows of a new part that find what another load may have brought.
+        self.doubtful: Counter[str] = Counter()
         self._implied = implied
         self._adopts_nodes = adopts_nodes
         self._database = database
@@ -71,12 +100,25 @@ class Matcher:
         self._lines: list[tuple[str, IntArray]] = []  # the file and lines of each batch
         self._keeps_origins = keeps_origins
         # By label or type: the columns of its rows, and their places in ``_ids``.
-        self._columns: dict[str, dict[str, None]] = defaultdict(dict)
+        self.columns: dict[str, dict[str, None]] = defaultdict(dict)
         self._places: dict[str, list[IntArray]] = defaultdict(list)
         self.row_count = 0
         self.changes: dict[str, RefreshChanges] = defaultdict(RefreshChanges)
 
+    def holdings(self, name: str) -> Holdings:
+        if name not in self._holdings:
+            members = self.members(name)
+            own, unnamed, shared = owners(self._database, members.ids, of_nodes=self._of_nodes)
+            shared[shared] = self.shared.has_own(members.ids[shared])
+            unclaimed = members.subset(unnamed if self._database.part else ~own & ~shared)
+            found = members.subset(own), members.subset(~own), shared[~own], unclaimed
+            self._holdings[name] = Holdings(*found)
+        return self._holdings[name]
+
     def stored(self, name: str) -> StoredEntities:
+        return self.holdings(name).own
+
+    def members(self, name: str) -> StoredEntities:
         if name not in self._stored:
             self._stored[name] = StoredEntities(self._database, name, of_nodes=self._of_nodes)
         return self._stored[name]
@@ -105,20 +147,69 @@ class Matcher:
                 raise FileProblem(f"{batch.origin(numbers.item(0))}: the node has no label")
             rows = RefreshRows(tuple(names), ids.copy(), batch.ends, properties).take(numbers)
             equal = self.stored(names[0]).claim_equal(rows.ends, rows.properties, len(numbers))
+            if self._of_nodes and batch.match_by and len(self.holdings(names[0]).others.ids):
+                others = np.flatnonzero(equal < 0)
+                equal[others] = self._share_nodes(batch.take(numbers[others]), rows.take(others))
             ids[numbers] = np.where(equal < 0, rows.ids, equal)
             self.changes[names[0]].row_count += len(numbers)
             if len(others := np.flatnonzero(equal < 0)):
-                key = batch.match_by or ()
-                shape = _MatchShape(rows.names, tuple(properties), key, batch.retyped, former_key)
+                how = batch.match_by or (), batch.retyped, former_key, batch.match_by is not None
+                shape = _MatchShape(rows.names, tuple(properties), *how)
                 self._unequal[shape].append(rows.take(others))
         self._count(batch, ids)
+
+    def _share_nodes(self, batch: Batch, rows: RefreshRows) -> IntArray:
+        """Find the rows' nodes that are not their part's alone. Returns their ids, or -1."""
+        (keys,) = batch.keys
+        assert keys.identity is not None
+        key = keys.identity.properties
+        check_readable(self._database, rows.names[0], [*rows.properties], of_nodes=True)
+        keys = replace(keys, identity=replace(keys.identity, label=rows.names[0]))
+        found = self._existing.nodes_with(keys)
+        for row in np.flatnonzero(found == SEVERAL).tolist():
+            raise FileProblem(f"{batch.origin(row)}: {not_found(keys, row, True)}")
+        is_shared = among(found, self.holdings(rows.names[0]).others.ids)
+        rows = replace(rows, ids=found, differs={}).take(np.flatnonzero(is_shared))
+        numbers = np.arange(len(rows.ids))
+        self._compare(rows, numbers, key)
+        self._share(rows, numbers, key)
+        self.changes[rows.names[0]].rows.append(rows)
+        return np.where(is_shared, found, -1)
+
+    def _compare(self, rows: RefreshRows, numbers: IntArray, key: Sequence[str]) -> None:
+        columns = [name for name in rows.properties if name not in key]
+        cells, _ = self._read(rows.ids[numbers], (), columns, ())
+        _mark(rows, numbers, columns, _cells(rows, columns)[numbers] != cells)
+
+    def _share(self, rows: RefreshRows, numbers: IntArray, key: Sequence[str]) -> None:
+        before = self.shared.unclaimed
+        self.shared.add_rows(rows, numbers, key)
+        if self.holdings(rows.names[0]).is_new_part:
+            self.doubtful[rows.names[0]] += self.shared.unclaimed - before
+
+    def _pair_with_others(self, rows: RefreshRows, shape: _MatchShape) -> None:
+        """Match the rows that their own part has no entity for."""
+        held = self.holdings(shape.names[0])
+        others = held.others
+        added = rows.added
+        if rows.ends:
+            check_readable(self._database, shape.names[0], shape.columns, of_nodes=False)
+            for is_wanted in (held.is_listed, ~held.is_listed)[: 1 + shape.is_keyed]:
+                others.claimed[self._pair(rows, shape, others, others.claimed | ~is_wanted)] = True
+        takes = self._answer == "take" and self._database.part
+        if not shape.is_keyed and (takes or (held.is_new_part and not self._answer)):
+            some = rows.take(numbers := rows.added)
+            equal = held.unclaimed.claim_equal(some.ends, some.properties, len(numbers))
+            self.doubtful[shape.names[0]] += int(np.count_nonzero(equal >= 0))
+            rows.ids[numbers] = np.where(equal < 0, some.ids, equal) if takes else some.ids
+        self._share(rows, added[rows.ids[added] < NEW], shape.key)
 
     def _count(self, batch: Batch, ids: IntArray) -> None:
         self._ids.append(ids)
         for kind, names in enumerate(batch.names):
             places = self.row_count + np.flatnonzero(batch.kinds == kind)
             for name in names:
-                self._columns[name] |= dict.fromkeys(batch.properties)
+                self.columns[name] |= dict.fromkeys(batch.properties)
                 self._places[name].append(places)
         self.row_count += len(batch)
         if self._keeps_origins:
@@ -136,11 +227,12 @@ class Matcher:
             is_whole = (
                 stored is not None
                 and changes is not None
+                and not self._database.part
                 and (0 < changes.stored_count == len(stored.ids))
             )
             bounds = bounds_of(distinct(own[own < NEW]))
             if bounds or is_whole:
-                keys = tuple(self._columns[name])
+                keys = tuple(self.columns[name])
                 found.append(Confirmation(self._of_nodes, name, keys, bounds, is_whole))
         return found
 
@@ -158,12 +250,16 @@ class Matcher:
         """Add a single-label batch whose node ids were already looked up (``found``; -1 if new)."""
         ids = np.where(found < 0, NEW + self.row_count + np.arange(len(batch)), found)
         rows = RefreshRows(tuple(batch.names[0]), ids, (), as_stored(batch))
-        columns = [name for name in rows.properties if name not in (batch.match_by or ())]
+        key = batch.match_by or ()
         old = np.flatnonzero((found >= 0) & (found < NEW))
-        cells, _ = self._read(ids[old], (), columns, ())
-        _mark(rows, old, columns, _cells(rows, columns)[old] != cells)
+        self._compare(rows, old, key)
+        others = old[:0]
+        if rows.differs:  # a bare reference does not list its node
+            others = old[among(ids[old], self.holdings(rows.names[0]).others.ids)]
+        kept = distinct(np.concatenate([np.flatnonzero(found < 0), rows.changed, others]))
         changes = self.changes[rows.names[0]]
-        changes.rows.append(rows.take(distinct(np.append(np.flatnonzero(found < 0), rows.changed))))
+        changes.rows.append(rows := rows.take(kept))
+        self._share(rows, kept.searchsorted(others), key)
         changes.row_count += len(batch)
         self._count(batch, ids)
 
@@ -180,6 +276,8 @@ class Matcher:
                 key, is_exact = shape.former_key.properties, not shape.former_key.may_repeat
                 former = shape._replace(key=key, retyped=key)
                 stored.claimed[self._pair(rows, former, stored, stored.claimed, is_exact)] = True
+            if len(rows.added) and len(self.holdings(shape.names[0]).others.ids):
+                self._pair_with_others(rows, shape)
             ids[numbers] = rows.ids
             self.changes[shape.names[0]].rows.append(rows)
             settled.append((shape, rows, numbers))

@@ -11,6 +11,7 @@ from typing import Final
 from rayft.client.errors import QueryError
 from rayft.graph.errors import ErrorText, GraphError
 from rayft.graph.library.procedures.key_checks import OUTDATED
+from rayft.graph.values.vector import Kind
 from rayft.transfer.checked_writes import ATTEMPTS_MAX
 from rayft.transfer.declared_schema import fitted_to_graph_type
 from rayft.transfer.entities import FileProblem
@@ -21,10 +22,11 @@ from rayft.transfer.mapping.model import Reference
 from rayft.transfer.plan import ImportPlan, goes_on
 from rayft.transfer.refresh.comparison import TableComparison
 from rayft.transfer.refresh.difference import Difference
-from rayft.transfer.refresh.stored import check_readable
+from rayft.transfer.refresh.stored import check_readable, read_pages
 from rayft.transfer.refresh.summary import REMOVED_FRACTION_MAX, RefreshSummary
 from rayft.transfer.refresh.writer import DifferenceWriter
 from rayft.transfer.table_import import constrain_keys, repeated_keys
+from rayft.transfer.typed_text import type_of
 
 _NOT_DONE: Final = "Nothing was written."
 _REFUSALS: Final = (*OF_ROWS, "Neo.ClientError.Security.Forbidden")
@@ -40,9 +42,14 @@ class RefreshOptions:
     skip_missing_nodes: bool = False  # skip a relationship with a missing node instead of failing
     keep_nodes: bool = False  # a node missing from the input only loses its label
     has_flags: bool = False  # whether messages name the command's flags, or Python's arguments
+    # What becomes of facts whose source is not known: "take" them for the input's, or "leave" them
+    # to another source. Without an answer, they stop the refresh.
+    unclaimed: str = ""
 
     def validate(self) -> None:
         """Raise ``FileProblem`` for a value that is out of range."""
+        if self.unclaimed not in ("", "take", "leave"):
+            raise FileProblem(f"unclaimed is take or leave, not {self.unclaimed!r}. {_NOT_DONE}")
         if not (isinstance(self.max_removed, int | float) and 0 <= self.max_removed <= 1):
             given = self.max_removed
             raise FileProblem(
@@ -68,6 +75,7 @@ def refresh_plan(
                 f"{mapped.table.truncated[0]} seems to be cut off: its last row lacks cells and a "
                 f"line break. If the file is complete, end it with a line break. {_NOT_DONE}"
             )
+    database.name_part(plan.options.part)
     goes_on(database, [])
     plan.use_zones_of(database)
     plan.refuse_renamed(database, plan.tables)
@@ -97,6 +105,7 @@ def refresh_tables(
             progress,
             skips_missing=options.skip_missing_nodes,
             keeps_nodes=options.keep_nodes,
+            answer=options.unclaimed,
         )
         return comparison.run(tracks_ids=tracks_ids)
 
@@ -104,6 +113,7 @@ def refresh_tables(
     tables = fitted_to_graph_type(database, tables)
     with before_writing():
         difference = compare()
+        _note_retyped(database, difference)
     summary, problems = difference.summary(), tuple(_problems(difference, options))
     if options.dry_run:
         problems += tuple(repeated_keys(database, tables))
@@ -126,6 +136,25 @@ def refresh_tables(
     with _writing("only deletions are left"):
         writer.remove()
     return replace(summary, before=database.before, after=database.after)
+
+
+def _note_retyped(database: ImportTarget, difference: Difference) -> None:
+    """Fill in ``retyped`` of each label and type, by reading the values that change."""
+    for changes in (*difference.labels.values(), *difference.types.values()):
+        for rows, name in ((one, name) for one in changes.rows for name in one.differs):
+            ids = rows.ids[rows.differs[name]]
+            values = rows.properties[name].take(rows.differs[name])
+            for some, (old,) in read_pages(database, ids, [name], of_nodes=not rows.ends):
+                if old.kind is values.kind is not Kind.OBJECT:
+                    continue
+                pairs = zip(
+                    old.to_list(), values.slice(some.start, some.stop).to_list(), strict=True
+                )
+                types = (
+                    (type_of(a), type_of(b)) for a, b in pairs if a is not None and b is not None
+                )
+                if found := Counter(pair for pair in types if len({*pair} - {"[]"}) > 1):
+                    changes.retyped[name] = changes.retyped.get(name, Counter()) + found
 
 
 def _add_and_update(database: ImportTarget, difference: Difference) -> DifferenceWriter | None:
@@ -171,6 +200,14 @@ def _problems(difference: Difference, options: RefreshOptions) -> Iterator[str]:
         for text, count in islice(violations.items(), SHOWN_MAX):
             yield f"  {text}" + (f", in {count:,} rows" if count > 1 else "")
         yield from ["  ..."] * (len(violations) > SHOWN_MAX)
+    if difference.doubts:
+        flag = "--unclaimed {}" if options.has_flags else "unclaimed='{}'"
+        part = "--part" if options.has_flags else "part="
+        yield "The graph does not say whose these facts are:"
+        yield from (f"  {text}" for text in sorted(difference.doubts)[:SHOWN_MAX])
+        yield f"If they are this input's own, add {flag.format('take')}."
+        yield f"If another source gives them, add {flag.format('leave')}."
+        yield f"Loads that name their source with {part} need no answer about each other's facts."
     yield from too_many_removed(difference, options)
 
 
@@ -178,7 +215,8 @@ def too_many_removed(difference: Difference, options: RefreshOptions) -> Iterato
     flag = "--max-removed " if options.has_flags else "max_removed="
     for what, named in (("nodes", difference.labels), ("relationships", difference.types)):
         for name, changes in named.items():
-            removed, stored = len(changes.removed), changes.stored_count
+            removed = len(changes.removed) + changes.released_count
+            stored = changes.stored_count
             if removed and removed / stored > options.max_removed:
                 yield (
                     f"{removed:,} of the {stored:,} {what} :{name} would be removed. If the input "

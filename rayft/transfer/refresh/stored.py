@@ -1,10 +1,13 @@
 """Reads the stored nodes of a label, or relationships of a type, in columnar pages."""
 
 from collections.abc import Iterator, Sequence
-from typing import Final
+from copy import copy
+from typing import Final, NamedTuple
 
 import numpy as np
 
+from rayft.bolt.status import FORBIDDEN
+from rayft.client.errors import QueryError
 from rayft.graph.library.procedures.bulk_procedures import encode_column
 from rayft.graph.library.procedures.bulk_reads import (
     PAGE_ROWS_MAX,
@@ -13,7 +16,8 @@ from rayft.graph.library.procedures.bulk_reads import (
     UNREADABLE,
     decode_page,
 )
-from rayft.graph.values.vector import IntArray, Kind, Vector
+from rayft.graph.storage.base.names import PART, ROWS
+from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.refresh.hashes import RowIndex, cell_hashes, row_hashes
@@ -47,6 +51,14 @@ class StoredEntities:
         self.ids, *self.ends = map(joined_ids, zip(*pages, strict=True))  # the ids ascend
         self.claimed = np.zeros(len(self.ids), np.bool_)
 
+    def subset(self, mask: BoolArray) -> StoredEntities:
+        """Some of the entities, none of which is claimed."""
+        some = copy(self)
+        some.ids, *some.ends = (ids[mask] for ids in (self.ids, *self.ends))
+        some.claimed = np.zeros(len(some.ids), np.bool_)
+        some._indexes = {}
+        return some
+
     def claim_equal(
         self, ends: Sequence[IntArray], properties: dict[str, Vector], count: int
     ) -> IntArray:
@@ -64,6 +76,32 @@ class StoredEntities:
         hashes = row_hashes([*ends, *(cell_hashes(properties[key]) for key in keys)], count)
         places = self._indexes[keys].claim(hashes, self.claimed)
         return np.where(places < 0, -1, self.ids[places])
+
+
+class Owners(NamedTuple):
+    """Masks of some entities, by the rows that they stand for (``graph/library/listings.py``)."""
+
+    own: BoolArray  # one row, of the load's part
+    unnamed: BoolArray  # one row, of a load without a part
+    shared: BoolArray  # several rows
+
+
+def owners(database: ImportTarget, ids: IntArray, *, of_nodes: bool) -> Owners:
+    unnamed, is_own, shared = np.zeros((3, len(ids)), np.bool_)
+    try:
+        for some, (parts, rows) in read_pages(database, ids, (PART, ROWS), of_nodes=of_nodes):
+            shared[some] = ~rows.null_mask()
+            unnamed[some] = parts.null_mask()
+            if not unnamed[some].all():
+                names = parts.to_list()
+                is_own[some] = [name == database.part for name in names]
+                shared[some] |= np.array([type(name) is list for name in names])
+    except QueryError as error:
+        if error.code != FORBIDDEN or database.part:  # an import may lack the right to this read
+            raise
+        unnamed[:] = True
+    is_own |= unnamed & (not database.part)
+    return Owners(is_own & ~shared, unnamed & ~shared, shared)
 
 
 def check_readable(

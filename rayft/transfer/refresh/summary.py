@@ -24,6 +24,10 @@ class RefreshSummary:
     left out because they lack a node. After a dry run, ``problems`` says why the refresh would be
     refused. ``notes`` says what was assumed about files. ``before`` and ``after`` are as in
     ``ImportSummary``.
+
+    ``kept`` counts the entities that have lost a row, but stay for other rows or parts. In the
+    summary of a label or type, ``properties`` counts the changed values of each property, and
+    ``retyped`` has the old and the new type of those whose type changes.
     """
 
     added: int = 0
@@ -37,16 +41,16 @@ class RefreshSummary:
     problems: tuple[str, ...] = ()
     notes: tuple[str, ...] = field(default=(), repr=False)
     dry_run: bool = False
+    kept: int = 0
+    properties: Mapping[str, int] = field(default_factory=dict, repr=False, compare=False)
+    retyped: Mapping[str, tuple[str, str]] = field(default_factory=dict, repr=False, compare=False)
     before: str | None = field(default=None, repr=False, compare=False)
     after: str | None = field(default=None, repr=False, compare=False)
 
     def __str__(self) -> str:
-        lines = [f"(:{name}): {counts}" for name, counts in self.labels.items()]
-        lines += [f"[:{name}]: {counts}" for name, counts in self.types.items()]
-        lines = lines or [
-            f"{self.added:,} added, {self.changed:,} changed, {self.removed:,} removed, "
-            f"{self.unchanged:,} unchanged"
-        ]
+        lines = [line for name, own in self.labels.items() for line in own._lines(f"(:{name}): ")]
+        lines += [line for name, own in self.types.items() for line in own._lines(f"[:{name}]: ")]
+        lines = lines or self._lines("")
         if self.detached:
             lines.append(f"other relationships of the removed nodes: {self.detached:,} removed")
         if self.skipped:
@@ -57,6 +61,15 @@ class RefreshSummary:
         if self.dry_run:
             lines.append("This was a dry run. Nothing was written.")
         return "\n".join(line.translate(CONTROLS) for line in lines)
+
+    def _lines(self, head: str) -> list[str]:
+        counts = f"{self.added:,} added, {self.changed:,} changed, {self.removed:,} removed"
+        kept = f", {self.kept:,} kept for other rows or parts" if self.kept else ""
+        lines = [f"{head}{counts}, {self.unchanged:,} unchanged{kept}"]
+        for name, count in self.properties.items():
+            types = ", from {} to {}".format(*self.retyped[name]) if name in self.retyped else ""
+            lines.append(f"  {name}: {count:,} changed{types}")
+        return lines
 
     def _repr_html_(self) -> str:
         return f"<pre>{escape(str(self))}</pre>"

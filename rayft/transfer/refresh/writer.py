@@ -80,7 +80,7 @@ class DifferenceWriter:
             self._create(data, len(some), own, rules, self._difference.seen_relationships)
 
     def remove(self) -> None:
-        self._for_each(DELETE_RELATIONSHIPS, self._difference.removed_relationships)
+        self._for_each(DELETE_RELATIONSHIPS, self._difference.deleted(of_nodes=False))
         self._for_each(DELETE_NODES, self._difference.deleted(of_nodes=True))
         for label, ids in self._difference.lost_labels.items():
             self._remove_label(label, ids)
@@ -139,7 +139,8 @@ class DifferenceWriter:
     def _batch(self, rows: RefreshRows, some: IntArray) -> Batch:
         ends = [self.in_graph(ids[some]) for ids in rows.ends]
         properties = {name: vector.take(some) for name, vector in rows.properties.items()}
-        return Batch("", some, [rows.names], np.zeros_like(some), properties, ends=ends)
+        batch = Batch("", some, [rows.names], np.zeros_like(some), properties, ends=ends)
+        return batch.in_part(self._database.part)
 
     def in_graph(self, nodes: IntArray) -> IntArray:
         """Replace the provisional ids of new nodes with their ids in the graph."""

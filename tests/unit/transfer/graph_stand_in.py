@@ -42,6 +42,8 @@ class Crash(BaseException):
 class Graph:
     """Stands in for an ``ImportTarget``, with the engine. It dies after call number ``crash``."""
 
+    part = ""
+
     def __init__(self) -> None:
         self.root = Root.empty()
         self.ids = IdAllocator(0, 0)
@@ -58,11 +60,15 @@ class Graph:
         self._committed(name)
         return rows
 
-    def begin_load(self, files: str, mappings: Any = ()) -> None:
+    def name_part(self, part: str) -> None:
+        self.part = part
+
+    def begin_load(self, files: str, mappings: Any = (), name: str = "") -> None:
         self.before = self.after = None
 
-    def claim(self, statement: str, parameters: dict[str, Any]) -> str:
-        return str(self.run(statement, {**parameters, "token": uuid4().hex})[0][0])
+    @property
+    def token(self) -> str:
+        return uuid4().hex
 
     def run_once(self, text: str) -> None:
         self.run(text, {})

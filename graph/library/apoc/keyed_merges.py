@@ -1,0 +1,66 @@
+"""A merge of nodes that keeps their keys (``graph/library/listings.py``)."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from rayft.graph.cypher.runtime.procedure import Call
+from rayft.graph.library.apoc.refactoring import MergeOptions, merge_into
+from rayft.graph.library.apoc.support.definition import Namespace
+from rayft.graph.library.apoc.support.hidden_values import check_nothing_hidden
+from rayft.graph.library.listings import Listing, is_merged, listings_of, recorded
+from rayft.graph.storage.base.names import MERGED, PART, ROWS
+from rayft.graph.storage.reading.interface import GraphReads
+from rayft.graph.storage.schema import KEY, NODE, UNIQUE
+from rayft.graph.values.references import NodeRef
+
+KEYED_MERGES = Namespace()
+
+
+@KEYED_MERGES.procedure(
+    "rayft.refactor.mergeNodes(nodes :: LIST<NODE>, keys = [] :: LIST<STRING>) :: (node :: NODE)",
+    "Merges nodes into the first one, whose values win. Imports and refreshes still find it by the "
+    "unique keys of all of them, and by the properties in `keys`.",
+    writes=True,
+)
+def merge_nodes(call: Call, nodes: Sequence[Any] | None, keys: Any) -> Iterator[Any]:
+    # An earlier row may have merged a node away, as in the pairs (a, b) and (b, c).
+    survivors: dict[int, int] = call.memo.setdefault("survivors", {})
+    ids = list(dict.fromkeys(_survivor(survivors, node.id) for node in nodes or () if node))
+    if not ids:
+        return
+    root = call.changes.root_at(ids)
+    first, *others = ids
+    if not all(map(root.has_node, ids)):
+        raise ValueError("a node has been deleted in this transaction.")
+    if others:
+        check_nothing_hidden(call, ids, of_nodes=True)
+        listings = [one for id in ids for one in _keyed_listings(root, id, keys or ())]
+        values = {key: v for id in reversed(ids) for key, v in root.node_properties(id).items()}
+        held = root.node_properties(first)
+        filled = {key: value for key, value in values.items() if key not in held}
+        merge_into(call, NodeRef(first), others, filled | recorded(listings), MergeOptions.of(None))
+        call.changes.add_labels(NodeRef(first), [MERGED] * is_merged(listings))
+        survivors |= dict.fromkeys(others, first)
+    yield (NodeRef(first),)
+
+
+def _survivor(survivors: Mapping[int, int], id: int) -> int:
+    while id in survivors:
+        id = survivors[id]
+    return id
+
+
+def _keyed_listings(root: GraphReads, id: int, keys: Sequence[str]) -> list[Listing]:
+    values = root.node_properties(id)
+    labels = root.labels_of(id)
+    rules = [rule for label in labels for rule in root.constraints_on(NODE, label)]
+    names = {*keys, *(key for r in rules if r.kind in (UNIQUE, KEY) for key in r.properties)}
+    listings = listings_of(values.get(PART), values.get(ROWS), labels, values)
+    for listing in listings:
+        listing.keep_keys(values, () if listing.keys else names)
+        if not listing.keys:
+            raise ValueError(
+                f"node {id} has no key. Create a uniqueness constraint, or name the key's "
+                "properties in the second argument."
+            )
+    return listings

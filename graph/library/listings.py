@@ -1,0 +1,95 @@
+"""Which rows of its sources a node or relationship stands for, as its own properties record it.
+
+An entity with one row has only that row's part, in ``PART``, and nothing if the part has no name.
+An entity with several rows is *shared*: several parts list it, or it is a merge of nodes. ``ROWS``
+then has a ``Listing`` for each row, in JSON. A property belongs to the first listing that gives it
+a value. If the rows have different keys, the listings keep them, and the label ``MERGED`` lets a
+load find such nodes without a scan.
+"""
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import Any, Final
+
+import msgspec
+
+from rayft.graph.errors import CypherArgumentError, ErrorText
+from rayft.graph.storage.base.names import MERGED, PART, ROWS
+from rayft.graph.storage.base.value_codec import decode_value, encode_value
+
+# A key of another type is encoded, and is the only member of a list.
+type KeptKey = int | str | tuple[bytes]
+
+
+class Listing(msgspec.Struct, omit_defaults=True, eq=False):
+    """One row of a source. Names are sorted."""
+
+    part: str = ""
+    labels: list[str] = []
+    keys: dict[str, KeptKey] = {}  # only of merged nodes
+    gives: list[str] = []  # the properties for which the row has a value
+
+    def keep_keys(self, values: Mapping[str, Any], names: Iterable[str]) -> None:
+        for name in names:
+            if (value := values.get(name)) is None:
+                self.keys.pop(name, None)
+            else:
+                self.keys[name] = value if type(value) in (int, str) else (encode_value(value),)
+
+    def key(self, name: str) -> Any:
+        kept = self.keys.get(name)
+        return decode_value(kept[0]) if isinstance(kept, tuple) else kept
+
+
+_LISTINGS: Final = msgspec.json.Decoder(list[Listing])
+
+
+def listings_of(part: Any, rows: Any, labels: Iterable[str], names: Iterable[str]) -> list[Listing]:
+    """Read the values of ``PART`` and ``ROWS`` of an entity with these labels and property names.
+
+    APOC's merge may have left both, or a list of each. Raises ``GraphError``.
+    """
+    try:
+        found = [listing for text in _members(rows) for listing in _LISTINGS.decode(text)]
+    except (msgspec.DecodeError, TypeError) as error:
+        cause = f"The property {ROWS} has a value that Rayft has not written: {error}."
+        raise CypherArgumentError(ErrorText(cause, "Restore or remove it.")) from None
+    parts = _members(part) or ([] if found else [""])
+    own = [*filter(MERGED.__ne__, sorted(labels))]
+    return found + [Listing(str(name), own, {}, sorted({*names} - {PART, ROWS})) for name in parts]
+
+
+def _members(value: Any) -> list[Any]:
+    return value if isinstance(value, list) else [] if value is None else [value]
+
+
+def is_merged(listings: Sequence[Listing]) -> bool:
+    return any(one.keys != listings[0].keys for one in listings)
+
+
+def recorded(listings: Sequence[Listing]) -> dict[str, str | None]:
+    """The values of ``PART`` and ``ROWS`` for an entity with these listings."""
+    if len(listings) == 1:
+        return {PART: listings[0].part or None, ROWS: None}
+    if not is_merged(listings):
+        listings = [Listing(one.part, one.labels, {}, one.gives) for one in listings]
+    return {PART: None, ROWS: msgspec.json.encode(listings, order="deterministic").decode()}
+
+
+def with_label(listings: Sequence[Listing], label: str) -> Sequence[Listing]:
+    """The listings that a label of their entity stands for. All do if no row has given it."""
+    return [one for one in listings if label in one.labels] or listings
+
+
+def taken_back(
+    gone: Sequence[Listing], rest: Sequence[Listing], columns: Collection[str]
+) -> dict[str, Any]:
+    """The changes of properties when rows leave an entity.
+
+    Of their ``columns`` and keys, those go that no other row gives. A key passes to the next row.
+    """
+    changes = {}
+    for name in (name for one in gone for name in one.gives if name in columns or name in one.keys):
+        giver = next((one for one in rest if name in one.gives), None)
+        if giver is None or name in giver.keys:
+            changes[name] = giver and giver.key(name)
+    return changes

@@ -1,0 +1,189 @@
+"""What a load does to entities that are not its part's alone (``graph/library/listings.py``).
+
+Its rows first become listings, and a refresh drops its listings that have no row. Only then is it
+known which row gives each property. Nothing here writes.
+"""
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import Any, Final, NamedTuple
+
+import numpy as np
+
+from rayft.graph.errors import GraphError
+from rayft.graph.library.listings import Listing, listings_of, recorded, with_label
+from rayft.graph.library.procedures.bulk_procedures import SEVERAL
+from rayft.graph.storage.base.names import PART, ROWS
+from rayft.graph.values.vector import BoolArray, IntArray, Vector
+from rayft.transfer.entities import FileProblem
+from rayft.transfer.entity_batches import KEY_SEPARATOR, Batch, Matching, id_text
+from rayft.transfer.import_target import ImportTarget
+from rayft.transfer.refresh.stored import owners, read_pages
+
+_IDS_A_QUERY: Final = 20_000
+_NAMES: Final = {
+    True: "MATCH (x) WHERE id(x) = i RETURN i, labels(x), keys(x)",
+    False: "MATCH ()-[x]->() WHERE id(x) = i RETURN i, [], keys(x)",
+}
+
+
+class ListedRows(NamedTuple):
+    """Rows of one label or type, with the entity and the listing of each."""
+
+    ids: IntArray
+    listings: list[Listing]
+    columns: list[str]  # without those of the key, which stay as they are
+
+
+class SharedEntities:
+    """The listings of nodes or of relationships, as a load changes them.
+
+    With ``takes_unclaimed``, a listing without a part becomes this part's, instead of staying.
+    """
+
+    def __init__(
+        self, database: ImportTarget, *, of_nodes: bool, takes_unclaimed: bool = False
+    ) -> None:
+        self._database = database
+        self._of_nodes = of_nodes
+        self._parts = {database.part, ""} if takes_unclaimed else {database.part}
+        self._stored: dict[int, dict[str, Any]] = {}
+        self._with_rows: set[Listing] = set()
+        self.listings: dict[int, list[Listing]] = {}
+        # The labels of the rows of each merged node, and the names of their keys, before the load.
+        self.keyed: dict[int, tuple[set[str], set[str]]] = {}
+        self.unclaimed = 0  # the rows that have joined a listing without a part
+        self.strays = 0  # the rows whose key their merged node has not kept
+
+    def read(self, ids: IntArray) -> None:
+        """Read the listings of entities. Raises ``FileProblem``."""
+        ids = np.array([one for one in set(ids.tolist()) if one not in self._stored], np.int64)
+        for some, page in read_pages(self._database, ids, (PART, ROWS), of_nodes=self._of_nodes):
+            columns = (column.to_list() for column in page)
+            for entity, part, rows in zip(ids[some].tolist(), *columns, strict=True):
+                self._stored[entity] = {PART: part, ROWS: rows}
+        unlisted = [e for e in ids.tolist() if self._stored[e][PART] or not self._stored[e][ROWS]]
+        names = {}
+        for start in range(0, len(unlisted), _IDS_A_QUERY):
+            parameters = {"ids": unlisted[start : start + _IDS_A_QUERY]}
+            found = self._database.run(f"UNWIND $ids AS i {_NAMES[self._of_nodes]}", parameters)
+            names |= {entity: rest for entity, *rest in found}
+        try:
+            for entity in ids.tolist():
+                stored = self._stored[entity].values()
+                own = self.listings[entity] = listings_of(*stored, *names.get(entity, ((), ())))
+                if keys := {name for one in own for name in one.keys}:
+                    self.keyed[entity] = {name for one in own for name in one.labels}, keys
+        except GraphError as error:
+            raise FileProblem(str(error)) from None
+
+    def has_own(self, ids: IntArray) -> BoolArray:
+        """Whether this part lists each of these entities."""
+        self.read(ids)
+        parts = ({one.part for one in self.listings[entity]} for entity in ids.tolist())
+        return np.array([self._database.part in some for some in parts], np.bool_)
+
+    def add(
+        self, ids: IntArray, names: Sequence[str], columns: Mapping[str, Vector], key: Sequence[str]
+    ) -> ListedRows:
+        """Give each row a listing. A new one comes before the others with its key, and so wins."""
+        self.read(ids)
+        labels = names if self._of_nodes else ()
+        cells = {name: column.to_list() for name, column in columns.items()}
+        found = ListedRows(ids, [], [name for name in columns if name not in key])
+        for row, entity in enumerate(ids.tolist()):
+            values = {name: column[row] for name, column in cells.items()}
+            text = KEY_SEPARATOR.join(id_text(values[name]) for name in key if name in values)
+            listings = self.listings[entity]
+            candidates = with_label(listings, names[0])
+            same = [one for one in candidates if not one.keys or kept_key(one, key) == text]
+            self.strays += not same
+            listing = self._own(listings, same or candidates)
+            listing.labels = sorted({*listing.labels, *labels})
+            given = (name for name, value in values.items() if value is not None)
+            listing.gives = sorted({*listing.gives} - values.keys() | {*given})
+            listing.keep_keys(values, listing.keys.keys() & found.columns)
+            found.listings.append(listing)
+        self._with_rows.update(found.listings)
+        return found
+
+    def _own(self, listings: list[Listing], same: Sequence[Listing]) -> Listing:
+        own = [one for one in same if one.part in self._parts]
+        if not own:
+            self.unclaimed += any(not one.part for one in same)
+            own = [Listing(keys=dict(same[0].keys))]
+            listings.insert(listings.index(same[0]), own[0])
+        listings[:] = [one for one in listings if one not in own[1:] or one.keys != own[0].keys]
+        own[0].part = self._database.part
+        return own[0]
+
+    def drop(self, entity: int, name: str, keys: Collection[Sequence[str]]) -> list[Listing]:
+        """Remove and return this part's listings without a row, of a table with one of ``keys``."""
+        listings = self.listings[entity]
+        gone = [
+            one
+            for one in with_label(listings, name)
+            if one.part == self._database.part and one not in self._with_rows
+            if not one.keys or any(kept_key(one, key) for key in keys)
+        ]
+        listings[:] = [one for one in listings if one not in gone]
+        return gone
+
+    def writable(self, rows: ListedRows) -> dict[str, BoolArray]:
+        """For each column, a mask of the rows that may set or remove its property."""
+        masks = {name: np.ones(len(rows.ids), np.bool_) for name in rows.columns}
+        for row, (entity, own) in enumerate(zip(rows.ids.tolist(), rows.listings, strict=True)):
+            open_names = set(masks)
+            for listing in self.listings[entity]:
+                for name in () if listing is own else open_names.intersection(listing.gives):
+                    masks[name][row] = False
+                open_names.difference_update(listing.gives)
+        return masks
+
+    def records(self, ids: Collection[int]) -> dict[int, dict[str, Any]]:
+        """The new values of ``PART`` and ``ROWS``, for those of some entities where they change."""
+        found = {entity: recorded(self.listings[entity]) for entity in ids}
+        return {entity: new for entity, new in found.items() if new != self._stored[entity]}
+
+
+def kept_key(listing: Listing, key: Sequence[str]) -> str | None:
+    """A listing's value of a key, as an import compares it; None if it lacks a property."""
+    has_key = listing.keys.keys() >= set(key)
+    return KEY_SEPARATOR.join(id_text(listing.key(name)) for name in key) if has_key else None
+
+
+def kept_keys(
+    listings: Mapping[int, Sequence[Listing]], label: str, key: Sequence[str]
+) -> dict[str, int]:
+    """Map each value of a key that rows with a label have to the merged node that keeps it."""
+    found: dict[str, int] = {}
+    for node, own in listings.items():
+        for listing in with_label(own, label):
+            if (text := kept_key(listing, key)) is not None:
+                found[text] = node if found.get(text, node) == node else SEVERAL
+    return found
+
+
+def updates(
+    database: ImportTarget, batch: Batch, ids: IntArray
+) -> Iterator[tuple[IntArray, str, Vector]]:
+    """Yield (ids, property, values) for all that an import's rows write to their entities."""
+    key = batch.match_by or ()
+    masks = {name: np.ones(len(ids), np.bool_) for name in batch.properties if name not in key}
+    shared = SharedEntities(database, of_nodes=not batch.ends)
+    is_other = np.zeros(len(ids), np.bool_)
+    if masks or batch.matching is not Matching.FIRST:  # a bare reference does not list its node
+        is_other = ~owners(database, ids, of_nodes=not batch.ends).own
+    groups = []
+    for kind, names in enumerate(batch.names):
+        if len(rows := np.flatnonzero(is_other & (batch.kinds == kind))):
+            groups.append((rows, shared.add(ids[rows], names, batch.take(rows).properties, key)))
+    for rows, listed in groups:
+        for name, mask in shared.writable(listed).items():
+            masks[name][rows] = mask
+    for name, mask in masks.items():
+        values = batch.properties[name]
+        yield (ids, name, values) if mask.all() else (ids[mask], name, values.take(mask))
+    if records := shared.records(shared.listings):
+        for name in (PART, ROWS):
+            values = Vector.from_values([one[name] for one in records.values()])
+            yield np.fromiter(records, np.int64), name, values

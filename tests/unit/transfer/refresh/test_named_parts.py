@@ -1,0 +1,254 @@
+"""Sources that fill one graph: their parts, merges of their nodes, and whose facts are deleted."""
+
+from collections.abc import Iterator
+from datetime import date
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import rayft
+from rayft.transfer import existing
+
+pytestmark = pytest.mark.extended(needs="whole servers")
+
+PAID: dict[str, Any] = {"start": ("Person", "who"), "end": ("Person", "whom")}
+PAYMENT = [{"who": 1, "whom": 2, "amount": 10}]
+MERGE = """
+MATCH (a:Person {id: $a}), (b:Person {id: $b})
+CALL rayft.refactor.mergeNodes([a, b]) YIELD node RETURN count(node)
+"""
+
+
+@pytest.fixture(scope="module")
+def opened() -> Iterator[rayft.Database]:
+    with rayft.open() as db:
+        yield db
+
+
+@pytest.fixture
+def db(opened: rayft.Database) -> rayft.Database:
+    opened.query("CREATE OR REPLACE DATABASE neo4j")
+    return opened
+
+
+def values(db: rayft.Database, text: str) -> list[Any]:
+    return sorted((record[0] for record in db.query(text)), key=repr)
+
+
+def people(*ids: int) -> list[dict[str, int]]:
+    return [{"id": id} for id in ids]
+
+
+def refresh(db: rayft.Database, rows: Any, **how: Any) -> rayft.RefreshSummary:
+    return db.refresh_nodes(rows, "Person", key="id", max_removed=1, **how)
+
+
+def ids(db: rayft.Database) -> list[int]:
+    return values(db, "MATCH (n:Person) RETURN n.id")
+
+
+def count(db: rayft.Database) -> int:
+    return values(db, "MATCH ()-[r]->() RETURN count(r)")[0]
+
+
+def test_one_source_stores_nothing_new(db: rayft.Database) -> None:
+    db.import_nodes(people(1, 2), "Person", key="id")
+    refresh(db, people(2, 3))
+    assert values(db, "MATCH (n) RETURN [labels(n), keys(n)]") == [[["Person"], ["id"]]] * 2
+
+
+def test_a_node_stays_while_a_part_lists_it(db: rayft.Database) -> None:
+    db.import_nodes([{"id": 1, "x": 1}, {"id": 2, "x": 1}], "Person", key="id", part="a")
+    db.import_nodes([{"id": 2, "x": 2, "y": 2}], "Person", key="id", part="b")
+    assert refresh(db, [{"id": 1, "x": 1}, {"id": 2, "x": 1}], part="a").changed == 0
+    assert refresh(db, people(7)).removed == 0
+    summary = refresh(db, [{"id": 3, "x": 3, "y": 3}], part="b")
+    assert str(summary).endswith(
+        "0 removed, 0 unchanged, 1 kept for other rows or parts\n  y: 1 changed"
+    )
+    assert values(db, "MATCH (n {id: 2}) RETURN properties(n)") == [
+        {"id": 2, "x": 2, "rayftPart": "a"}
+    ]
+    assert refresh(db, [], part="a").removed == 2
+    assert ids(db) == [3, 7]
+
+
+def test_days_have_their_own_equal_rows(db: rayft.Database) -> None:
+    db.import_nodes(people(1, 2), "Person", key="id")
+    for day in ("monday", "tuesday", "monday"):
+        db.import_relationships(PAYMENT, "PAID", part=day, **PAID)
+    assert db.refresh_relationships(PAYMENT, "PAID", part="friday", **PAID).added == 1
+    with pytest.raises(rayft.FrameError, match="1 rows for :PAID find what named parts"):
+        db.refresh_relationships(PAYMENT, "PAID", **PAID)
+    assert db.refresh_relationships([], "PAID", max_removed=1, **PAID).removed == 0
+    db.refresh_relationships([], "PAID", part="monday", max_removed=1, **PAID)
+    assert values(db, "MATCH ()-[r]->() RETURN r.rayftPart") == ["friday", "tuesday"]
+    assert refresh(db, people(1)).kept == 1  # its payments are not this refresh's to delete
+    assert (ids(db), count(db)) == ([1, 2], 2)
+
+
+@pytest.mark.parametrize(("answer", "left", "payments"), [("take", [1], 1), ("leave", [1, 2], 2)])
+def test_a_new_part_asks_about_earlier_loads(
+    db: rayft.Database, answer: str, left: list[int], payments: int
+) -> None:
+    db.import_nodes(people(1, 2), "Person", key="id")
+    db.import_relationships(PAYMENT, "PAID", **PAID)
+    with pytest.raises(rayft.FrameError, match="2 rows for :Person find what no part has loaded"):
+        refresh(db, people(1, 2), part="a")
+    with pytest.raises(rayft.FrameError, match="unclaimed='take'"):
+        db.refresh_relationships(PAYMENT, "PAID", part="a", **PAID)
+    refresh(db, people(1, 2), part="a", unclaimed=answer)
+    db.refresh_relationships(PAYMENT, "PAID", part="a", unclaimed=answer, **PAID)
+    assert count(db) == payments
+    refresh(db, people(1), part="a")
+    assert ids(db) == left
+
+
+def test_a_part_asks_before_it_detaches_what_no_part_has_loaded(db: rayft.Database) -> None:
+    db.import_nodes(people(1, 2), "Person", key="id", part="a")
+    db.import_relationships(PAYMENT, "PAID", **PAID)
+    assert "with relationships that no" in str(refresh(db, people(1), part="a", dry_run=True))
+    assert refresh(db, people(1), part="a", unclaimed="leave").kept == 1
+    assert refresh(db, people(1), part="a", unclaimed="take").detached == 1
+
+
+@pytest.mark.parametrize("procedure", ["apoc.refactor.mergeNodes", "rayft.refactor.mergeNodes"])
+@pytest.mark.parametrize("labels", [("Federal", "State"), ("Person", "Person")])
+def test_a_refresh_without_parts_asks_after_a_merge(
+    db: rayft.Database, procedure: str, labels: tuple[str, str]
+) -> None:
+    db.import_nodes(people(1), "Seat", key="id")
+    terms = [{"who": n, "seat": 1, "year": 2000} for n in (1, 2)]
+    ends = []
+    for label, key in zip(labels, ("bioguide", "openstates"), strict=True):
+        ends.append({"start": (label, {key: "who"}), "end": ("Seat", "seat")})
+        db.import_nodes([{key: 1}, {key: 2}], label, key=key)
+        db.import_relationships(terms, "SERVED", append=True, **ends[-1])
+    pair = "MATCH (a {bioguide: 1}), (b {openstates: 1})"
+    db.query(f"{pair} CALL {procedure}([a, b]) YIELD node RETURN 1")
+    with pytest.raises(rayft.FrameError, match="have another table's key, openstates"):
+        db.refresh_relationships(terms, "SERVED", **ends[0])
+    assert db.refresh_relationships(terms, "SERVED", unclaimed="leave", **ends[0]).removed == 0
+    rows = [{"bioguide": 2}]
+    summary = db.refresh_nodes(rows, labels[0], key="bioguide", dry_run=True)
+    assert summary.problems or not summary.removed
+    assert count(db) == 4
+
+
+def test_a_row_that_leaves_a_merged_node_takes_only_its_own_facts(db: rayft.Database) -> None:
+    db.import_nodes(people(1), "Seat", key="id")
+    for label in ("Federal", "State"):
+        db.import_nodes([{label: 1}], label, key=label, part=label)
+        ends = {"start": (label, "who"), "end": ("Seat", "seat")}
+        db.import_relationships([{"who": 1, "seat": 1}], "SERVED", part=label, **ends)
+    pair = "MATCH (a:Federal), (b:State)"
+    db.query(f"{pair} CALL rayft.refactor.mergeNodes([a, b]) YIELD node RETURN 1")
+    summary = db.refresh_nodes([], "Federal", key="Federal", part="Federal", max_removed=1)
+    assert (summary.removed, summary.kept, summary.detached) == (0, 1, 1)
+    assert values(db, "MATCH (n)-[r]->() RETURN [labels(n), properties(n), r.rayftPart]") == [
+        [["State"], {"State": 1, "rayftPart": "State"}, "State"]
+    ]
+    db.query("MATCH (n:State) REMOVE n:State")
+    with pytest.raises(rayft.FrameError, match="of this part lead between other labels"):
+        db.refresh_relationships([], "SERVED", part="State", **ends)
+
+
+def test_a_second_key_of_one_source_raises_no_question(db: rayft.Database) -> None:
+    db.query("CREATE CONSTRAINT FOR (n:Person) REQUIRE n.email IS UNIQUE")
+    db.import_nodes([{"id": 1}, {"id": 2, "email": "b"}, {"id": 3}], "Person", key="id")
+    ends = {"start": ("Person", {"id": "who"}), "end": ("Person", {"id": "whom"})}
+    db.import_relationships([*PAYMENT, {"who": 1, "whom": 3}], "PAID", **ends)
+    assert db.refresh_relationships([{"who": 1, "whom": 3}], "PAID", **ends).removed == 1
+    assert refresh(db, people(1, 3)).removed == 1
+
+
+def test_files_find_a_merged_node_by_each_key(db: rayft.Database, tmp_path: Path) -> None:
+    def load(method: Any, rows: str) -> Any:
+        (tmp_path / "people.csv").write_text(f"id,name,city_id\n{rows}")
+        return method(mapping=tmp_path / "m.yaml")
+
+    (tmp_path / "cities.csv").write_text("id\n1\n2\n3\n")
+    (tmp_path / "people.csv").write_text("id,name,city_id\n1,Ada,1\n2,A.,2\n3,Bo,1\n")
+    db.import_files(tmp_path, part="crm", save_mapping=tmp_path / "m.yaml")
+    rows = "1,Ada,1\n2,A.,2\n3,Bo,1\n"
+    load(db.import_files, rows)
+    db.query(MERGE, a=1, b=2)
+    state = "MATCH (n:Person)-[r]->(c) RETURN [n.id, n.name, c.id, r.rayftPart]"
+    merged = [[1, "Ada", 1, "crm"], [1, "Ada", 2, "crm"], [3, "Bo", 1, "crm"]]
+    assert load(db.import_files, rows).nodes_created == 0
+    summary = load(db.refresh_files, rows)
+    assert (summary.added, summary.changed, summary.removed) == (0, 0, 0)
+    assert values(db, state) == merged
+    load(db.import_files, "2,A.,3\n")  # it cannot know which relationship was that row's
+    assert merged[0] in values(db, state)
+    load(db.refresh_files, "2,A.,3\n3,Bo,1\n")
+    assert values(db, state) == [[2, "A.", 3, "crm"], merged[2]]
+    assert values(db, "MATCH (n:RayftMerged) RETURN n") == []
+    assert db.refresh_files(mapping=tmp_path / "m.yaml", part="other").removed == 0
+
+
+def test_a_key_that_is_gone_finds_no_node(db: rayft.Database, tmp_path: Path) -> None:
+    path = tmp_path / "people.csv"
+    path.write_text("id,boss\n1,\n2,\n3,2\n4,3\n5,3\n")
+    db.import_files(path, reference="boss=Person")
+    db.query(MERGE, a=1, b=2)
+    assert db.refresh_files(path, reference="boss=Person").removed == 0
+    path.write_text("id,boss\n1,\n3,2\n4,3\n5,3\n")
+    assert db.refresh_files(path, reference="boss=Person", skip_missing_nodes=True).removed == 1
+    assert values(db, "MATCH (n {id: 3}) RETURN n.boss") == [2]
+
+
+def test_a_merge_keeps_keys_of_any_type_and_needs_one(db: rayft.Database) -> None:
+    rows = [{"day": date(2024, 1, day), "shop": "a"} for day in (1, 2)]
+    merge = "MATCH (n) WITH collect(n) AS all CALL rayft.refactor.mergeNodes(all, $keys) YIELD node"
+    db.import_nodes(rows, "Day")
+    with pytest.raises(rayft.QueryError, match="has no key"):
+        db.query(f"{merge} RETURN 1", keys=[])
+    db.query(f"{merge} RETURN 1", keys=["day", "shop"])
+    assert db.import_nodes(rows, "Day", key=["day", "shop"]).matched == 2
+    db.query("MATCH (n) SET n.rayftRows = 'x'")
+    with pytest.raises(rayft.FrameError, match="Restore or remove it"):
+        db.refresh_nodes(rows, "Day", key=["day", "shop"])
+
+
+@pytest.mark.parametrize("few", [0, 1000])
+def test_both_ways_find_kept_keys(db: rayft.Database, monkeypatch: Any, few: int) -> None:
+    monkeypatch.setattr(existing, "_SOUGHT_KEYS_MAX", few)
+    rows = [{"id": text} for text in ("first", 'a"\\b', "é (.*", "x\ny", "7", "\\E", "\u2028")]
+    db.import_nodes(rows, "Person", key="id")
+    db.query("MATCH (n) WITH collect(n) AS a CALL rayft.refactor.mergeNodes(a) YIELD node RETURN 1")
+    for row in (*rows, {"id": 7}):
+        assert db.import_nodes([row], "Person", key="id").matched == 1, row
+    assert db.import_nodes([{"id": "é"}], "Person", key="id").matched == 0
+
+
+def test_a_key_of_another_label_is_not_taken_for_a_row(db: rayft.Database) -> None:
+    db.import_nodes(people(1), "Firm", key="id")
+    db.import_nodes(people(2), "Person", key="id")
+    db.query(
+        "MATCH (a:Firm), (b:Person) CALL rayft.refactor.mergeNodes([a, b]) YIELD node RETURN 1"
+    )
+    with pytest.raises(rayft.FrameError, match="several nodes have the id '1'"):
+        refresh(db, people(1, 2))
+    db.refresh_nodes([], "Firm", key="id", max_removed=1)
+    assert values(db, "MATCH (n) RETURN [labels(n), properties(n)]") == [[["Person"], {"id": 2}]]
+
+
+def test_a_closed_schema_takes_parts_and_merges(db: rayft.Database) -> None:
+    db.query("ALTER CURRENT GRAPH TYPE SET {(p:Person => {id :: INTEGER IS KEY})}")
+    db.query("ALTER DATABASE neo4j SET OPTION closedSchema true")
+    refresh(db, people(1, 2), part="a")
+    db.query(MERGE, a=1, b=2)
+    assert refresh(db, people(1, 2), part="a").unchanged == 2
+
+
+def test_a_frame_takes_the_types_of_the_graph(db: rayft.Database) -> None:
+    rows = [{"id": n, "born": f"200{n}-01-02", "size": "1"} for n in (1, 2)]
+    db.import_nodes(rows, "Person", key="id")
+    db.query("MATCH (n) SET n.born = date(n.born), n.size = 1")
+    assert refresh(db, rows).changed == 0
+    db.import_nodes(rows, "Person", key="id")
+    assert values(db, "MATCH (n) RETURN n.born.year") == [2001, 2002]
+    rows[0]["born"] = "01/02/2003"
+    assert str(refresh(db, rows)).endswith("\n  born: 1 changed, from date to string")
