@@ -18,11 +18,13 @@ const COUNTED_MAX = 20_000;
 const COUNTING_SECONDS_MAX = 10;
 const CHANGES = `CALL rayft.past.diff($before, $after) YIELD change, entity, before, after
 WITH * LIMIT ${COUNTED_MAX + 1}
-WITH change, entity, before.properties AS old, after.properties AS new, coalesce(after, before) AS it
+WITH change, entity, before.properties AS old, after.properties AS new, coalesce(after, before) AS it,
+  coalesce(before.labels, []) AS had, coalesce(after.labels, []) AS has
 RETURN change, entity, CASE
   WHEN NOT entity IN ['node', 'relationship'] THEN []
   WHEN change = 'changed'
     THEN [key IN keys(old) + keys(new) WHERE NOT coalesce(old[key] = new[key], false)]
+      + [label IN had + has WHERE NOT (label IN had AND label IN has) | ':' + label]
   ELSE coalesce(it.labels, [it.type]) END AS names, count(*) AS total`;
 const NAMES_MAX = 5;
 const ROWS_AT_FIRST = 20;
@@ -105,7 +107,7 @@ export class StateTable {
   }
 
   #cells({ load, box, changes }) {
-    const [{ bookmark, time, user, operation, shownMetadata, revertedBy }] = load;
+    const [{ bookmark, time, user, operation, revertedBy }] = load;
     const total = (column) => load.reduce((sum, state) => sum + (state[column] ?? 0), 0);
     const signed = (number) =>
       number ? { number, text: number.toLocaleString(undefined, { signDisplay: "always" }) } : "";
@@ -125,7 +127,7 @@ export class StateTable {
       [changes, revertedBy && h("p", { class: "warning" }, `Reverted by ${revertedBy}`)],
       user ?? "",
       operation ?? "",
-      shownMetadata ? valueView(shownMetadata, 120) : "",
+      metadataView(load) || "",
       total("commits") || "",
       signed(total("nodeChange")),
       signed(total("relationshipChange")),
@@ -197,13 +199,23 @@ async function readStates(database, limit) {
   return rows.map((row) => stateOf(fields, row));
 }
 
-/** A typed row as an object. `shownMetadata` stays typed, and lacks the name of an import. */
+/** The metadata that all states of a load have, except the id of an import. */
+function metadataView(load) {
+  const isCommon = ([key, { _value }]) =>
+    key !== "rayft.job" &&
+    load.every(({ typed }) => JSON.stringify(typed[key]?._value) === JSON.stringify(_value));
+  const entries = Object.entries(load[0].typed).filter(isCommon);
+  return (
+    entries.length > 0 && valueView({ $type: "Map", _value: Object.fromEntries(entries) }, 120)
+  );
+}
+
+/** A typed row as an object. `typed` has its metadata with the values' types. */
 function stateOf(fields, row) {
   const state = Object.fromEntries(fields.map((name, place) => [name, plain(row[place])]));
-  const { "rayft.job": _, ...shown } = row.at(-1)._value ?? {};
   return /** @type {any} */ ({
     ...state,
     time: Date.parse(String(state.time).split("[")[0]),
-    shownMetadata: Object.keys(shown).length > 0 && { $type: "Map", _value: shown },
+    typed: row.at(-1)._value ?? {},
   });
 }

@@ -57,18 +57,18 @@ function valueElement(typed, parts, { length, isCut, asWritten }) {
 
 /** An element for each of some typed values. Long ones show where they differ from the others. */
 export function differingViews(values) {
-  const literals = values.map(literal);
+  const views = values.map((value) => valueView(value));
   const comparable = values.filter((value) => value.$type !== "Null");
-  const isLong = literals.some((text) => text.length > COMPARED_CHARACTERS_MIN);
-  if (!isLong || new Set(comparable.map(literal)).size < 2)
-    return values.map((value) => valueView(value));
+  const isLong = (view) =>
+    view.querySelector(".omitted") || view.textContent.length > COMPARED_CHARACTERS_MIN;
+  if (!views.some(isLong) || new Set(comparable.map(literal)).size < 2) return views;
   const hasShortItems = ({ $type, _value }) =>
     $type === "List" && _value.every((item) => literal(item).length <= SHORT_CHARACTERS);
   const unit = comparable.every(hasShortItems) ? "item" : "character";
   const piecesOf = (value) => (unit === "item" ? value._value.map(literal) : [...literal(value)]);
   const pieces = new Map(comparable.map((value) => [value, piecesOf(value)]));
-  return values.map((value) => {
-    if (!pieces.has(value)) return valueView(value);
+  return values.map((value, place) => {
+    if (!pieces.has(value)) return views[place];
     const own = pieces.get(value);
     const spans = [...pieces.values()].map((other) => differingSpan(own, other)).filter(Boolean);
     const { parts, isCut } = excerpt(own, spans, unit);

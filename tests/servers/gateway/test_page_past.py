@@ -1,5 +1,8 @@
 """The page's view of the past, in a headless Chromium: states, their changes, and reverts."""
 
+import json
+from urllib.request import Request, urlopen
+
 import pytest
 
 import rayft
@@ -175,6 +178,23 @@ def test_a_load_is_one_row(page, db):
     page.get_by_text("Changes of 1 state").wait_for()
 
 
+def test_a_load_that_numbers_its_batches_or_connects_for_each_is_one_row(page, db):
+    for number in range(12):
+        write(db, "CREATE (:Numbered)", load="x", batch=number)
+    address = f"http{db.serve()[4:]}/db/neo4j/query/v2"
+    for text in ["CREATE (:Posted)"] * 12 + ["MATCH (i:Item) SET i:Sold REMOVE i:Item"]:
+        body = json.dumps({"statement": text}).encode()
+        urlopen(Request(address, body, {"Content-Type": "application/json"})).read()
+    show_range(page, db)
+    assert rows(page) == [
+        "Changed: 1 node (:Item, :Sold).",
+        "Created: 12 nodes (Posted).",
+        "Created: 12 nodes (Numbered).",
+        "Created: 1 node (Item).",
+    ]
+    assert page.locator("[data-heading=Metadata]").nth(2).inner_text() == '{load: "x"}'
+
+
 def test_a_large_load_is_not_counted_to_its_end(page, db):
     db.query("UNWIND range(1, 20001) AS i CREATE (:Many)")
     show_range(page, db)
@@ -193,7 +213,8 @@ def test_an_import_is_one_row_without_its_bookkeeping(page, db, tmp_path):
 def test_long_values_show_where_they_differ(page, db):
     def values(word, number):
         text = f"{'lorem ipsum ' * 200}{word}{' dolor sit' * 200}"
-        return {"text": text, "list": [number if i == 700 else i for i in range(1000)]}
+        short = {"digits": [0] * 13 + [number], "lines": f"a\nb\nc\nd\n{word}"}
+        return {"text": text, "list": [number if i == 700 else i for i in range(1000)], **short}
 
     db.query("MATCH (i) SET i += $values", values=values("OLD", -1))
     db.with_metadata({"load": 1}).query("MATCH (i) SET i += $values", values=values("<b>", -2))
@@ -202,7 +223,7 @@ def test_long_values_show_where_they_differ(page, db):
     show_range(page, db, load)
     changes = page.locator("[data-heading=Values]")
     changes.wait_for()
-    assert changes.locator("mark").all_inner_texts() == ["-1", "-2", "OLD", "<b>"]
+    assert changes.locator("mark").all_inner_texts() == ["-1", "-2", "OLD", "<b>"] * 2
     assert "[…698 items…, 698, 699, -1, 701, 702, …297 items…]" in changes.inner_text()
     now = page.locator("[data-heading=Now]").inner_text()
     assert "<b>" in now and " END" in now and len(now) < 200
