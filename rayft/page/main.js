@@ -147,6 +147,9 @@ async function start() {
 notice.before(actionList);
 links.addEventListener("click", clearSuccesses);
 databaseList.addEventListener("change", clearSuccesses);
+// An error is about the last attempt, so the next one takes it away.
+const isControl = ({ target }) => target.closest("button, [type=checkbox]");
+main.addEventListener("click", (event) => isControl(event) && tell(null), { capture: true });
 choice.addEventListener("change", () => {
   newViews(views.query.view);
   show();

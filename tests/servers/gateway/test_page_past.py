@@ -9,6 +9,7 @@ import rayft
 from tests.servers.gateway.browser import (
     answer,
     held,
+    intercepted,
     layout_faults,
     opened_page,
     outcome,
@@ -230,6 +231,18 @@ def test_long_values_show_where_they_differ(page, db):
     assert layout_faults(page) == []
     changes.scroll_into_view_if_needed()
     screenshot(page, "long-values")
+
+
+def test_an_error_goes_when_the_user_tries_again(page, db):
+    show_range(page, db)
+    rows(page)
+    with intercepted(page, lambda route: route.abort()):
+        page.get_by_role("button", name="Refresh").click()
+        page.locator("#notice").get_by_text("does not answer").wait_for()
+    db.query("CREATE (:Later)")
+    page.get_by_role("button", name="Refresh").click()
+    page.get_by_text("Created: 1 node (Later).").wait_for()
+    assert page.locator("#notice").is_hidden()
 
 
 def test_a_database_without_a_past_says_how_to_keep_one(page, db):
