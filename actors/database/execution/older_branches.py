@@ -6,6 +6,7 @@ compared at that commit, by every server. If a label or a key that any privilege
 the entity may have been hidden, and the branch's record keeps that name in ``hidden_by``.
 """
 
+from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
@@ -26,8 +27,10 @@ from rayft.graph.errors import ErrorText, GraphError
 from rayft.graph.storage.store import Root
 
 if TYPE_CHECKING:
-    from rayft.graph.branches import hidden_since
+    from rayft.graph.branches import conflicts, hidden_since
+    from rayft.graph.branches.merge import BranchMerge
 else:
+    conflicts = LazyModule("rayft.graph.branches.conflicts")
     hidden_since = LazyModule("rayft.graph.branches.hidden_since")
 
 # A deletion is compared in the state machine's thread. So that is done only for the newest
@@ -54,19 +57,34 @@ def check_branch(transaction: OpenTransaction, restrictions: Restrictions) -> No
     if restrictions in passed:
         return
     now = parent.recent_root() if view is None else view.root
-    has_hidden = hidden_since.has_hidden_since(base.recent_root(), now, restrictions)
-    if has_hidden or may_show_deleted(branch.record, restrictions):
-        raise needs_past(branch.record)
+    if _may_show_hidden(branch.record, base.recent_root(), now, restrictions):
+        raise _needs_past(branch.record)
     if view is not None:
         branch.checked_users = view.index, passed | {restrictions}
 
 
-def may_show_deleted(branch: DatabaseRecord, restrictions: Restrictions) -> bool:
-    """Whether the parent may have hidden data of a branch from a user, and then deleted it."""
-    return hidden_since.tests_any(restrictions, branch.hidden_by)
+def check_merge(
+    branch: DatabaseRecord,
+    sides: conflicts.Sides,
+    restrictions: Restrictions,
+    plan: Callable[[], BranchMerge],
+) -> None:
+    """Raise ``GraphError`` if conflicts may show or restore what was hidden and then deleted."""
+    if _may_show_hidden(branch, sides.base, sides.parent, restrictions):
+        planned = plan()
+        is_cut = len(planned.conflicts) < planned.conflict_count
+        if is_cut or conflicts.Reason.DELETED_IN_PARENT in {c.reason for c in planned.conflicts}:
+            raise _needs_past(branch)
 
 
-def needs_past(branch: DatabaseRecord) -> GraphError:
+def _may_show_hidden(
+    branch: DatabaseRecord, base: Root, parent: Root, restrictions: Restrictions
+) -> bool:
+    has_deleted = hidden_since.tests_any(restrictions, branch.hidden_by)
+    return has_deleted or hidden_since.has_hidden_since(base, parent, restrictions)
+
+
+def _needs_past(branch: DatabaseRecord) -> GraphError:
     return GraphError(
         ErrorText(
             f"The branch '{branch.name}' may still have data that '{branch.parent_names[0]}' has "

@@ -38,7 +38,7 @@ from rayft.actors.database.databases.positions import position_of
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.failures import no_room
-from rayft.actors.database.execution.older_branches import may_show_deleted, needs_past
+from rayft.actors.database.execution.older_branches import check_merge
 from rayft.actors.database.execution.responder import Responder
 from rayft.actors.database.execution.rights import PrivilegeGuard
 from rayft.actors.database.execution.wall_clock import WallClock
@@ -300,7 +300,6 @@ class Branching:
         assert base is not None and ids is not None, "this server leads the branch"
         keep = "" if isinstance(change, BranchConflicts) else change.keep
         hiding = self._guard.past_restrictions(context.request, parent.record)
-        is_closed = hiding is not None and may_show_deleted(branch.record, hiding)
         with_names = self._guard.may(context.request, _P.TRIGGER, parent.record)
         window = self._states.window_of(parent)
 
@@ -321,9 +320,8 @@ class Branching:
             plan = partial(plan, assigned=assigned)
             if window is not None:
                 plan = partial(plan, has_undone=partial(undoing.has_undone, window, check))
-            # A conflict shows the base's values, and a branch that wins brings deleted data back.
-            if keep != "parent" and is_closed and plan().conflict_count:
-                raise needs_past(branch.record)
+            if hiding is not None and keep != "parent":
+                check_merge(branch.record, conflicts.Sides(start, ours, theirs), hiding, plan)
             if isinstance(change, UpdateReviewed):
                 _check_reviewed(branch.name, plan(), reviewer.sees_schema, change.state)
             winner = merging.Winner(conflicts.Side(keep), ids) if keep else None

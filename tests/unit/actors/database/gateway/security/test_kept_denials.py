@@ -342,11 +342,14 @@ def assert_closed(site: Site, branch: str = "staff@old", server: int = 0) -> Non
         as_bob(site, TEXTS, branch, server, neo4j.READ_ACCESS)
 
 
-def test_a_merge_neither_shows_nor_restores_what_was_hidden_and_deleted(site: Site) -> None:
+@pytest.mark.parametrize("entity", ["n", "r"])
+def test_a_merge_neither_shows_nor_restores_what_was_hidden_and_deleted(
+    site: Site, entity: str
+) -> None:
     with_branch(site, SECRET, "RETURN 1")
     run(site, "GRANT WRITE ON GRAPH staff TO clerk")
-    as_bob(site, "MATCH (n:Doc) SET n.level = 2", "staff@old")
-    run(site, *HIDE_AND_DELETE.split("; "), on="staff")
+    as_bob(site, f"MATCH (n)-[r]->() SET {entity}.level = 2", "staff@old")
+    run(site, "MATCH (n:Doc) SET n:Secret", f"MATCH (n)-[r]->() DETACH DELETE {entity}", on="staff")
     for text in (
         "SHOW BRANCH CONFLICTS old",
         "MERGE BRANCH old",
