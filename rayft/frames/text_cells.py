@@ -31,6 +31,8 @@ from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
 # The characters that ``str.strip`` removes.
 BLANKS: Final = "".join(filter(str.isspace, map(chr, range(0x3001))))
+_FIRSTS_OF_BLANKS: Final = np.isin(np.arange(256), [one.encode()[0] for one in BLANKS])
+_LASTS_OF_BLANKS: Final = np.isin(np.arange(256), [one.encode()[-1] for one in BLANKS])
 
 
 class Quoted(str):
@@ -149,7 +151,18 @@ class TextCells(TypedCells):
     @cached_property
     def is_padded(self) -> bool:
         """Whether a cell begins or ends with a blank."""
-        return len(self._stripped().buffers[1]) < len(self.buffers[1])
+        offsets, data = self.buffers
+        if not len(data):
+            return False
+        lasts = data.take(offsets[1:] - 1, mode="clip")
+        some = self.take(_FIRSTS_OF_BLANKS.take(self._firsts) | _LASTS_OF_BLANKS.take(lasts))
+        return len(some) > 0 and len(some._stripped().buffers[1]) < len(some.buffers[1])
+
+    @cached_property
+    def _firsts(self) -> Bytes:
+        """The first byte of each cell. That of an empty one is arbitrary."""
+        offsets, data = self.buffers
+        return data.take(offsets[:-1], mode="clip") if len(data) else np.zeros(len(self), np.uint8)
 
     def stripped(self) -> TextCells:
         return self._stripped() if self.is_padded else self
@@ -169,7 +182,10 @@ class TextCells(TypedCells):
         return TextCells(compute.if_else(has_it, shorter, self.array))
 
     def among(self, texts: Collection[str]) -> BoolArray:
-        return arrow_bits(compute.is_in(self.array, _value_set(frozenset(texts))))
+        values, bytes_max = _value_set(frozenset(texts))
+        if (np.diff(self.buffers[0]) > bytes_max.take(self._firsts)).all():
+            return np.zeros(len(self), np.bool_)
+        return arrow_bits(compute.is_in(self.array, values))
 
     def matching(self, pattern: re.Pattern[str]) -> BoolArray:
         """Which cells match as a whole. The pattern must mean the same to ``re`` and to RE2."""
@@ -178,8 +194,12 @@ class TextCells(TypedCells):
 
 
 @lru_cache(maxsize=64)
-def _value_set(texts: frozenset[str]) -> Any:
-    return from_buffers(*in_utf8(list(texts)))
+def _value_set(texts: frozenset[str]) -> tuple[Any, IntArray]:
+    """An array of the texts, and for each byte the length of the longest that begins with it."""
+    cells = TextCells(from_buffers(*in_utf8(list(texts))))
+    bytes_max = np.zeros(256, np.int64)
+    np.maximum.at(bytes_max, cells._firsts, cells.lengths)
+    return cells.array, bytes_max
 
 
 def _mask(rows: BoolArray) -> Any:

@@ -13,11 +13,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from itertools import islice, zip_longest
 from pathlib import Path
-from typing import IO, Final, cast
+from typing import IO, Any, Final, cast
 
-import chardet
-
+from rayft._lazy_modules import LazyModule
 from rayft.transfer.entities import FileProblem
+
+chardet: Any = LazyModule("chardet")
 
 _GZIP: Final = b"\x1f\x8b"
 _OTHER_COMPRESSION: Final = re.compile(rb"BZh\d1AY&SY|\xfd7zXZ\x00|\x28\xb5\x2f\xfd")

@@ -62,6 +62,7 @@ _SEPARATED: Final = re.compile(r"(?s:.*\d[.,/-]\d.*)", re.ASCII)
 _FLOAT_DIGITS: Final = 15  # a float keeps every number with so many digits
 _GROUPING: Final = re.compile(r"[^\w.+-]")
 _ANY_FORM: Final = re.compile("|".join(one.pattern for one in PATTERNS.values()), re.ASCII)
+_ISO_TIME: Final = ("localdatetime", "")
 _SAMPLE: Final = 1_000
 _SAMPLE_CHARS: Final = 100
 _DECIMALS: Final = frozenset(".,")
@@ -147,13 +148,17 @@ class TypeGuess:
             self._seen += len(distinct)
         first = texts[0]
         are_digits = False  # whether all are plain integers, which have no separator
+        are_days = False  # whether all are ISO dates, which are local date-times, too
         for form in list(self._forms):
-            if are_digits and form[0] in ("long", "double"):
+            if (are_digits and form[0] in ("long", "double")) or (are_days and form == _ISO_TIME):
                 continue
             row = 0
             if PATTERNS[form].fullmatch(first):
                 if (fits := texts.matching(PATTERNS[form])).all():
                     are_digits = form == ("long", "") and int(texts.lengths.max()) <= 18
+                    are_days = form == ("date", "") and not texts.buffers[1].tobytes().translate(
+                        None, b"-0123456789"
+                    )
                     continue
                 row = int(fits.argmin())
             self._forms.remove(form)
