@@ -80,6 +80,11 @@ class TextCells(TypedCells):
         quoted = map(is_, map(type, cells), repeat(Quoted)) if Quoted in kinds else ()
         return TextCells(TextCells(array).with_nulls(~valid).array, np.fromiter(quoted, np.bool_))
 
+    @staticmethod
+    def joined(parts: Sequence[Any]) -> TextCells:
+        masks = [np.zeros(len(p), np.bool_) if p.quoted is None else p.quoted for p in parts]
+        return TextCells(arrow.concat_arrays([p.array for p in parts]), np.concatenate(masks))
+
     @cached_property
     def vector(self) -> Vector:  # type: ignore[override]
         return text_vector(self.array)

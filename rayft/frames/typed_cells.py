@@ -38,6 +38,10 @@ class TypedCells(Sequence[Any]):
     def __init__(self, vector: Vector) -> None:
         self.vector = vector
 
+    @staticmethod
+    def joined(parts: Sequence[Any]) -> TypedCells:
+        return TypedCells(Vector.concat([part.vector for part in parts]))
+
     def __len__(self) -> int:
         return len(self.vector)
 

@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from contextvars import copy_context
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 import numpy as np
@@ -189,7 +190,7 @@ def _relationship_table(
     if missing_nodes == "create":
         frame.refuse_gaps(named, _SKIP)
     else:
-        ids = [_node_of_each_row(database, frame, one, missing_nodes) for one in (start, end)]
+        ids = _end_nodes(database, frame, (start, end), missing_nodes)
         kept = (ids[0] >= 0) & (ids[1] >= 0)
         frame.replace_ends((start, end), ids)
         start = Reference((_START,), start.label, start.key, GRAPH_IDS)
@@ -402,15 +403,30 @@ def _reference(database: ImportTarget, frame: _KeyedFrame, end: Any, create: boo
     return Reference(names, label, fitting[0], create=create)
 
 
-def _node_of_each_row(
-    database: ImportTarget, frame: _KeyedFrame, end: Reference, missing_nodes: str
-) -> IntArray:
-    """Look up the node id for one end of each row. A row to be skipped gets ``NOWHERE``."""
-    if missing_nodes != "skip":
+def _end_nodes(
+    database: ImportTarget, frame: _KeyedFrame, ends: Sequence[Reference], missing_nodes: str
+) -> list[IntArray]:
+    """Look up the node id for both ends of each row. A row to be skipped gets ``NOWHERE``."""
+    for end in ends if missing_nodes != "skip" else ():
         frame.refuse_gaps(end.columns, _SKIP)
-    filled, keys = frame.ids(end.columns)
-    identity = NodeIdentity(end.label, end.key, frame.key_types(end.columns))
-    found = Existing(database).nodes_with(Keys("", keys.values, identity))
+    masks, columns = zip(*(frame.ids(end.columns) for end in ends), strict=True)
+    first, second = (
+        Keys("", keys.values, NodeIdentity(end.label, end.key, frame.key_types(end.columns)))
+        for end, keys in zip(ends, columns, strict=True)
+    )
+    nodes_with = Existing(database).nodes_with
+    if first.identity == second.identity and {type(one.values) for one in columns} == {TextCells}:
+        both = replace(first, values=TextCells.joined([first.values, second.values]))
+        found = np.split(nodes_with(both), [len(first.values)])  # each key is looked up once
+    else:
+        found = [nodes_with(first), nodes_with(second)]
+    return list(map(partial(_checked_nodes, missing_nodes), ends, masks, columns, found))
+
+
+def _checked_nodes(
+    missing_nodes: str, end: Reference, filled: BoolArray, keys: Keys, found: IntArray
+) -> IntArray:
+    """Spread the nodes that were ``found`` for one end over all rows, or refuse them."""
     what = f":{end.label} with the {', '.join(end.key)} in {', '.join(end.columns)}"
     if len(rows := np.flatnonzero(found == SEVERAL)):
         raise _refused(f"there are several {what}: {_examples(keys.take(rows).texts())}")
@@ -419,7 +435,7 @@ def _node_of_each_row(
             f"there is no {what}: {_examples(keys.take(rows).texts())}. Import these "
             "nodes first, or pass missing_nodes='create' or 'skip'"
         )
-    ids = np.full(frame.row_count, NOWHERE, np.int64)
+    ids = np.full(len(filled), NOWHERE, np.int64)
     ids[filled] = found
     return ids
 

@@ -24,6 +24,7 @@ from rayft.transfer.mapping.model import Reference, TableMapping, key_space
 from rayft.transfer.tables.csv_blocks import TableBlock, take_records
 from rayft.transfer.tables.csv_columns import NATIVE, ImportColumn
 from rayft.transfer.tables.footers import without_footers
+from rayft.transfer.tables.joined_blocks import joined_blocks
 from rayft.transfer.tables.table import Table
 from rayft.transfer.typed_text import split_list
 
@@ -240,7 +241,9 @@ class MappedTable:
         lists = [one.columns[0] for one in references if one.many]
         members = {name: _member_column(mapping.column(name)) for name in lists}
         mapping = replace(mapping, columns={**mapping.columns, **members})
-        for block in without_footers(self.table) if mapping.skip_footer else self.table.blocks():
+        blocks = without_footers(self.table) if mapping.skip_footer else self.table.blocks()
+        # The blocks decide the order of a foreign key's rows, which a resumed import needs.
+        for block in blocks if filled and mapping.references else joined_blocks(blocks):
             for name in lists:
                 block = self._with_members(block, name)
             rows = _RowConverter(self.table, mapping, block)

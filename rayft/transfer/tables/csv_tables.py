@@ -85,9 +85,6 @@ class CsvTable(Table):
             or find_dialect(file, own.delimiter, len(layout.header), is_quoted)
             for file, own in self._layouts.items()
         ]
-        for file, found in zip(self.files, self._dialects, strict=True):
-            if (file.quotes % 2 or found.swaps_quotes) and found.has_quotes:
-                _find_open_quote(file, found, self._layouts[file].delimiter, len(layout.header))
         lines = max(sum(file.lines - 1 for file in self.files) - self._layout.header_line, 0)
         header = [cell for cell in layout.header if not is_types_header(cell)]
         header = [cell and unguarded(cell) for cell in header] if types else header
@@ -242,12 +239,3 @@ def _has_blank_delimiter(sample: Sequence[str]) -> bool:
     widths = set(map(len, rows))
     are_numbers = all(re.fullmatch(r"-?[\d.]+", row[-1]) for row in rows[1:])
     return len(rows) > 1 and len(widths) == 1 and min(widths) > 1 and are_numbers
-
-
-def _find_open_quote(file: TextFile, dialect: CsvDialect, delimiter: str, width: int) -> None:
-    """Refuse a file with an unclosed quote, which would make all the rest one cell."""
-    try:
-        for _ in dialect.blocks(file, delimiter, width):
-            pass
-    except BadRecord as error:
-        raise FileProblem(f"{file.path}:{error.line}: {error}") from None

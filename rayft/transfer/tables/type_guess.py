@@ -156,9 +156,7 @@ class TypeGuess:
             if PATTERNS[form].fullmatch(first):
                 if (fits := texts.matching(PATTERNS[form])).all():
                     are_digits = form == ("long", "") and int(texts.lengths.max()) <= 18
-                    are_days = form == ("date", "") and not texts.buffers[1].tobytes().translate(
-                        None, b"-0123456789"
-                    )
+                    are_days = form == ("date", "") and _has_only(texts, b"-0123456789")
                     continue
                 row = int(fits.argmin())
             self._forms.remove(form)
@@ -360,6 +358,10 @@ class TypeGuess:
             listed = _listed(nulls - {""})
             return f"in {name!r}, {listed}{where} is a missing value; --null overrides this"
         return ""
+
+
+def _has_only(texts: TextCells, characters: bytes) -> bool:
+    return not texts.buffers[1].tobytes().translate(None, characters)
 
 
 def _first_rounded(texts: TextCells, separator: str) -> str:

@@ -4,7 +4,7 @@ import errno
 import json
 import os
 import tempfile
-from dataclasses import fields, is_dataclass
+from dataclasses import fields, is_dataclass, replace
 from decimal import Decimal
 
 import numpy as np
@@ -15,15 +15,18 @@ from neo4j.time import Date, Duration
 
 import rayft
 from rayft.frames.arrow_values import array_cells
-from rayft.frames.text_cells import Quoted, TextCells
+from rayft.frames.text_cells import BLANKS, Quoted, TextCells
 from rayft.frames.typed_cells import TypedCells
 from rayft.graph.values.vector import Vector
 from rayft.transfer import id_table, importer, spool_file
 from rayft.transfer.entities import NodeRow, Origin, Skipped
 from rayft.transfer.entity_batches import batches_of
+from rayft.transfer.importer import Importer
+from rayft.transfer.keyed_rows import KeyedRows
 from rayft.transfer.spool_file import SpoolFile
-from rayft.transfer.tables import csv_blocks
+from rayft.transfer.tables import csv_blocks, joined_blocks
 from rayft.transfer.tables.csv_blocks import TableBlock
+from tests.unit.transfer.graph_stand_in import Crash, Graph, sources_in
 
 VALUES = [
     1,
@@ -167,3 +170,48 @@ def test_a_huge_row_stops_an_import_before_it_writes(form, db, tmp_path, monkeyp
             path
         )
     assert count(db) == 0
+
+
+def test_joined_blocks_resume_an_import_of_single_ones(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr(csv_blocks, "BLOCK_CHARS", 40)
+    texts = [f" t{n} " if n % 7 else None for n in range(40)]
+    rows = [f'{n},{(n + 1) % 40},"{text}"' if text else f"{n},," for n, text in enumerate(texts)]
+    (path := tmp_path / "a.csv").write_text("\n".join(["id,next,text", *rows]))
+    sources = sources_in(nodes=[f"A={path}"], reference=("next=A",))
+    graph = Graph()
+    graph.crash = 8
+    with pytest.raises(Crash):
+        Importer(graph, "name", "files", skipped_max=0).run(KeyedRows(sources))
+    single_count = len(list(sources[0].nodes()))
+    monkeypatch.setattr(joined_blocks, "_ROWS_MIN", 1)
+    monkeypatch.setattr(joined_blocks, "_BYTES_MAX", 400)
+    assert 1 < len(list(sources[0].nodes())) < single_count / 2
+    report = Importer(graph, "name", "files", skipped_max=0).run(KeyedRows(sources))
+    assert 0 < report.resumed < report.nodes == 40
+    assert graph.values("MATCH (n:A) RETURN n.text ORDER BY n.id") == texts
+    steps = graph.values("MATCH (a:A)-->(b) RETURN (b.id - a.id + 40) % 40")
+    assert steps == [1] * sum(map(bool, texts))
+
+
+def test_only_blocks_of_one_file_and_one_form_are_joined(monkeypatch) -> None:
+    monkeypatch.setattr(joined_blocks, "_ROWS_MIN", 1)
+    days = pa.array([0, None], pa.date32())
+    blocks = [block(array_cells(pa.array(one))) for one in ([1], [None, 2], [0.5], days, days)]
+    blocks += [block(["a"]), block(["b"]), block(array_cells(pa.array([3])))]
+    blocks.append(replace(blocks[-1], file="b.csv"))
+    joined = list(joined_blocks.joined_blocks(blocks))
+    assert [len(one.lines) for one in joined] == [3, 1, 4, 1, 1, 1, 1]
+    assert [c for one in joined for c in one.columns[0]] == [
+        c for b in blocks for c in b.columns[0]
+    ]
+    assert sum(len(one.broken) for one in joined) == len(blocks)
+
+
+def test_blanks_and_marks_are_found_as_python_finds_them() -> None:
+    for blank in BLANKS:
+        for cell in (f"{blank}a", f"é{blank}"):
+            assert list(TextCells.picked(["", "à", cell, None]).stripped())[2] == cell.strip()
+    marks = ["", "NA", "NULL", "é"]
+    for cell in (*marks, "N", "NAN", "NULLS", None):
+        for cells in ([cell], ["other", cell], [cell, "NOTHING"]):
+            assert TextCells.picked(cells).among(marks).tolist() == [c in marks for c in cells]
