@@ -53,8 +53,8 @@ from rayft.transfer.entity_batches import (
 )
 from rayft.transfer.id_table import NOWHERE
 from rayft.transfer.import_target import ImportTarget
+from rayft.transfer.refresh.shared_entities import SharedEntities, kept_key, kept_keys
 from rayft.transfer.refresh.stored import joined_ids, owners
-from rayft.transfer.shared_entities import SharedEntities, kept_key, kept_keys
 from rayft.transfer.typed_lists import list_text
 from rayft.transfer.typed_text import DEFAULT_READING, parse_scalar, type_of
 
@@ -68,7 +68,7 @@ _KEYS_A_CALL: Final = {Kind.INT: 200_000, Kind.STRING: 20_000}
 _PLACES_A_KEY_MAX: Final = 4
 # A column with more distinct keys is looked up in round trips of its own.
 _SHARED_KEYS_MAX: Final = 2_000
-_SOUGHT_KEYS_MAX = 1_000  # for more keys, the rows of all merged nodes of a label are read
+_SOUGHT_KEYS_MAX = 100  # for more keys, the rows of all merged nodes of a label are read
 _FIRST_NODES: Final = 5
 _ID_MAX: Final = 2**62
 # If a batch has more labels or types than this, a single query first finds out which of them exist.
@@ -91,7 +91,7 @@ _LABELS: Final = "CALL db.labels() YIELD label RETURN collect(label)"
 _TYPES: Final = "CALL db.relationshipTypes() YIELD relationshipType AS t RETURN collect(t)"
 _MERGED: Final = f"MATCH (x:{MERGED}) UNWIND labels(x) AS label RETURN label, collect(id(x))"
 _MENTIONING: Final = f"""
-MATCH (x:{MERGED}) WHERE coalesce(x.{ROWS} =~ $form, true) RETURN collect(id(x))
+MATCH (x:{MERGED}) WHERE x.{ROWS} =~ $form OR x.{ROWS} IS NULL RETURN collect(id(x))
 """
 _BETWEEN: Final = """
 UNWIND $ids AS i MATCH (a)-[r:{type}]->(b) WHERE id({end}) = i AND id(r) <= $last
@@ -159,6 +159,8 @@ class Existing:
             return ids
         rows = np.flatnonzero((ids == NOWHERE) | among(ids, merged))
         texts = [*map(str, wanted.take(rows).to_list())]
+        if not texts:
+            return ids
         if len(wanted) <= _SOUGHT_KEYS_MAX and {*identity.types} <= {"long", "string"}:
             kept = self._kept_by(identity, self._mentioning(texts, merged))
         elif (kept := self._kept_keys.get(identity)) is None:
@@ -175,8 +177,8 @@ class Existing:
     def _mentioning(self, texts: Sequence[str], merged: IntArray) -> IntArray:
         """Have the server find the merged nodes that may keep these keys, or hide their rows."""
         firsts = (json.encode(text.partition(KEY_SEPARATOR)[0]).decode()[1:-1] for text in texts)
-        form = f'(?s).*:"?({"|".join(map(re.escape, firsts))})"?[,}}].*'
-        found = self._database.run(_MENTIONING, {"form": form})[0][0] if texts else []
+        form = f'[^\n]*:"?({"|".join(map(re.escape, firsts))})"?[,}}][^\n]*'
+        found = self._database.run(_MENTIONING, {"form": form})[0][0]
         return np.intersect1d(np.array(found, np.int64), merged)
 
     def _kept_by(self, identity: NodeIdentity, nodes: IntArray) -> dict[str, int]:

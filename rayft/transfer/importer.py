@@ -50,8 +50,8 @@ from rayft.transfer.id_table import NOWHERE
 from rayft.transfer.import_target import ImportStopped, ImportTarget
 from rayft.transfer.keyed_rows import KeyedRows
 from rayft.transfer.planned_nodes import PlannedNodes
+from rayft.transfer.refresh.shared_entities import updates
 from rayft.transfer.repetition import Overlaps, guess_would_overwrite
-from rayft.transfer.shared_entities import updates
 from rayft.transfer.tables.table import BLOCK_ROWS
 from rayft.transfer.unfinished import forget
 

@@ -131,6 +131,8 @@ class ImportPlan:
         omissions = _about(omissions_of(files, proposal, options))
         if questions := dict.fromkeys([*proposal.questions, *omissions]):
             raise unanswered(questions, proposal.doubts, spelling)
+        if options.part and files.scripts:
+            raise FileProblem("nothing was imported: a script's statements belong to no --part")
         mapped = [MappedTable(table, mapping, append=append) for table, mapping in proposal.tables]
         notes = [files.shown(note) for note in (*files.notes, *proposal.notes)]
         return cls(files, mapped, options, append, notes, proposal, spelling)
@@ -260,8 +262,6 @@ def carried_out(
     """
     if plan.append and skips_existing:
         raise FileProblem("nothing was imported: choose either --append or --skip-existing")
-    if plan.options.part and plan.files.scripts:
-        raise FileProblem("nothing was imported: the statements of a script belong to no --part")
     cluster.name_part(plan.options.part)
     # Computed before the plan is adapted, so that the import can resume after the graph type has
     # changed.

@@ -36,9 +36,9 @@ from rayft.transfer.refresh.difference import NEW, Difference, Following, Refres
 from rayft.transfer.refresh.hashes import cell_hashes
 from rayft.transfer.refresh.matching import Matcher
 from rayft.transfer.refresh.resolved_keys import ResolvedKeys
+from rayft.transfer.refresh.shared_entities import kept_keys
 from rayft.transfer.refresh.stored import StoredEntities, check_readable, joined_ids, read_each
 from rayft.transfer.refresh.unclaimed import Sparing
-from rayft.transfer.shared_entities import kept_keys
 from rayft.transfer.table_import import Key, sources_of
 
 

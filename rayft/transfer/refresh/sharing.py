@@ -11,8 +11,8 @@ from rayft.graph.storage.base.names import MERGED
 from rayft.graph.values.vector import IntArray, Vector
 from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.refresh.difference import RefreshChanges, RefreshRows
+from rayft.transfer.refresh.shared_entities import ListedRows, SharedEntities
 from rayft.transfer.refresh.stored import joined_ids
-from rayft.transfer.shared_entities import ListedRows, SharedEntities
 
 
 class SharedChanges(SharedEntities):

@@ -119,6 +119,7 @@ def test_only_these_modules_look_behind_a_view():
     assert sorted(path.stem for path in users) == [
         "batches",  # to tell which writes a search by label could have found
         "branch_procedures",  # the diff compares blocks, and then applies the restrictions itself
+        "bulk_reads",  # to refuse a load from which the part or the rows of an entity are hidden
         "delete",  # for the memory that a deletion takes
         "division",  # to name the state that other processes must have; it reads nothing of it
         "graph_schema",  # it takes the counters of chunks, and then applies the rules itself

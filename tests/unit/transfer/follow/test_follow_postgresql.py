@@ -213,7 +213,7 @@ def test_tables_share_their_reads_and_a_deletion_asks_only_about_its_own_label(
             reads.append(text)
             return graph.run(text, parameters)
 
-        return difference(self, SimpleNamespace(run=run), *rest)
+        return difference(self, SimpleNamespace(run=run, part=""), *rest)
 
     monkeypatch.setattr(applier.Applier, "difference", counted)
     changes = [
@@ -224,8 +224,8 @@ def test_tables_share_their_reads_and_a_deletion_asks_only_about_its_own_label(
         follower.catch_up()
         assert follower.status().refreshes == 1
     # Old keys, inserted keys, the deleted node's labels, and its one kind of reference. Each eight
-    # of the 24 tables share a read of properties.
-    assert len(reads) <= 4 + 3
+    # of the 24 tables share a read of properties. Three reads look for merges and other parts.
+    assert len(reads) <= 4 + 3 + 3
     assert dump(db) == fresh_import(source.address)
 
 
