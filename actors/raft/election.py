@@ -6,7 +6,8 @@ term and vote are on its disk: otherwise a crash in between would let it campaig
 term, the second time with a shorter log and the first time's votes.
 
 The newest membership in a server's own log defines the voters. Servers answer requests of anyone: a
-candidate may know a newer membership than they do (dissertation, 4.2.2).
+candidate may know a newer membership than they do (dissertation, 4.2.2). But a server without
+voters waits for a cluster that exists, so it helps no candidate with an empty log to found another.
 
 A server that has lost entries to damage may have acknowledged them. It records an upper bound on
 where its log ended, its *floor*, and votes for no candidate whose log ends below that, not even for
@@ -228,6 +229,8 @@ def handle_timeout_now(state: State, message: TimeoutNow) -> None:
 def _is_electable(state: State, request: PreVoteRequest | VoteRequest) -> bool:
     """Whether a candidate has every entry that this server may have helped to commit."""
     index, term = request.last_index, request.last_term
+    if not index and not state.membership.voters:
+        return False
     return state.log.is_up_to_date(index, term) and (term, index) >= state.floor
 
 

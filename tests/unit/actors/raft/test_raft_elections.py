@@ -29,6 +29,17 @@ def test_a_pre_candidate_changes_neither_term_nor_vote_and_writes_nothing() -> N
     assert [ready.sequence for ready in done.readies] == [0]
 
 
+@pytest.mark.parametrize(
+    ("voters", "index", "is_granted"), [((1, 2, 3), 0, True), ((), 0, False), ((), 1, True)]
+)
+def test_a_server_that_waits_for_a_cluster_helps_to_found_none(voters, index, is_granted) -> None:
+    requests = PreVoteRequest(2, 2, 1, index, index), VoteRequest(2, 2, 1, index, index)
+    done = step(make(voters=voters), *requests)
+    assert [one.granted for one in (*done.of(PreVoteReply), *done.of(VoteReply))] == [
+        is_granted
+    ] * 2
+
+
 def test_a_lost_pre_vote_leads_nowhere() -> None:
     core = make(term=3)
     step(core, Tick(100), PreVoteReply(3, 2, 1, False), PreVoteReply(3, 3, 1, False))

@@ -150,8 +150,8 @@ def test_a_server_that_is_nobody_yet_follows_whoever_leads_and_never_campaigns(
 
 def test_it_votes_because_the_candidate_may_know_better() -> None:
     core = make(server_id=4, voters=())
-    assert step(core, PreVoteRequest(1, 2, 4, 0, 0)).messages == [PreVoteReply(1, 4, 2, True)]
-    assert step(core, VoteRequest(1, 2, 4, 0, 0)).messages == [VoteReply(1, 4, 2, True)]
+    assert step(core, PreVoteRequest(2, 2, 4, 1, 1)).messages == [PreVoteReply(2, 4, 2, True)]
+    assert step(core, VoteRequest(2, 2, 4, 1, 1)).messages == [VoteReply(2, 4, 2, True)]
 
 
 def test_the_death_of_its_leader_makes_a_learner_wait_for_another() -> None:
