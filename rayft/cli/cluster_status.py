@@ -253,19 +253,21 @@ def _with_hosts(status: ClusterStatus, used: Mapping[tuple[int, str], Any]) -> C
         for (server_id, item), text in used.items()
         if item == REBUILDING_INDEX
     ]
-    problems = tuple(dict.fromkeys([*status.problems, *found]))  # secrets report some, too
     members = [server.id for server in status.servers if server.role not in _NO_MEMBERS]
-
-    def of_members(item: str) -> str:
-        return next(filter(None, (used.get((server, item)) for server in members)), "")
-
+    ids = (used.get((server, "cluster_id")) for server in members)
+    names = [(server, name) for server in members if (name := used.get((server, CLUSTER_NAME)))]
+    if different := _differences(names):
+        found.append(
+            f"the cluster's names differ: {different}. Stop each host with a wrong one, run rayft "
+            "forget-refusal on its directory, and start it with the right --cluster_name"
+        )
     return replace(
         status,
-        problems=problems,
+        problems=tuple(dict.fromkeys([*status.problems, *found])),  # secrets report some, too
         apart=hosts_apart(reports),
         unstartable=tuple(server for server in reports if START_PROBLEM in reports[server]),
-        cluster_id=of_members("cluster_id"),
-        cluster_name=of_members(CLUSTER_NAME),
+        cluster_id=next(filter(None, ids), ""),
+        cluster_name=names[0][1] if names and not different else "",
     )
 
 
@@ -346,12 +348,15 @@ def _sentences(*texts: str) -> str:
 def _versions_text(servers: Sequence[ServerStatus]) -> str:
     """Say which members run which version; empty if they all run the same."""
     members = [one for one in servers if one.version and one.role not in _NO_MEMBERS]
-    versions = dict.fromkeys(one.version for one in members)
-    runs = (
-        f"{version} on {_servers(sorted({one.id for one in members if one.version == version}))}"
-        for version in versions
-    )
-    return f"The versions differ: {'; '.join(runs)}." if len(versions) > 1 else ""
+    different = _differences([(one.id, one.version) for one in members])
+    return different and f"The versions differ: {different}."
+
+
+def _differences(values: Sequence[tuple[int, str]]) -> str:
+    """Say which servers have which value; empty if they all have the same."""
+    holders = {value: {one for one, its in values if its == value} for _, value in values}
+    texts = [f"{value} on {_servers(sorted(ids))}" for value, ids in holders.items()]
+    return "; ".join(texts) if len(texts) > 1 else ""
 
 
 def _overload_text(servers: Sequence[int]) -> str:

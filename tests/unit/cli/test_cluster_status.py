@@ -153,6 +153,16 @@ def test_the_cluster_is_named_by_its_members_only() -> None:
     assert status_of(rows, storage).title == "This is the cluster shop, with the id c0."
 
 
+def test_members_with_different_cluster_names_are_a_problem() -> None:
+    rows = [row(1, "leader"), row(2), row(3)]
+    storage = [[1, "cluster_name", "shop"], [2, "cluster_id", "c0"]]
+    assert not status_of(rows, storage).problems, "amid an upgrade, some have no name"
+    storage += [[2, "cluster_name", "shpo"], [3, "cluster_name", "shop"]]
+    status = status_of(rows, storage)
+    assert status.title == "The cluster has the id c0."
+    assert "names differ: shop on servers 1 and 3; shpo on server 2." in status.problems[0]
+
+
 def test_limit_and_waiting_statements_are_shown() -> None:
     storage = [[1, "memory_limit", 2**30], [1, "waiting_queries", 3], [1, "waiting_writes", 4]]
     first, second = status_of([row(1, "leader"), row(2)], storage).servers
