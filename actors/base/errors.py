@@ -9,6 +9,7 @@
     │   └── Overloaded               a queue is full
     ├── OutcomeUnknown               the write may or may not have been executed; never retryable
     ├── DirectoryRefused             wrong, foreign, locked or damaged data directory; untouched
+    │   ├── DirectoryUnfit           no later start can use it as it is
     │   ├── IdentityDamaged          its identity file cannot be read
     │   ├── Outdated                 a newer version has written it: this one cannot go on
     │   └── ServerRemoved            its server was removed from the cluster
@@ -91,7 +92,11 @@ class Restart(RayftError):
     """The server process must exit, so that a new one starts from the current files on disk."""
 
 
-class RolledBack(DirectoryRefused):
+class DirectoryUnfit(DirectoryRefused):
+    """The contents of a directory keep its server from starting, so another try is in vain."""
+
+
+class RolledBack(DirectoryUnfit):
     """The directory was put back to an earlier state, so its server must be replaced."""
 
 

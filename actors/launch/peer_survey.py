@@ -31,6 +31,7 @@ _ANSWERED = (
     "cluster_name",
     "holders",
     "sightings",
+    "members",
 )
 
 _Calls = tuple[Future[Any], Future[Any], Future[Any]]

@@ -50,8 +50,13 @@ class Directory(Struct, frozen=True):
     problem: str = ""  # why no server may use it
     cluster_name: str = ""
     refusals: dict[int, str] = {}  # the recorded ones, by group
-    is_alone: bool = False  # it knows of no other member
+    members: dict[int, str] = {}  # as in ``Peer``, when it last ran; empty if that is not known
     sightings: tuple[Seen, ...] = ()  # of all its groups
+
+    @property
+    def is_alone(self) -> bool:
+        """Whether it knows of no other member."""
+        return len(self.members) == 1 if self.members else not self.sightings
 
     @property
     def has_data(self) -> bool:
@@ -97,11 +102,11 @@ class Peer(Struct, frozen=True):
     sightings: tuple[Seen, ...] = ()
     cluster_id: str = ""
     recovered_from: tuple[str, ...] = ()  # of all its groups
+    members: dict[int, str] = {}  # the first group's host:rpc_port by id; "" if not yet recorded
     # The remaining fields come only from a server that runs.
     term: int = 0
     leader: int = 0
-    members: dict[int, str] = {}  # the first group's host:rpc_port by id; "" if not yet recorded
-    hosts: dict[int, str] = {}  # the same for all groups; empty if there is only one
+    hosts: dict[int, str] = {}  # like ``members``, for all groups; empty if there is only one
     directories: dict[int, str] = {}  # the members' ``Directory.name``
     connected: tuple[int, ...] = ()
 
@@ -188,6 +193,7 @@ def as_peer(host: Host) -> Peer:
             recovered_from=directory.recovered_from,
             cluster_name=host.cluster_name or directory.cluster_name,
             sightings=directory.sightings,
+            members=directory.members,
         )
     has_data = _awaits_volume(host) or bool(_member_directories(host))
     return Peer(
@@ -258,7 +264,7 @@ def _as_member(
         if _is_succeeded(host, directory, peer):
             return Refuse(replaced_text(host, directory), is_lasting=True)
         if _is_copy(host, directory, peer):
-            return Refuse(_copy_text(directory, peer))
+            return Refuse(_copy_text(directory, peer), is_lasting=True)
     if _listens_first(directory) and listened_seconds < LISTEN_SECONDS:
         return Wait()
     refusals = recorded | {
@@ -365,12 +371,13 @@ def _renewal_text(host: Host) -> str:
 
 
 def _copy_text(directory: Directory, peer: Peer) -> str:
+    forget = f"rayft forget-refusal {directory.path}"
     return (
         f"{directory.path} is a copy of server {directory.server_id}, which runs at "
         f"{peer.members[directory.server_id]}, and the host at {peer.address} belongs to that "
-        "cluster. Nothing was started. To move the server, stop it there, and copy its directory "
-        "again. To start a separate cluster, run rayft recover on the copy, and list only this "
-        "host."
+        "cluster. Nothing was started. To move the server, stop it there, delete this copy, and "
+        "copy its directory again. To start a separate cluster, run rayft recover on the copy, and "
+        f"list only this host. If the original was already stopped, run: {forget}"
     )
 
 
@@ -415,7 +422,6 @@ def _namesakes(host: Host, peers: Sequence[Peer]) -> Sequence[Peer]:
 def _as_founder(host: Host, peers: Sequence[Peer], listened_seconds: float) -> Decision:
     if host.joins:
         return Start(host.entry.server_id)
-    # A server that runs would vote for founders who know less, so this waits without one.
     if doubt := _doubt(host, peers):
         return Wait(doubt)
     if evidence := _exchanged_text(host, peers) or _earlier_cluster(host, peers):

@@ -72,8 +72,8 @@ def read_directories(root: Path, own_id: int = 0) -> tuple[Directory, ...]:
 
 
 def _read_directory(path: Path, server_id: int) -> Directory:
-    known = known_members(path)
-    address = next((member_address(one) for one in known if one.server_id == server_id), "")
+    members = {one.server_id: member_address(one) for one in known_members(path)}
+    address = members.get(server_id, "")
     try:
         identity = DataDirectory.inspect(path, server_id)
         check_not_rolled_back(path, server_id)
@@ -101,7 +101,7 @@ def _read_directory(path: Path, server_id: int) -> Directory:
         is_removed=first.removed,
         cluster_name=stored_name(path),
         refusals={group: reason for group, reason in refusals.items() if reason},
-        is_alone=len(known) == 1 if known else not sightings,
+        members=members,
         sightings=tuple(seen[:] for seen in sightings),
     )
 

@@ -38,9 +38,9 @@ from rayft.actors.base.addresses import member_address, parse_address, write_hos
 from rayft.actors.base.config import is_loopback
 from rayft.actors.base.errors import (
     DirectoryRefused,
+    DirectoryUnfit,
     DiskFailure,
     RayftError,
-    RolledBack,
     ServerRemoved,
     explain_disk_error,
 )
@@ -173,6 +173,7 @@ class Supervisor:
         self._served: set[int] = set()  # the ids of servers whose Bolt port we have opened
         # Server id -> why that server has stopped permanently.
         self.verdicts: dict[int, dict[str, str]] = {}
+        self.is_unfit = False  # whether a host stops because its server cannot start any more
         self.renewal = False  # whether the whole command is to be restarted
         self.is_renewal_requested = False  # whether an operator has asked for that
         self._declined_restarts = 0
@@ -465,7 +466,6 @@ class Supervisor:
             self._plan.queries,
             self._bolt_of(plan),
             self._plan.transport,
-            plan.withheld,
             self._command,
         )
         place = (self._plan.bolt_address, plan.bolt_port, self._advertised(plan))
@@ -525,7 +525,7 @@ class Supervisor:
             ray.kill(handle)
             if answer.get("removed"):
                 raise ServerRemoved(answer["refused"])
-            refusal = RolledBack if answer.get("rolled_back") else DirectoryRefused
+            refusal = DirectoryUnfit if answer.get("unfit") else DirectoryRefused
             raise refusal(f"{what} refused to start. {answer['refused']}")
         if answer.get("warning"):
             self._report(f"warning: {what}: {answer['warning']}")
@@ -693,8 +693,11 @@ class Supervisor:
                     self._report(f"{error}")
                 is_rays = _is_rays_fault(error) and not plan.group
                 self._want_new_node(maker, plan, "Ray does not start processes any more" * is_rays)
-                if plan.group and isinstance(error, ServerRemoved | RolledBack):
+                if plan.group and isinstance(error, ServerRemoved | DirectoryUnfit):
                     return
+                if self._search and isinstance(error, DirectoryUnfit):
+                    self.is_unfit = True
+                    self.stopping.set()
             except Exception as error:
                 log.exception("cannot start a child", exc_info=error)
                 wait = BACKOFF_SECONDS[-1]

@@ -18,7 +18,7 @@ from msgspec import structs
 
 from rayft.actors.base.addresses import write_host_port
 from rayft.actors.base.config import is_loopback
-from rayft.actors.base.errors import DirectoryRefused, RayftError, RolledBack
+from rayft.actors.base.errors import DirectoryRefused, DirectoryUnfit, RayftError
 from rayft.actors.database.readers.sizing import CORES_VARIABLE, usable_cores
 from rayft.actors.launch.help_page import program_name
 from rayft.actors.launch.leftovers import end_descendants, reap_children
@@ -103,7 +103,7 @@ def run_servers(arguments: list[str]) -> None:
             # The stop signal has also reached our child processes, which explains the error.
             _give_up_start()
         _report_failure(error)
-        sys.exit(BAD_CONFIGURATION_STATUS if isinstance(error, RolledBack) else FAILURE_STATUS)
+        sys.exit(BAD_CONFIGURATION_STATUS if isinstance(error, DirectoryUnfit) else FAILURE_STATUS)
     if end in _ANEW:
         next_start.run(end)
     # Ray's threads may still be winding down; everything of ours is stopped.
@@ -512,6 +512,8 @@ def _supervise(
             report("stopping ...")
             supervisor.stop()
     shutdown.cut_off = supervisor.cut_off
+    if supervisor.is_unfit:
+        return End.REFUSED
     if supervisor.renewal:
         return End.RESTART if supervisor.is_renewal_requested else End.RENEWAL
     lost = [s for s, verdict in supervisor.verdicts.items() if verdict["kind"] != "removed"]

@@ -104,7 +104,6 @@ class Gateway:
         bolt: BoltSettings,
         loop: asyncio.AbstractEventLoop,
         transport: str = "sockets",
-        withheld: tuple[int, ...] = (),
         command: str = "",
     ) -> None:
         self._dials = transport == "sockets"
@@ -122,7 +121,7 @@ class Gateway:
             connect=self._connect_reader,
         )
         self._view = self._router.view
-        self._allegiance = allegiance = Allegiance(Path(directory), home, self._leave, withheld)
+        self._allegiance = allegiance = Allegiance(Path(directory), home, self._leave)
         self._command = command
         self._roster = Roster(home, command, allegiance, self._is_own_server_answering)
         self._chosen: dict[Life, Introduction] = {}  # the roster's last choice
@@ -145,10 +144,6 @@ class Gateway:
         # The newest incarnation of each server and the channel to it, by group and server id.
         self._channels: dict[tuple[int, int], tuple[Introduction, ServerChannel]] = {}
         self._streams = itertools.count(1)
-        # Gateways that were ignored because a newer incarnation seemed to exist, by server id and
-        # process. They are kept because incarnations are ordered by the host's clock, which may
-        # have been set back.
-        self._passed_over: dict[tuple[int, int], Introduction] = {}
         self.notice: str | None = None  # see ``GatewayActor.notice``
 
     # --- lifecycle
@@ -355,11 +350,6 @@ class Gateway:
             log.info("met", kind=newcomer.kind, id=newcomer.server_id)
             if newcomer.key != self.key or newcomer.kind == "server":
                 self._background(self._watch(newcomer))
-        elif newcomer.kind == "gateway":
-            place = newcomer.server_id, newcomer.process
-            known = self._view.gateway_processes.get(place)
-            if known is not None and known.key != newcomer.key:
-                self._passed_over[place] = newcomer
 
     def _expel(self, foreigner: Introduction) -> None:
         """Send neither requests nor clients to a process that has left the roster."""
@@ -378,9 +368,6 @@ class Gateway:
 
     def _lose(self, gone: Introduction) -> None:
         self._router.lose(gone)
-        place = gone.server_id, gone.process
-        if gone.kind == "gateway" and place in self._passed_over:
-            self._admit(self._passed_over.pop(place))
         if self._channels.get((gone.group, gone.server_id), (None,))[0] is gone:
             self._close_channel(gone)
 
@@ -500,6 +487,7 @@ class Gateway:
             if not unavailable or not await self._is_found_again(other):
                 self._roster.forget(other)
                 self._chosen.pop(other.life, None)
+                self._review()
                 return
             if not self._meet(other):
                 return  # another has taken its place meanwhile

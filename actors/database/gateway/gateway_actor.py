@@ -36,7 +36,6 @@ class GatewayActor:
         queries: QuerySettings = DEFAULT_QUERIES,
         bolt: BoltSettings = DEFAULT_BOLT,
         transport: str = "sockets",
-        withheld: tuple[int, ...] = (),
         command: str = "",
     ) -> None:
         from rayft.actors.database.gateway.gateway import Gateway
@@ -53,7 +52,6 @@ class GatewayActor:
             bolt,
             self._loop,
             transport,
-            withheld,
             command,
         )
         threading.Thread(target=self._run, name="gateway", daemon=True).start()

@@ -380,14 +380,8 @@ class Assembly:
         if isinstance(note, History):
             self.rollbacks.hear_history(note, core.log, core.leader)
         else:
-            # The only voter of an old log elects itself, which shows no majority of today's.
-            leader = 0 if self.is_only_voter else core.leader
-            self.rollbacks.hear(note.servers, core.last_index, leader)
-
-    @property
-    def is_only_voter(self) -> bool:
-        """Whether this server is a majority by itself. Any thread may ask."""
-        return self.core.membership.voters == (self.settings.server_id,)
+            is_alone = core.membership.voters == (core.server_id,)
+            self.rollbacks.hear(note.servers, core.last_index, core.leader, is_only_voter=is_alone)
 
     @property
     def is_in_majority(self) -> bool:

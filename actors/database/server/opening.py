@@ -145,8 +145,9 @@ class OpenedState:
             is_whole = (self.core.log.last_term, last_index) >= recovered.floor
             start_id = self._around.new_cluster_id()[:16]
             rollbacks.record_start(start_id, last_index if is_whole else None)
-        if self.settings.sightings:
-            rollbacks.hear([Sighting(*one) for one in self.settings.sightings], last_index, 0)
+        sightings = [Sighting(*one) for one in self.settings.sightings]
+        is_alone = self.core.membership.voters == (self.settings.server_id,)
+        rollbacks.hear(sightings, last_index, 0, is_only_voter=is_alone)
 
     def _load_state(self) -> tuple[SnapshotMark, Membership | None]:
         """Load the newest snapshot, and return the mark and membership at which the log begins."""

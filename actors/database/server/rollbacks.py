@@ -18,8 +18,8 @@ the suspect the sighting. One of two things follows:
 * It has *gone on* with a majority, which may have acknowledged writes. Then it stays, and the
   histories have forked. A leader sends its ``History`` to the members that do not follow it. One
   that ignores this leader, or has committed other entries, is in the minority, and retires. So
-  does a suspect that has gone on, once it has no leader but the one that sends the sighting, or
-  is the only voter of its own log.
+  does a suspect that has gone on, once it has no leader but the one that sends the sighting.
+  The only voter of an old log has elected itself, which shows no majority, so it never stays.
 
 A starting host collects its peers' sightings, and its server hears them before it can elect itself.
 """
@@ -115,7 +115,6 @@ class RollbackGuard:
         # The incarnation and start id of each ignored peer, unless that start is a past one.
         self._ignored: dict[int, tuple[int, str]] = {}
         self._suspects: dict[int, int] = {}  # the incarnation that was refused last, by server id
-        self.is_contradicted = False  # a peer has seen another state, but this server has gone on
         self._lock = threading.Lock()
         self._writing = threading.Lock()
 
@@ -197,11 +196,13 @@ class RollbackGuard:
         start_id = _start_id(self.starts, own.incarnation)
         return Sighting(own.server_id, own.directory, own.incarnation, start_id, stored_index)
 
-    def hear(self, sightings: Sequence[Sighting], last_index: int, leader: int) -> None:
+    def hear(
+        self, sightings: Sequence[Sighting], last_index: int, leader: int, *, is_only_voter: bool
+    ) -> None:
         """Take a peer's sightings, given the end of this server's log, and its leader or 0.
 
-        Raises ``RolledBack`` if one contradicts this directory, unless the server has gone on. A
-        leader ends its sightings with its own, and speaks for a majority.
+        Raises ``RolledBack`` if one contradicts this directory, unless the server has gone on with
+        others. A leader ends its sightings with its own, and speaks for a majority.
         """
         own = self._identity
         with self._lock:
@@ -220,9 +221,8 @@ class RollbackGuard:
         has_gone_on = self.has_had_leader or found - {None, last_index}
         speaker = sightings[-1].server_id
         is_outvoted = speaker != own.server_id and leader in (0, speaker)
-        if has_gone_on and not is_outvoted:
+        if has_gone_on and not (is_outvoted or is_only_voter):
             log.warning("a peer has seen another state of this directory", seen=against)
-            self.is_contradicted = True
             return
         log.error("the directory was rolled back", seen=against, start=self.starts[-1:])
         self._retire(rolled_back_text(own.server_id))

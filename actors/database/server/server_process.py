@@ -126,10 +126,6 @@ SWEEP_SECONDS = 0.5
 GIVEN_UP_SWEEPS = 2 * SILENT_SWEEPS_MAX
 # The timeout of the snapshot at shutdown. The supervisor waits somewhat longer (``supervisor.py``).
 LAST_SNAPSHOT_SECONDS_MAX = 20.0
-_OUTGROWN = (
-    "the cluster has forked: another server has seen a later state of this one's directory, from "
-    "when the cluster had grown. Back up both sides, and stop the one that you give up"
-)
 
 
 class ServerProcess:
@@ -186,7 +182,8 @@ class ServerProcess:
             return {
                 "refused": str(error),
                 "removed": isinstance(error, ServerRemoved),
-                "rolled_back": isinstance(error, RolledBack),
+                # What the operating system has refused, such as a lock, may succeed later.
+                "unfit": not isinstance(error.__cause__, OSError),
             }
         self._begin()
         return {**self._description(), "warning": self._assembly.log_damage}
@@ -449,10 +446,7 @@ class ServerProcess:
     def _foreign_servers(self) -> list[str]:
         group = self._settings.group
         ours = self._name_in(group)
-        texts = {foreign_text(ours, one) for one in self._gatekeeper.foreign_servers(group)}
-        if self._assembly.rollbacks.is_contradicted and self._assembly.is_only_voter:
-            texts.add(_OUTGROWN)
-        return sorted(texts)
+        return sorted({foreign_text(ours, one) for one in self._gatekeeper.foreign_servers(group)})
 
     def _end_if_given_up(self) -> None:
         """End a server that has no leader, while a former member runs the recovered cluster.

@@ -376,7 +376,8 @@ def _sync_found_files(root: OpenDirectory) -> None:
 def check_in_place(root: OpenDirectory) -> None:
     """Raise ``DirectoryRefused`` if the path no longer leads to the opened directory."""
     if not root.is_in_place():
-        raise DirectoryRefused(f"{root.path} was moved while it was being opened. Try again.")
+        reason = f"{root.path} was moved while it was being opened. Try again."
+        raise DirectoryRefused(reason) from FileNotFoundError(root.path)
 
 
 def _take_lock(root: OpenDirectory) -> int:

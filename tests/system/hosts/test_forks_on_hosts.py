@@ -107,6 +107,7 @@ def test_copies_leave_the_originals_alone(with_spare_hosts):
         wait_for_output(database, host, f"is a copy of server {server}")
         rig[host].cut_power()
         rig[host].switch_on()
+        rig[host].run("python3", "-m", "rayft", "forget-refusal", "rayft_data")
 
     for restarts in range(2):  # the log still has the address of the third original
         for host, server in ((4, 1), (5, 2)):

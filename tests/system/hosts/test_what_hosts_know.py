@@ -87,6 +87,39 @@ def test_a_snapshot_from_before_the_cluster_grew_serves_nobody():
         assert all(database.writes(host, 10) for host in (2, 3))
         assert not has_good_status(rig[2])
 
+        # It takes a write while it is alone, and then meets a server that has no leader.
+        rig[3].cut_power()
+        rig[1].cut_power()
+        copy(rig[1].disk / "snapshot", data(rig[1]))
+        rig[1].switch_on()
+        rig.cut([1], [2])
+        database.serve(rig[1])
+        wait_for_write(database, 1)
+        rig.heal()
+        wait_for_output(database, 1, "has ended: .* is older than other servers have seen it")
+        assert database.commands[1].wait(START_SECONDS) == 2
+
+
+def test_a_copy_and_a_directory_without_its_vote_end_for_good():
+    with hosted(hosts=4) as database:
+        rig = database.rig
+        database.start()
+        wait_for_write(database, 1)
+        copy(data(rig[1]), data(rig[4]))
+        list_hosts(rig[4], {1: rig[4], 2: rig[2], 3: rig[3]})
+        database.serve(rig[4], server=1)
+        assert is_refused(database, 4, "is a copy of server 1")
+        for host in rig.hosts:
+            host.cut_power()
+        rig[4].switch_on()
+        database.serve(rig[4], server=1)
+        assert is_refused(database, 4, "An earlier start was refused")
+
+        for file in (data(rig[3]) / "server_3/raft").iterdir():
+            file.write_bytes(b"\x55" * file.stat().st_size)
+        database.switch_on(rig[3])
+        assert is_refused(database, 3, "refused to start")
+
 
 def test_an_empty_host_with_the_id_of_the_leader_disturbs_no_gateway():
     with hosted(hosts=4) as database:

@@ -1,11 +1,11 @@
 """Which cluster a gateway serves, in each group.
 
-It is the one of the host's own directory. A host without a log of some group follows the first
-cluster that it hears of, unless that is foreign to the host. It leaves that only for a cluster that
-was recovered from it, or when it gets a log.
+It is the one of the host's own directory, unless that was refused. A host without a log of some
+group follows the first cluster that it hears of, unless that is foreign to the host. It leaves that
+only for a cluster that was recovered from it, or when it gets a log.
 """
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
@@ -14,23 +14,16 @@ from rayft.actors.base.group_places import group_directory
 from rayft.actors.database.databases.catalog import NO_GROUPS, Catalog
 from rayft.actors.database.rpc.cluster_name import NO_NAME, ClusterName, is_foreign
 from rayft.actors.database.storage.data_directory import DataDirectory
+from rayft.actors.database.storage.start_records import stored_refusal
 
 
 class Allegiance:
     """The clusters of the gateway beside ``directory``, the first one of server ``home``.
 
     ``on_left`` is called with a group in which the gateway has left one cluster for another.
-    ``withheld`` are the groups whose directories here a recovery has outdated. Those do not count.
     """
 
-    def __init__(
-        self,
-        directory: Path,
-        home: int,
-        on_left: Callable[[int], None],
-        withheld: Collection[int] = (),
-    ) -> None:
-        self._withheld = withheld
+    def __init__(self, directory: Path, home: int, on_left: Callable[[int], None]) -> None:
         self._directory = directory
         self._home = home
         self._on_left = on_left
@@ -58,15 +51,11 @@ class Allegiance:
         """Look for new logs in the directories of the groups to which this host belongs."""
         self._catalog = catalog
         groups = {0, *(one.number for one in catalog.further if self._home in one.servers)}
-        groups.difference_update(self._withheld)
-        self.own_groups = groups
-        self._own = {group: name for group, name in self._own.items() if group in groups}
-        for group in groups - self._own.keys():
-            with suppress(DirectoryRefused):  # the server reports what is wrong
-                found = DataDirectory.inspect(group_directory(self._directory, group), self._home)
-                if found is not None and found.cluster_id:
-                    self._own[group] = ClusterName(found.cluster_id, found.recovered_from)
-                    self._serve(group, self._own[group])
+        names = {group: self._own.get(group) or self._stored_name(group) for group in groups}
+        self.own_groups = {one for one in groups if not (one and self._is_refused(one, names[one]))}
+        self._own = {one: names[one] for one in self.own_groups if names[one].cluster_id}
+        for group, name in self._own.items():
+            self._serve(group, name)
         first = self._own.get(0, NO_NAME)
         ids = first.cluster_id, *first.recovered_from
         self._family = ClusterName.of_family(self._family, ids, catalog.cluster_ids).family
@@ -81,6 +70,15 @@ class Allegiance:
         if group not in self._own and (is_free or before in theirs.recovered_from):
             self._serve(group, theirs)
         return self.cluster_id(group) != before
+
+    def _stored_name(self, group: int) -> ClusterName:
+        with suppress(DirectoryRefused):  # the server reports what is wrong
+            if found := DataDirectory.inspect(group_directory(self._directory, group), self._home):
+                return ClusterName(found.cluster_id, found.recovered_from)
+        return NO_NAME
+
+    def _is_refused(self, group: int, name: ClusterName) -> bool:
+        return bool(stored_refusal(group_directory(self._directory, group), name.cluster_id))
 
     def _serve(self, group: int, name: ClusterName) -> None:
         before = self.cluster_id(group)

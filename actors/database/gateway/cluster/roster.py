@@ -127,8 +127,11 @@ class Roster:
             known.chosen[server_id] = one
             if one.start != known.accepted.get(server_id):
                 known.borrowed[server_id] = one.start
+        # If a clock was set back, the process that has ended is chosen until that is noticed.
         gateways = (one for one in self._candidates.values() if one.kind == "gateway")
-        return {one.life: one for one in (*best.values(), *filter(self._is_in_use, gateways))}
+        in_use = sorted(filter(self._is_in_use, gateways), key=lambda one: one.incarnation)
+        newest = {(one.server_id, one.process): one for one in in_use}
+        return {one.life: one for one in (*best.values(), *newest.values())}
 
     def believes(self, group: int, verdicts: Verdicts) -> bool:
         """Whether to take an announcement that has come with these verdicts."""

@@ -97,8 +97,6 @@ class ClusterView:
         if newcomer.kind == "gateway":
             place = newcomer.server_id, newcomer.process
             before = self.gateway_processes.get(place)
-            if before is not None and before.incarnation > newcomer.incarnation:
-                return False
             self.gateway_processes[place] = newcomer
             self.addresses[newcomer.server_id] = newcomer.address
             return before is None or before.key != newcomer.key

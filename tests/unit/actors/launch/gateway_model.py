@@ -1,12 +1,13 @@
-"""The gateways of ``hosts_model``: the product's roster, announcements and view."""
+"""The gateways of ``hosts_model``: the product's roster, announcements and views."""
 
+from dataclasses import replace
 from types import SimpleNamespace
 
-from rayft.actors.database.databases.catalog import NO_GROUPS
 from rayft.actors.database.gateway.cluster.allegiance import Allegiance
 from rayft.actors.database.gateway.cluster.announcements import Announcements
 from rayft.actors.database.gateway.cluster.roster import Roster
 from rayft.actors.database.gateway.cluster.view import ClusterView
+from rayft.actors.database.rpc.cluster_name import NO_NAME, is_foreign
 from rayft.actors.raft.ready import Role
 
 
@@ -17,59 +18,81 @@ class FolderAllegiance(Allegiance):
         super().__init__(None, folder.server_id, on_left)
         self._folder = folder
 
-    def read(self, catalog):
-        if (name := self._folder.cluster).cluster_id:
-            self._own[0] = name
-            self._serve(0, name)
+    def _stored_name(self, group):
+        return self._folder.cluster_in(group) if group in self._folder.logs else NO_NAME
+
+    def _is_refused(self, group, name):
+        return self._folder.refusals.get(group, [None])[0] == name.cluster_id
 
 
 class Gateway:
-    """The gateway of one start of a host, in the first group."""
+    """The gateway of one start of a host."""
 
     def __init__(self, machine):
         home = machine.folder.server_id
         self.machine = machine
-        self.view = view = ClusterView(home, lambda: 0.0)
-        router = SimpleNamespace(view=view, on_announcement=view.on_announcement)
+        self.views = views = [ClusterView(home, lambda: 0.0) for _ in range(2)]
+        routers = [SimpleNamespace(view=one, on_announcement=one.on_announcement) for one in views]
         self.allegiance = FolderAllegiance(
             machine.folder, lambda group: self.announcements.start_over(group)
         )
         self.roster = Roster(
-            home, machine.process.command, self.allegiance, lambda _: home in view.responsive
+            home,
+            machine.process.command,
+            self.allegiance,
+            lambda group: home in views[group].responsive,
         )
-        stored = [seen[:4] for seen in machine.folder.guard().sightings()]
-        self.roster.set_own_groups({0}, lambda _: stored)
+        self.stored = [seen[:4] for seen in machine.folder.guard().sightings()]
         self.announcements = Announcements(
-            lambda _: router, self.allegiance, self.roster, self.review
+            routers.__getitem__, self.allegiance, self.roster, self.review
         )
-        self.reachable = set()  # the lives of the servers
+        self.reachable = {}  # the host of each server's life
 
     def review(self):
         chosen = self.roster.choose()
-        for known in self.view.introductions():
-            if known.life not in chosen.keys() & self.reachable:
-                self.view.lose(known)
-        for life in chosen.keys() & self.reachable:
-            self.view.meet(chosen[life])
+        lives = chosen.keys() & self.reachable
+        for view in self.views:
+            for known in view.introductions():
+                if known.life not in lives:
+                    view.lose(known)
+        for life in lives:
+            self.views[chosen[life].group].meet(chosen[life])
         self.announcements.review()
 
     def observe(self, world):
-        """Meet the servers in reach, and hear them. The gateway's own one is heard last."""
-        self.allegiance.read(NO_GROUPS)
+        """Meet the servers in reach, and hear them. The gateway's own ones are heard last."""
+        self.allegiance.read(self.machine.folder.catalog)
+        self.roster.set_own_groups(self.allegiance.own_groups, lambda _: self.stored)
         hosts = [*world.connected_to(self.machine), self.machine]
-        self.reachable = {one.process.life for one in hosts}
-        for host in hosts:
-            self.roster.introduce(host.process)
+        servers = [
+            (host, replace(host.process, group=1, cluster_id="") if group else host.process)
+            for host in hosts
+            for group in host.plans().keys() & host.folder.logs.keys()
+        ]
+        self.reachable = {server.life: host for host, server in servers}
+        for _, server in servers:
+            self.roster.introduce(server)
         self.review()
-        for host in hosts:
-            quorum = world.quorum_of(host, 0)
+        for host, server in servers:
+            group = server.group
+            quorum = world.quorum_of(host, group)
             leader = quorum.leader.folder.server_id if quorum else 0
             role = Role.LEADER if quorum and quorum.leader is host else Role.FOLLOWER
-            news = *host.process.start[::2], host.folder.logs[0].index, leader, role
-            self.announcements.of_leader(*news, 0, host.folder.cluster, host.verdicts)
+            news = *server.start[::2], host.folder.logs[group].index, leader, role, group
+            verdicts = verdicts_of(world, host) if group else host.verdicts
+            self.announcements.of_leader(*news, host.folder.cluster_in(group), verdicts)
 
-    def leader_in(self, world):
-        """The host to which this gateway sends writes, or None."""
-        server = self.view.servers.get(self.view.serving_leader)
-        running = (one for one in world if one.folder and server)
-        return next((one for one in running if one.process.life == server.introduction.life), None)
+    def leader_in(self, group):
+        """The host to which this gateway sends a group's writes, or None."""
+        view = self.views[group]
+        server = view.servers.get(view.serving_leader)
+        return server and self.reachable[server.introduction.life]
+
+
+def verdicts_of(world, host):
+    """The second group's server judges as the first does, and refuses other logs of its group."""
+    verdicts = host.verdicts
+    for other in (one for one in world.connected_to(host) if 1 in one.folder.logs):
+        if is_foreign(host.folder.cluster_in(1), other.folder.cluster_in(1)):
+            verdicts = verdicts.refusing(other.process.start)
+    return verdicts

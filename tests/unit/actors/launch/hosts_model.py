@@ -121,7 +121,10 @@ class Folder:
 
     @property
     def cluster(self):
-        return ClusterName(self.logs[0].cluster_id, self.logs[0].recovered_from)
+        return self.cluster_in(0)
+
+    def cluster_in(self, group):
+        return ClusterName(self.logs[group].cluster_id, self.logs[group].recovered_from)
 
     @property
     def has_data(self):
@@ -156,7 +159,7 @@ class Folder:
                 for group, (cluster_id, reason) in self.refusals.items()
                 if cluster_id == self.logs[group].cluster_id
             },
-            is_alone=len(self.logs[0].members) == 1,
+            members=self.logs[0].places,
             sightings=self.sightings,
         )
 
@@ -193,6 +196,7 @@ class Machine:
     is_ending: bool = False  # it has been refused, but its peers have yet to notice
     is_blind: bool = False
     knows_better: bool = False  # it has started although it could know that it lacks data
+    is_outgrown: bool = False  # it has started alone, although a peer knew that the cluster grew
     was_empty: bool = False
     owed: set[int] = field(default_factory=set)  # what it or its cluster has acknowledged
 
@@ -322,6 +326,10 @@ class Quorum:
 
 
 class World:
+    # Rules of the servers that the model repeats, so that a test can take them out.
+    votes_for_any_founder = False
+    ends_given_up = True
+
     def __init__(self, machines):
         self.machines = {one.number: one for one in machines}
         self.name_count = 0
@@ -374,7 +382,9 @@ class World:
             if self.publish():
                 self.elect(on_meeting)
             elif not starting and not any(one.is_starting for one in self):
-                return
+                break
+        if [one for one in self if one.folder and self.notices_recovery(one)]:
+            self.settle(on_meeting)
 
     # ----------------------------------------------------------------- starting
 
@@ -537,11 +547,8 @@ class World:
         if machine.has_data:
             folder = machine.current
             told = [one.current for one in heard if one.token == machine.token and one.current]
-            running = [one.folder for one in heard if one.token == machine.token and one.folder]
             for group, log in folder.logs.items():
-                if self.is_given_up(told, folder, group) or self.is_replaced(
-                    running, folder, group
-                ):
+                if self.outdates(told, folder, group):
                     folder.known_outdated.add(log.cluster_id)
             return
         asked = [one for one in heard if one.address in self.known_by(machine)]
@@ -558,6 +565,7 @@ class World:
     def judge_start(self, machine, folder, start):
         """Note whether a host lacks what it owes, and whether it could know that."""
         heard = self.heard_by(machine)
+        machine.is_outgrown = False
         if folder.has_data:
             told = [one.current for one in heard if one.token == machine.token and one.current]
             ids = {
@@ -567,6 +575,9 @@ class World:
             is_wrong = self.is_forked or any(one.writes - folder.writes for one in twins)
             is_wrong |= any(self.outdates(self.folders, folder, one) for one in folder.logs)
             knows = bool(ids & folder.known_outdated) or self.is_rolled_back(told, folder)
+            if len(folder.logs[0].members) == 1:
+                ours = [one for one in told if one.cluster == folder.cluster]
+                machine.is_outgrown = self.is_rolled_back(ours, folder)
         elif start.bootstraps:
             known = self.known_by(machine)
             listed = [one for one in self if one.address in known and machine.replaces]
@@ -637,11 +648,9 @@ class World:
             machine.verdicts = machine.verdicts.refusing(start)
             own = self.quorum_of(machine, 0)
             quorum = self.quorum_of(other, 0)
-            has_peers = quorum and len(quorum.log.members) > 1
             speaker = [guard.own_sighting()] if own and own.leader is machine else []
-            self.accuse(
-                other, [*evidence, *speaker], quorum.leader.folder.server_id if has_peers else 0
-            )
+            leader = quorum.leader.process.server_id if quorum else 0
+            self.accuse(other, [*evidence, *speaker], leader)
         else:
             machine.verdicts = machine.verdicts.accepting(start)
             machine.folder.save(guard)
@@ -649,10 +658,31 @@ class World:
     def accuse(self, machine, sightings, leader):
         guard = machine.folder.guard()
         guard.has_had_leader = machine.has_had_leader
+        log = machine.folder.logs[0]
         try:
-            guard.hear(sightings, machine.folder.logs[0].index, leader)
+            guard.hear(sightings, log.index, leader, is_only_voter=len(log.members) == 1)
         except RolledBack:
             machine.is_ending = True
+
+    def notices_recovery(self, machine):
+        """Whether a server ends, since it has no leader and a former member was recovered."""
+        folder = machine.folder
+        for group in machine.plans().keys() & folder.logs.keys():
+            log = folder.logs[group]
+            peers = (one for one in self.connected_to(machine) if group in one.plans())
+            members = [one.folder for one in peers if one.address in log.places.values()]
+            if self.quorum_of(machine, group) or not self.is_given_up(members, folder, group):
+                continue
+            folder.known_outdated.add(log.cluster_id)
+            if not self.ends_given_up:
+                machine.knows_better = True
+                return False
+            folder.refusals[group] = log.cluster_id, "given up"
+            machine.start = structs.replace(machine.start, withheld=(1,))
+            if not group:
+                machine.end()
+            return True
+        return False
 
     def meet_all(self, *, has_voted=True):
         for machine in (one for one in self if one.folder):
@@ -698,7 +728,8 @@ class World:
             _, name = members.get(one.folder.server_id, ("", None))
             is_ours = own.cluster_id in ("", log.cluster_id) and own.index <= log.index
             is_met = one.accepts(candidate) and candidate.accepts(one)
-            return is_met and is_ours and name in ("", one.folder.name)
+            is_willing = log.index or one.start.bootstraps or self.votes_for_any_founder
+            return is_met and is_ours and is_willing and name in ("", one.folder.name)
 
         by_id = {one.folder.server_id: one for one in reversed(peers) if one in free and votes(one)}
         voters = sorted(by_id.values(), key=lambda one: one is not candidate)
@@ -708,6 +739,8 @@ class World:
             cluster_id = self.new_name()
             if candidate.cluster_name != STAGING:
                 self.is_forked |= self.true_ids.setdefault(group, cluster_id) != cluster_id
+            for one in voters:
+                one.knows_better |= bool(one.visible.known_data)
             founded = Log(cluster_id, (), 1, frozenset(), members, max(members))
             candidate.folder.logs[group] = founded
         return voters
@@ -735,7 +768,8 @@ class World:
         for machine in self.reached_by(quorum.leader):
             size = machine.plans().get(quorum.group)
             own = machine.folder.logs.get(quorum.group) if size else None
-            if own and not own.index and machine.folder.server_id > quorum.log.last_used_id:
+            is_empty = own and not own.index and quorum.leader.accepts(machine)
+            if is_empty and machine.folder.server_id > quorum.log.last_used_id:
                 successor = Successor(machine.folder.server_id, machine.address, size)
                 change = next_change(quorum.log.membership, self.silent(quorum), successor)
                 if isinstance(change, AddMember):

@@ -377,17 +377,20 @@ class Operator:
         """Each host of a majority sends writes to that majority's leader, also after a fork."""
         world = self.world
         for machine in (one for one in world if one.folder):
+            if machine.is_outgrown:
+                raise Broken(f"1: host {machine.number} elects itself before it meets the others")
             command = machine.process.command
             gateway = self.gateways[command] = self.gateways.get(command) or Gateway(machine)
             gateway.observe(world)
-            quorum = world.quorum_of(machine, 0)
-            leader = gateway.leader_in(world)
-            if quorum is None or leader is quorum.leader or machine.is_ending:
-                continue
-            if leader is None:
-                raise Broken(f"2: the gateway of host {machine.number} takes no writes")
-            if quorum.log.writes - leader.folder.logs[0].writes:
-                raise Broken(f"1: the gateway of host {machine.number} follows {leader.number}")
+            for quorum in (one for one in world.quorums if machine in one.machines):
+                leader = gateway.leader_in(quorum.group)
+                whose = f"the gateway of host {machine.number} in group {quorum.group}"
+                if leader is quorum.leader or machine.is_ending:
+                    continue
+                if leader is None:
+                    raise Broken(f"2: {whose} takes no writes")
+                if quorum.log.writes - leader.folder.logs[quorum.group].writes:
+                    raise Broken(f"1: {whose} follows {leader.number}")
 
     def check_names(self):
         for quorum in self.world.quorums:
@@ -405,7 +408,8 @@ class Operator:
                 lacking = self.of_group(machine.owed, quorum.group) - quorum.log.writes
                 is_successor = machine.folder.server_id != machine.entry.server_id
                 has_chosen = machine.was_empty and is_successor
-                if lacking and not (machine.is_blind if has_chosen else is_blind):
+                is_excused = machine.is_blind if has_chosen else is_blind
+                if lacking and (not is_excused or self.reaches(quorum, lacking)):
                     raise Broken(f"1: host {machine.number} serves without the writes {lacking}")
                 self.excused += bool(lacking)
                 world.is_forked |= bool(lacking)
@@ -414,6 +418,21 @@ class Operator:
             if all(world.quorum_of(machine, one) for one in machine.plans()):
                 machine.is_blind = False
                 machine.knows_better = False
+
+    def reaches(self, quorum, writes):
+        """Whether a host in reach has some of these writes. This does not rely on ``is_blind``.
+
+        A cluster with writes of its own cannot know that an unrelated one was meant to replace it.
+        """
+        own = quorum.log
+        hosts = {one for machine in quorum.machines for one in self.world.heard_by(machine)}
+        hosts = {one for one in hosts if one.current and one.token == quorum.leader.token}
+        logs = (one.current.logs.get(quorum.group, Log()) for one in hosts)
+        return any(
+            log.writes & writes
+            for log in logs
+            if not own.writes or own.cluster_id in (log.cluster_id, *log.recovered_from)
+        )
 
     def check_majorities(self):
         world = self.world
@@ -480,7 +499,7 @@ class Operator:
         return not any(isinstance(decide(one, (), 0), Refuse) for one in rehearsals)
 
     def check_status(self):
-        if self.world.is_forked or not self.status_succeeds():
+        if not self.status_succeeds():
             return
         after = deepcopy(self.world)
         running = [one for one in after if one.folder]
@@ -548,6 +567,8 @@ OTHERS = {
     "a host founds beside a peer with data": ({"_holders": nothing}, 1),
     "a silent host counts as empty": ({"_silent": nothing}, 1),
     "a replaced directory starts": ({"_is_succeeded": nothing}, 1),
+    "a host that waits for a leader votes for a founder": ({"votes_for_any_founder": True}, 1),
+    "a leaderless server stays beside its recovered cluster": ({"ends_given_up": False}, 1),
     "a copy starts beside its original": ({"_is_copy": nothing}, 2),
     "an admitted directory counts as empty": ({"_admitted_id": nothing}, 2),
 }
@@ -558,6 +579,8 @@ RARE_SEEDS = {
     "a host founds beside a member's directory": [236],
     "the rehearsal checks another directory": [109],
     "an admitted directory counts as empty": [106],
+    "a host that waits for a leader votes for a founder": [272],
+    "a leaderless server stays beside its recovered cluster": [176],
 }
 
 
@@ -565,7 +588,7 @@ RARE_SEEDS = {
 def test_each_rule_is_needed(monkeypatch, mutation):
     values, promise = MUTATIONS[mutation]
     for name, value in values.items():
-        owners = (one for one in (group_plans, start_decision, Roster) if hasattr(one, name))
+        owners = (one for one in (group_plans, start_decision, Roster, World) if hasattr(one, name))
         monkeypatch.setattr(next(owners), name, value)
 
     def breaks_promise(seed):

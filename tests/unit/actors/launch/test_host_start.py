@@ -20,6 +20,7 @@ from rayft.actors.database.rpc.bridge import RemoteActor
 from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.database.storage.start_records import store_name
 from rayft.actors.launch import host_start, ray_node, start_decision, volumes
+from rayft.actors.launch.hint_files import remember_members
 from rayft.actors.launch.host_start import HostStart
 from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, plan_launch, read_options
 from rayft.actors.launch.start_decision import AskLeader, Peer, Refuse, Start, Wait, as_peer, decide
@@ -279,7 +280,16 @@ def test_only_its_own_cluster_can_outdate_a_directory(
     peer = Peer("db-2:7001", cluster_id=cluster_id, members=members, connected=connected)
     decision = decide(hosts.plan(1).read_host(), [peer], 0)
     assert isinstance(decision, Refuse if refusal else Start)
-    assert not refusal or refusal in decision.reason
+    assert not refusal or (refusal in decision.reason and decision.is_lasting)
+
+
+def test_a_host_whose_server_does_not_run_yet_knows_who_was_replaced(hosts):
+    hosts.give_data(1, OLD)
+    hosts.give_data(3, OLD)
+    remember_members(hosts.root / "3/server_3", {3: "db-3:7001", 4: "db-1:7001"})
+    hosts.start(3).wait()
+    with pytest.raises(DirectoryRefused, match="or replaced"):
+        hosts.start(1).wait()
 
 
 def test_a_rehearsal_notices_that_a_volume_hides_the_running_directory(hosts):

@@ -10,7 +10,7 @@ import pytest
 import ray
 from ray.exceptions import ActorDiedError, ActorUnavailableError, GetTimeoutError
 
-from rayft.actors.base.errors import RayftError
+from rayft.actors.base.errors import DirectoryRefused, DirectoryUnfit, RayftError
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.launch.child import PROBE_SECONDS, Child
@@ -95,6 +95,16 @@ def test_a_further_process_starts_after_the_first_one(watched, monkeypatch) -> N
     )
     supervisor._try_to_make(started.append, replace(first.plan, process=1), 0.0)
     assert len(started) == 1 and supervisor._gateways
+
+
+@pytest.mark.parametrize(("refusal", "tries"), [(DirectoryUnfit, 1), (DirectoryRefused, 2)])
+def test_a_host_tries_an_unfit_directory_only_once(tmp_path, monkeypatch, refusal, tries) -> None:
+    plan = plan_launch(parse([f"--durability_directory={tmp_path}/data"]))
+    supervisor = Supervisor(replace(plan, mode="one"), {}, print, local=True)
+    monkeypatch.setattr(supervisor.stopping, "wait", lambda _: supervisor.stopping.is_set())
+    maker = MagicMock(side_effect=[refusal("why"), None])
+    supervisor._try_to_make(maker, plan.servers[0], 0.0)
+    assert (maker.call_count, supervisor.is_unfit) == (tries, tries == 1)
 
 
 def test_members_without_an_address_are_where_the_file_says(tmp_path: Path) -> None:

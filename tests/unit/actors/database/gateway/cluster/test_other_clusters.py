@@ -19,6 +19,7 @@ from rayft.actors.database.rpc.envelope import EnvelopeSealer
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.transport import Transport
 from rayft.actors.database.storage.data_directory import ServerIdentity
+from rayft.actors.database.storage.start_records import store_refusal
 from rayft.actors.raft.ready import Role
 from tests.unit.actors.database.gateway.cluster.test_out_of_sight import Handle, Method
 
@@ -30,14 +31,12 @@ UNRELATED = ClusterName("cc" * 16, (), ("cc" * 16,))
 class Host:
     """The gateway of server 1."""
 
-    def __init__(self, folder, withheld=()):
+    def __init__(self, folder):
         self.directory = folder / "server_1"
         self.directory.mkdir()
         loop = asyncio.get_running_loop()
         settings = 0, 1000, DEFAULT_QUERIES, DEFAULT_BOLT
-        self.gateway = Gateway(
-            1, str(self.directory), *settings, loop, withheld=withheld, command="1"
-        )
+        self.gateway = Gateway(1, str(self.directory), *settings, loop, command="1")
 
     def view(self, group=0):
         return self.gateway._router.in_group(group).view
@@ -146,16 +145,17 @@ async def test_only_a_host_without_the_log_follows_a_recovery(host, group, has_l
     assert host.serves(group) == served
 
 
-def test_a_directory_that_was_not_started_does_not_hide_its_recovered_group(tmp_path):
-    async def served():
-        host = Host(tmp_path, withheld=(1,))
+@pytest.mark.parametrize("has_run", [False, True])
+@on_host
+async def test_a_refused_directory_does_not_hide_its_recovered_group(host, has_run):
+    host.join(OLD, 1)
+    if has_run:
         host.list_groups((1, 2, 3))
-        host.join(OLD, 1)
-        await host.meet("server", 3, RECOVERED, group=1)
-        host.announce(3, 4, RECOVERED, 1)
-        return host.serves(1)
-
-    assert asyncio.run(served()) == (3, 4, [3])
+    store_refusal(group_directory(host.directory, 1), OLD.cluster_id, "it was given up")
+    host.list_groups((1, 2, 3))
+    await host.meet("server", 3, RECOVERED, group=1)
+    host.announce(3, 4, RECOVERED, 1)
+    assert host.serves(1) == (3, 4, [3])
 
 
 def test_a_name_fits_the_handles_that_an_older_command_has_made():

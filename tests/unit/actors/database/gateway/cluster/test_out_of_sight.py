@@ -259,9 +259,8 @@ def test_a_gateway_forgets_a_life_that_was_replaced(monkeypatch: pytest.MonkeyPa
     in_gateway(monkeypatch, test)
 
 
-@pytest.mark.parametrize("end", [unavailable, ActorDiedError])
-def test_a_gateway_whose_clock_was_set_back_is_met_when_its_former_life_is_lost(
-    monkeypatch: pytest.MonkeyPatch, end: Callable[[], Exception]
+def test_a_gateway_whose_clock_was_set_back_is_met_when_its_former_life_has_ended(
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """Lives of gateways are ordered by the time of their starts."""
 
@@ -271,7 +270,7 @@ def test_a_gateway_whose_clock_was_set_back_is_met_when_its_former_life_is_lost(
         await gateway.introduce([Introduction("gateway", 2, 1_000, new, key=8)])
         await settle(lambda: len(old.watches) == 1)
         assert gateway._router.view.gateways[2].key == 7
-        old.watches[0].set_exception(end())
+        old.watches[0].set_exception(ActorDiedError())
         await settle(lambda: len(new.watches) == 1)
         assert gateway._router.view.gateways[2].key == 8
 

@@ -96,6 +96,15 @@ async def test_an_impostor_of_the_own_server_is_no_judge(host):
 
 
 @on_host
+async def test_a_host_that_boots_with_an_earlier_clock_gets_its_clients(host):
+    own, _, third = await three_servers(host)
+    booted = server(2, 2, command="booted")
+    await host.gateway.introduce([booted, gateway_of(booted, 10)])
+    say(host, own, 0, 3, [booted, third])
+    assert host.view().addresses == {2: "booted:7687"}
+
+
+@on_host
 async def test_an_announcement_waits_until_its_sender_is_accepted(host):
     own, leader, third = await three_servers(host)
     restarted = server(2, 2)

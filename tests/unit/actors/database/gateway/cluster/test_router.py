@@ -770,12 +770,12 @@ def test_a_new_life_takes_the_place_of_the_old() -> None:
     run(test)
 
 
-def test_an_older_life_of_a_gateway_is_no_news() -> None:
+def test_the_loss_of_an_older_life_of_a_gateway_is_no_news() -> None:
     async def test(servers: Servers) -> None:
         old = Introduction("gateway", 2, 10, None, "host:1", key=77)
         new = Introduction("gateway", 2, 20, None, "host:2", key=78)
+        assert servers.router.meet(old)
         assert servers.router.meet(new)
-        assert not servers.router.meet(old)
         servers.router.lose(old)
         assert servers.router.view.gateways == {2: new}
         servers.router.lose(new)
