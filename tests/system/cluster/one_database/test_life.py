@@ -170,7 +170,7 @@ def test_a_damaged_identity_is_refused_where_no_cluster_was_formed(place: Place)
 
     command = place.run(f"--port={free_ports(3)}")
 
-    assert command.wait() == 1, command.output
+    assert command.wait() == 2, command.output
     assert "The data directory is damaged. Keep it for inspection" in command.output
     assert "Traceback" not in command.output
     assert (place.data / "server_2" / "identity.json").read_text() == '{"format": 1, "server_id"'
