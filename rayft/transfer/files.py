@@ -29,8 +29,8 @@ from rayft.transfer.mapping.reshaping import reshaped
 from rayft.transfer.sources.address import SourceAddress, is_address
 from rayft.transfer.sources.catalog import Relation
 from rayft.transfer.sources.external import ExternalSources
+from rayft.transfer.sources.spool_file import SpoolFile
 from rayft.transfer.sources.sql_tables import TableRequest, means_table
-from rayft.transfer.spool_file import SpoolFile
 from rayft.transfer.tables.arrow_tables import ParquetTable, parts_in
 from rayft.transfer.tables.csv_columns import parse_header
 from rayft.transfer.tables.csv_tables import CsvTable

@@ -49,7 +49,6 @@ from rayft.transfer.existing import SEVERAL, Existing, ExistingMatches
 from rayft.transfer.id_table import NOWHERE
 from rayft.transfer.import_target import ImportStopped, ImportTarget
 from rayft.transfer.keyed_rows import KeyedRows
-from rayft.transfer.planned_nodes import PlannedNodes
 from rayft.transfer.refresh.shared_entities import updates
 from rayft.transfer.repetition import Overlaps, guess_would_overwrite
 from rayft.transfer.tables.table import BLOCK_ROWS
@@ -426,11 +425,10 @@ def check(
     report = ImportReport()
     existing = Existing(database) if database else None
     constraints = BatchCheck(database) if database else None
-    planned = PlannedNodes(rows.sources)
 
     def counted(batch: Batch) -> tuple[IntArray, int]:
         progress(len(batch) + len(batch.skipped))
-        work = _looked_up(batch, existing, report, planned)
+        work = _looked_up(batch, existing, report, rows)
         change = existing.first_change(batch, work.matches) if existing and batch.guessed else None
         if database and change:
             raise guess_would_overwrite(database, batch, *change)
@@ -461,7 +459,7 @@ def _looked_up(
     batch: Batch,
     existing: Existing | None,
     report: ImportReport,
-    planned: PlannedNodes | None = None,
+    dry_run: KeyedRows | None = None,
 ) -> _BatchWork:
     """Look up in the graph a batch's unknown end nodes, and then its rows."""
     work = _BatchWork(batch, ExistingMatches(np.full(len(batch), NOWHERE, np.int64)), {})
@@ -471,8 +469,8 @@ def _looked_up(
         if len(missing) and existing and keys.identity and keys.identity.label:
             ids[missing] = existing.nodes_with(keys.take(missing))
             work.ends_were_there |= bool((ids[missing] >= 0).any())
-        if planned and len(missing := np.flatnonzero(ids == NOWHERE)):
-            ids[missing] = planned.find(keys.take(missing))
+        if dry_run and len(missing := np.flatnonzero(ids == NOWHERE)):
+            ids[missing] = dry_run.planned(keys.take(missing))
         if end == batch.own_end and batch.file in report.left_out:
             # A skipped row may share its id with another node. That node must not get the
             # relationship for the skipped row's foreign key.

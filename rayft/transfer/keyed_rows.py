@@ -2,13 +2,26 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
+from typing import Final
 
 import numpy as np
 
+from rayft.graph.values.vector import IntArray
 from rayft.transfer.entities import Skipped
-from rayft.transfer.entity_batches import GRAPH_IDS, Batch, ImportInput, Matching
+from rayft.transfer.entity_batches import (
+    GRAPH_IDS,
+    KEY_SEPARATOR,
+    Batch,
+    ImportInput,
+    Keys,
+    Matching,
+    NodeIdentity,
+    id_text,
+)
 from rayft.transfer.id_table import IdTable
-from rayft.transfer.spool_file import SpoolFile
+from rayft.transfer.sources.spool_file import SpoolFile
+
+_FIRST_PLACEHOLDER: Final = 2**49  # above any real id
 
 
 class KeyedRows:
@@ -26,25 +39,51 @@ class KeyedRows:
         *,
         tracks_ids: bool = True,
     ) -> None:
-        self.sources = sources
+        self._sources = sources
         self.table = IdTable()
         self._spool = spool
         self._tracks_ids = tracks_ids
         self._name = object()
+        self._other_keys = IdTable()
+        self._other_spaces: set[str] = set()
 
     def nodes(self) -> Iterator[Batch]:
         self.table.known = 0
         return self._spool.kept((self._name, 0), self._nodes()) if self._spool else self._nodes()
 
     def relationships(self) -> Iterator[Batch]:
-        batches = (batch for source in self.sources for batch in source.relationships())
+        batches = (batch for source in self._sources for batch in source.relationships())
         numbered = with_end_numbers(batches, self.table)
         kept = self._spool.kept((self._name, 1), numbered) if self._spool else numbered
         return with_end_ids(kept, self.table)
 
+    def planned(self, keys: Keys) -> IntArray:
+        """For a dry run, find new nodes by a property other than their key, with placeholder ids.
+
+        A real import finds them in the graph, since it writes all nodes before any relationship.
+        """
+        if keys.identity and keys.space not in self._other_spaces:
+            self._other_spaces.add(keys.space)
+            self._add_other_keys(keys.space, keys.identity)
+        return self._other_keys.find(keys)
+
+    def _add_other_keys(self, space: str, identity: NodeIdentity) -> None:
+        table = self._other_keys
+        for batch in (batch for source in self._sources for batch in source.nodes()):
+            kinds = [kind for kind, names in enumerate(batch.names) if identity.label in names]
+            if not kinds or batch.match_by == identity.properties:
+                continue
+            rows = batch.take(np.isin(batch.kinds, kinds)).rows()
+            values = (list(map(row.get, identity.properties)) for row in rows)
+            if texts := [
+                KEY_SEPARATOR.join(map(id_text, key)) for key in values if None not in key
+            ]:
+                count = np.count_nonzero(table.add(Keys(space, texts), table.known))
+                table.add_graph_ids(_FIRST_PLACEHOLDER + table.known + np.arange(count))
+
     def _nodes(self) -> Iterator[Batch]:
         self.table = IdTable()
-        batches = (batch for source in self.sources for batch in source.nodes())
+        batches = (batch for source in self._sources for batch in source.nodes())
         yield from distinct_nodes(batches, self.table) if self._tracks_ids else batches
 
 

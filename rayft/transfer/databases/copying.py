@@ -11,7 +11,6 @@ from rayft.client.cluster_address import SCHEMES, ClusterAddress
 from rayft.client.errors import QueryError
 from rayft.client.handle import Database
 from rayft.tool_output import ToolOutput
-from rayft.transfer.constraints import read_constraints
 from rayft.transfer.databases.automation import omitted_automation, other_databases
 from rayft.transfer.databases.bolt_source import opened_source, reading
 from rayft.transfer.databases.source_graph import SourceGraph, count_graph
@@ -154,8 +153,7 @@ def _write(
             f"{source} has changed since its copy was interrupted, so the copy cannot resume. Add "
             "--undo to delete what was imported and begin again"
         )
-    # The rows obey the source's constraints, so only those of the target can refuse one.
-    if not unfinished(target) and read_constraints(target):
+    if not unfinished(target):
         check(KeyedRows([graph]), target).refuse_bad_rows(skipped_max)
     target.begin_load(source, (), name)
     # Create constraints first, so that they check the imported rows. Create indexes last, because

@@ -18,7 +18,7 @@ from rayft.graph.errors import GraphError
 from rayft.graph.values.vector import IntArray
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.sources.cells import DECIMAL, FLAG, CellReader, SourceType
-from rayft.transfer.spool_file import SpoolFile
+from rayft.transfer.sources.spool_file import SpoolFile
 from rayft.transfer.tables.csv_blocks import TableBlock, take_records
 from rayft.transfer.tables.csv_columns import NATIVE
 from rayft.transfer.tables.table import Table, block_rows

@@ -14,7 +14,7 @@ from rayft.actors.base.csv_reader import BadRecord
 from rayft.frames.text_cells import Quoted, TextCells, in_utf8
 from rayft.graph.values.spreadsheets import unguarded
 from rayft.transfer.entities import FileProblem
-from rayft.transfer.spool_file import SpoolFile
+from rayft.transfer.sources.spool_file import SpoolFile
 from rayft.transfer.tables.csv_blocks import (
     NULL_WORDS,
     TableBlock,

@@ -20,7 +20,7 @@ import numpy as np
 
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.entity_batches import id_text
-from rayft.transfer.spool_file import SpoolFile
+from rayft.transfer.sources.spool_file import SpoolFile
 from rayft.transfer.tables.cell_forms import PATTERNS, is_rounded
 from rayft.transfer.tables.csv_blocks import TableBlock
 from rayft.transfer.tables.json_blocks import Columns, JsonLines, NumberedRows, with_distinct_keys
@@ -111,7 +111,7 @@ class JsonTable(Table):
             yield TableBlock(block.lines, columns, block.broken)
 
     def _parts(self) -> Iterator[_Part]:
-        return self._spool.kept(self.rows, self._read())
+        return self._spool.kept(self, self._read())
 
     def _read(self) -> Iterator[_Part]:
         """Yield the parts, and note the names that they have."""

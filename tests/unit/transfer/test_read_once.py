@@ -18,12 +18,13 @@ from rayft.frames.arrow_values import array_cells
 from rayft.frames.text_cells import BLANKS, Quoted, TextCells
 from rayft.frames.typed_cells import TypedCells
 from rayft.graph.values.vector import Vector
-from rayft.transfer import id_table, importer, spool_file
+from rayft.transfer import id_table, importer
 from rayft.transfer.entities import NodeRow, Origin, Skipped
 from rayft.transfer.entity_batches import batches_of
 from rayft.transfer.importer import Importer
 from rayft.transfer.keyed_rows import KeyedRows
-from rayft.transfer.spool_file import SpoolFile
+from rayft.transfer.sources import spool_file
+from rayft.transfer.sources.spool_file import SpoolFile
 from rayft.transfer.tables import csv_blocks, joined_blocks
 from rayft.transfer.tables.csv_blocks import TableBlock
 from tests.unit.transfer.graph_stand_in import Crash, Graph, sources_in

@@ -1,7 +1,7 @@
 """The temporary file in which an import keeps what it has read, so that it reads each source once.
 
-A block or a batch is stored as compressed JSON, followed by the buffers of its columns. Typed
-columns have the encoding of write sets.
+A block or a batch is stored as the buffers of its columns, followed by JSON. Typed columns have
+the encoding of write sets. Compression would add a tenth to the time of an import.
 """
 
 import json
@@ -20,7 +20,6 @@ from typing import Any, Final
 
 import numpy as np
 
-from rayft.frames.extras import arrow
 from rayft.frames.text_cells import TextCells
 from rayft.frames.typed_cells import TypedCells
 from rayft.graph.errors import GraphError
@@ -28,7 +27,7 @@ from rayft.graph.storage.write_set_codec import ByteReader, write_vector
 from rayft.graph.values.arrow_texts import from_buffers
 from rayft.graph.values.nested.float_lists import FloatLists
 from rayft.graph.values.nested.lists import ListVector
-from rayft.graph.values.vector import Vector
+from rayft.graph.values.vector import Kind, Vector
 from rayft.transfer.entities import FileProblem, Origin, Skipped
 from rayft.transfer.entity_batches import Batch, Keys, Matching, NodeIdentity
 from rayft.transfer.tables.csv_blocks import TableBlock
@@ -44,7 +43,7 @@ class SpoolFile:
     def __init__(self) -> None:
         self._file = SpooledTemporaryFile(_MEMORY_BYTES, prefix="rayft-import-")  # noqa: SIM115
         self._lock = threading.Lock()
-        self._kept: dict[object, list[tuple[range, int, int]]] = {}
+        self._kept: dict[object, list[tuple[range, int]]] = {}
         self._close = weakref.finalize(self, self._file.close)
 
     def close(self) -> None:
@@ -87,14 +86,14 @@ class SpoolFile:
         if is_whole:
             self._kept[key] = places
 
-    def _store(self, item: Any) -> tuple[range, int, int]:
+    def _store(self, item: Any) -> tuple[range, int]:
         data = bytearray()
         text = json.dumps(item, default=lambda value: {_TAG: _packed(data, value)}).encode()
         data += text
-        return self.add(arrow.compress(data, "lz4")), len(data), len(text)
+        return self.add(data), len(text)
 
-    def _load(self, place: range, size_bytes: int, text_bytes: int) -> Any:
-        data = arrow.decompress(self.get(place), size_bytes, "lz4", asbytes=True)
+    def _load(self, place: range, text_bytes: int) -> Any:
+        data = self.get(place)
         return json.loads(data[-text_bytes:], object_hook=partial(_unpacked, data))
 
 
@@ -102,11 +101,13 @@ def _packed(data: bytearray, value: Any) -> list[Any]:
     """Describe a value by its kind and its parts, and append its buffers to ``data``."""
     start = len(data)
     match value:
+        case np.ndarray() if value.dtype == np.int64:  # a vector has only the bytes that it needs
+            return ["integers", Vector(Kind.INT, value)]
         case np.ndarray():
             data += value.tobytes()
             return ["array", value.shape, value.dtype.str, start]
         case TextCells():
-            return ["texts", *value.buffers, value.nulls, value.quoted]
+            return ["texts", np.diff(value.buffers[0]), value.buffers[1], value.nulls, value.quoted]
         case TypedCells():
             return ["cells", value.vector]
         case FloatLists():
@@ -132,8 +133,11 @@ def _unpacked(data: bytes, found: dict[str, Any]) -> Any:
     match found.get(_TAG):
         case ["array", shape, dtype, start]:
             return np.ndarray(shape, dtype, data, start).copy()
-        case ["texts", offsets, utf8, nulls, quoted]:
-            return TextCells(TextCells(from_buffers(offsets, utf8)).with_nulls(nulls).array, quoted)
+        case ["integers", vector]:
+            return vector.data
+        case ["texts", sizes, utf8, nulls, quoted]:
+            cells = TextCells(from_buffers(np.append(0, sizes.cumsum()), utf8))
+            return TextCells(cells.with_nulls(nulls).array, quoted)
         case ["cells", vector]:
             return TypedCells(vector)
         case ["matrix", matrix, present]:
