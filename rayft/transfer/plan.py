@@ -237,6 +237,23 @@ class ImportPlan:
                 "matching existing nodes. --append imports them again, as duplicates"
             )
 
+    def rehearse(
+        self,
+        rows: KeyedRows,
+        database: ImportTarget,
+        show_progress: ShowProgress,
+        skipped_max: int | None,
+        skips_existing: bool,
+    ) -> None:
+        """Read all rows, and raise ``FileProblem`` if some would be left out against the rules."""
+        if not self.sources:
+            return
+        with show_progress(self.row_count) as progress:
+            report = check(rows, database, progress)
+        report.refuse_bad_rows(skipped_max)
+        if not skips_existing:
+            report.overlaps.refuse_partial(database)
+
 
 @contextmanager
 def carried_out(
@@ -294,12 +311,7 @@ def carried_out(
         # A file may well add columns to the nodes of another. A SQL table has all of its own.
         plan.refuse_renamed(cluster, [one for one in plan.tables if one.table.source_table])
         rows = KeyedRows(plan.sources, found.spool)
-        if plan.sources:
-            with show_progress(plan.row_count) as progress:
-                rehearsed = check(rows, cluster, progress)
-            rehearsed.refuse_bad_rows(skipped_max)
-            if not skips_existing:
-                rehearsed.overlaps.refuse_partial(cluster)
+        plan.rehearse(rows, cluster, show_progress, skipped_max, skips_existing)
     confirm(plan)
     named = shown or found.shown(", ".join(map(str, found.scripts)))
     cluster.begin_load(named, [one.mapping for one in plan.tables], name if cut_off else "")
