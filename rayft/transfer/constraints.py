@@ -11,15 +11,28 @@ import numpy as np
 
 from rayft.client.errors import QueryError
 from rayft.graph.cypher.syntax.literals import quoted_name, shown
+from rayft.graph.storage import schema
 from rayft.graph.storage.base.keys import key_of
 from rayft.graph.storage.base.property_types import first_of_other_type
 from rayft.graph.values.vector import IntArray, Vector
 from rayft.transfer.entity_batches import Batch
-from rayft.transfer.import_target import ImportTarget, rows_if_allowed
+from rayft.transfer.import_target import ImportTarget, has_any, pattern_of, rows_if_allowed
 
 _CONSTRAINTS: Final = """
-SHOW CONSTRAINTS YIELD id, name, type, entityType, labelsOrTypes, properties, propertyType
+SHOW CONSTRAINTS YIELD id, name, type, entityType, labelsOrTypes, properties, propertyType,
+  enforcedLabel, classification
 """
+# Maps the end of a type in SHOW CONSTRAINTS to the kind of constraint.
+_KINDS: Final = {
+    "UNIQUENESS": schema.UNIQUE,
+    "KEY": schema.KEY,
+    "PROPERTY_EXISTENCE": schema.EXISTS,
+    "PROPERTY_TYPE": schema.TYPE,
+    "LABEL_EXISTENCE": schema.IMPLIED,
+    "SOURCE_LABEL": schema.SOURCE,
+    "TARGET_LABEL": schema.TARGET,
+    "DECLARATION": schema.DECLARED,
+}
 _KEYS_A_QUERY: Final = 10_000
 _SHOWN_CHARS: Final = 80
 
@@ -60,14 +73,13 @@ class Constraint:
         self, database: ImportTarget, rows: Sequence[Sequence[Any]]
     ) -> Iterator[tuple[int, int]]:
         """Find stored entities with the same values as ``rows``. Yields (row index, entity id)."""
-        owner = quoted_name(self.owner)
-        pattern = f"(x:{owner})" if self.of_nodes else f"()-[x:{owner}]->()"
-        if not rows or not database.run(f"MATCH {pattern} RETURN 1 LIMIT 1", {}):
+        ends = () if self.of_nodes else ("", "")
+        if not (rows and has_any(database, self.owner, ends)):
             return
         equal = " AND ".join(
             f"x.{quoted_name(name)} = row[{place}]" for place, name in enumerate(self.properties, 1)
         )
-        query = f"UNWIND $rows AS row MATCH {pattern} WHERE {equal}"
+        query = f"UNWIND $rows AS row MATCH {pattern_of(self.owner, ends)} WHERE {equal}"
         query += " RETURN collect(row[0]), collect(id(x))"
         for start in range(0, len(rows), _KEYS_A_QUERY):
             some = [[n, *row] for n, row in enumerate(rows[start : start + _KEYS_A_QUERY], start)]
@@ -84,21 +96,31 @@ def key_constraint_name(label: str, table: str) -> str:
     return f"{label} from {table}"
 
 
-def read_constraints(database: ImportTarget) -> list[Constraint]:
-    """The constraints on properties that the user may see, the oldest first."""
+def all_constraints(database: ImportTarget) -> Iterator[schema.ConstraintInfo]:
+    """The constraints that the user may see, with those of the graph type, the oldest first."""
     rows = sorted(rows_if_allowed(database, _CONSTRAINTS), key=lambda row: row[0])
+    for _, name, listed, entity, (owner,), keys, types, label, classification in rows:
+        kind = next(kind for end, kind in _KINDS.items() if listed.endswith(end))
+        is_dependent = classification == "dependent"
+        yield schema.ConstraintInfo(
+            name, kind, entity.lower(), owner, tuple(keys or ()), label or types or "", is_dependent
+        )
+
+
+def read_constraints(database: ImportTarget) -> list[Constraint]:
+    """Those of ``all_constraints`` that are on properties."""
     return [
         Constraint(
-            name,
-            entity == "NODE",
-            owners[0],
-            tuple(properties),
-            is_unique="UNIQUE" in kind or "KEY" in kind,
-            is_required="EXISTENCE" in kind or "KEY" in kind,
-            types=types or "",
+            one.name,
+            one.entity == schema.NODE,
+            one.label,
+            one.properties,
+            is_unique=one.kind in (schema.UNIQUE, schema.KEY),
+            is_required=one.kind in (schema.EXISTS, schema.KEY),
+            types=one.type,
         )
-        for _, name, kind, entity, owners, properties, types in rows
-        if properties
+        for one in all_constraints(database)
+        if one.properties
     ]
 
 

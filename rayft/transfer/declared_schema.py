@@ -11,10 +11,11 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
-from rayft.client.errors import QueryError
 from rayft.graph.storage.base.names import similar_names
+from rayft.graph.storage.schema import NODE, RELATIONSHIP, TARGET
+from rayft.transfer.constraints import all_constraints
 from rayft.transfer.entities import FileProblem
-from rayft.transfer.import_target import ImportTarget
+from rayft.transfer.import_target import ImportTarget, rows_if_allowed
 from rayft.transfer.importer import SHOWN_MAX
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.model import TableMapping
@@ -36,11 +37,7 @@ COLUMN_TYPES: Final = {
     "ZONED TIME": "time",
 }
 _LIST_TYPES: Final = {f"LIST<{name} NOT NULL>": f"{own}[]" for name, own in COLUMN_TYPES.items()}
-_NODE, _RELATIONSHIP = "NODE", "RELATIONSHIP"
 _STATE: Final = "SHOW CURRENT GRAPH TYPE YIELD * RETURN createStatements <> [], closed"
-_CONSTRAINTS: Final = """
-SHOW CONSTRAINTS YIELD type, entityType, labelsOrTypes, properties, propertyType, enforcedLabel
-"""
 
 
 def fitted_to_graph_type(
@@ -88,15 +85,8 @@ def without_undeclared(
 
 
 def _declared_schema(database: ImportTarget | None) -> _DeclaredSchema | None:
-    if database is None:
-        return None
-    try:
-        ((exists, is_closed),) = database.run(_STATE, {})
-    except QueryError as error:
-        if not error.code.startswith("Neo.ClientError."):
-            raise
-        return None  # the user may not list constraints
-    return _DeclaredSchema(database, is_closed) if exists else None
+    rows = rows_if_allowed(database, _STATE) if database else []
+    return _DeclaredSchema(database, rows[0][1]) if database and rows and rows[0][0] else None
 
 
 class _DeclaredSchema:
@@ -108,16 +98,16 @@ class _DeclaredSchema:
         self._ends: dict[str, list[str]] = defaultdict(lambda: ["", ""])
         # ``_types[entity][label or type][property]`` is the declared type, or empty if there is
         # none.
-        self._types: dict[str, dict[str, dict[str, str]]] = {_NODE: {}, _RELATIONSHIP: {}}
-        for kind, entity, (name,), keys, declared, label in database.run(_CONSTRAINTS, {}):
-            types = self._types[entity].setdefault(name, {})
-            types.update({key: declared or types.get(key, "") for key in keys or ()})
-            if label:
-                self._types[_NODE].setdefault(label, {})
-                if entity == _NODE:
-                    self.implied.setdefault(name, []).append(label)
+        self._types: dict[str, dict[str, dict[str, str]]] = {NODE: {}, RELATIONSHIP: {}}
+        for one in all_constraints(database):
+            types = self._types[one.entity].setdefault(one.label, {})
+            types.update({key: one.type or types.get(key, "") for key in one.properties})
+            if label := one.enforced_label:
+                self._types[NODE].setdefault(label, {})
+                if one.entity == NODE:
+                    self.implied.setdefault(one.label, []).append(label)
                 else:
-                    self._ends[name]["TARGET" in kind] = label
+                    self._ends[one.label][one.kind == TARGET] = label
 
     def _with_implied(self, labels: Sequence[str]) -> tuple[str, ...]:
         implied = (name for label in labels for name in sorted(self.implied.get(label, ())))
@@ -125,7 +115,7 @@ class _DeclaredSchema:
 
     def _properties(self, entity: str, names: Sequence[str]) -> dict[str, str]:
         found: dict[str, str] = {}
-        for name in self._with_implied(names) if entity == _NODE else names:
+        for name in self._with_implied(names) if entity == NODE else names:
             for key, declared in self._types[entity].get(name, {}).items():
                 found[key] = found.get(key) or declared
         return found
@@ -145,11 +135,11 @@ class _DeclaredSchema:
         if not self.is_closed:
             return set()
         keys = {key for one in mapping.references for key in table.fallback_properties(one)}
-        return keys - self._properties(_NODE, mapping.labels).keys()
+        return keys - self._properties(NODE, mapping.labels).keys()
 
     def declared_part(self, table: MappedTable) -> TableMapping | None:
         """Drop a mapping's undeclared columns and references. None: its rows are undeclared."""
-        mapping, types = table.mapping, self._types[_RELATIONSHIP]
+        mapping, types = table.mapping, self._types[RELATIONSHIP]
         entity, names, keys = list(_destinations(table))[-1]
         if not all(name in self._types[entity] for name in names):
             return None
@@ -180,12 +170,12 @@ class _DeclaredSchema:
         if table.table.source_table and not table.table.row_count:
             return
         has_values = table.table.has_values
-        new = [one for one in mapping.references if one.type not in self._types[_RELATIONSHIP]]
+        new = [one for one in mapping.references if one.type not in self._types[RELATIONSHIP]]
         types = [one.type for one in new if all(map(has_values, one.columns))]
-        yield from _undeclared("type", types, self._types[_RELATIONSHIP])
+        yield from _undeclared("type", types, self._types[RELATIONSHIP])
         has_fixed_names = not (mapping.label_columns or mapping.type_column)
         for entity, names, keys in _destinations(table):
-            noun = "label" if entity == _NODE else "type"
+            noun = "label" if entity == NODE else "type"
             yield from (unknown := list(_undeclared(noun, names, self._types[entity])))
             if names and has_fixed_names and not unknown:
                 known = self._properties(entity, names)
@@ -199,12 +189,12 @@ def _destinations(table: MappedTable) -> Iterator[tuple[str, Sequence[str], dict
     for one in (*mapping.ends, *mapping.references):
         if one.label and one.space is None and not one.many:
             keys = dict(zip(one.columns, one.key, strict=True))
-            yield _NODE, [one.label], keys | {n: mapping.column(n).name for n in one.properties}
+            yield NODE, [one.label], keys | {n: mapping.column(n).name for n in one.properties}
     keys = {name: mapping.column(name).name for name in mapping.own_columns(table.table.header)}
     if mapping.ends:
-        yield _RELATIONSHIP, [mapping.type] if mapping.type else [], keys
+        yield RELATIONSHIP, [mapping.type] if mapping.type else [], keys
     else:
-        yield _NODE, mapping.labels, keys
+        yield NODE, mapping.labels, keys
 
 
 def _typed(column: ImportColumn, declared: str) -> ImportColumn:

@@ -52,7 +52,7 @@ from rayft.transfer.entity_batches import (
     id_text,
 )
 from rayft.transfer.id_table import NOWHERE
-from rayft.transfer.import_target import ImportTarget
+from rayft.transfer.import_target import ImportTarget, pattern_of
 from rayft.transfer.refresh.shared_entities import SharedEntities, kept_key, kept_keys
 from rayft.transfer.refresh.stored import joined_ids, owners
 from rayft.transfer.typed_lists import list_text
@@ -316,7 +316,9 @@ class Existing:
     def _by_properties(self, batch: Batch, label: str, last: int) -> list[int]:
         if label not in self._keyless:
             nodes = self._keyless[label] = {}
-            query = f"MATCH {_node(label)} WHERE id(x) <= $last RETURN id(x) ORDER BY id(x) DESC"
+            query = (
+                f"MATCH {pattern_of(label)} WHERE id(x) <= $last RETURN id(x) ORDER BY id(x) DESC"
+            )
             ids = [node for (node,) in self._database.run(query, {"last": last})]
             query = "UNWIND $ids AS i MATCH (x) WHERE id(x) = i RETURN i, properties(x)"
             for start in range(0, len(ids), _IDS_A_QUERY):
@@ -403,7 +405,7 @@ def _key_search(
     identity: NodeIdentity, names: Sequence[str], parts: Sequence[Sequence[str]]
 ) -> tuple[str, list[Any]]:
     """Return clauses that find at least the nodes with these keys, and their ``$values``."""
-    node = _node(identity.label)
+    node = pattern_of(identity.label)
     # Only a whole key can use a composite index. Each of its parts may have two types.
     if len(names) > 1 and len(parts) * 2 ** len(names) <= _KEYS_A_QUERY:
         equal = " AND ".join(f"{name} = key[{n}]" for n, name in enumerate(names))
@@ -458,12 +460,8 @@ def _distinct_integers(numbers: IntArray) -> tuple[IntArray, IntArray]:
     return np.flatnonzero(is_there) + low, is_there.cumsum()[offsets] - 1
 
 
-def _node(label: str) -> str:
-    return f"(x:{quoted_name(label)})"
-
-
 def _pattern(batch: Batch, name: str) -> str:
-    return f"()-[x:{quoted_name(name)}]->()" if batch.ends else _node(name)
+    return pattern_of(name, [""] * len(batch.ends))
 
 
 def _scattered_end(batch: Batch) -> int:

@@ -11,10 +11,7 @@ import neo4j
 
 from rayft.bolt.columns import WireColumn
 from rayft.client.transaction import Transaction
-from rayft.transfer.databases.source_schema import (
-    GRAPH_TYPE_STATEMENTS,
-    HAS_GRAPH_TYPES,
-)
+from rayft.transfer.databases.source_schema import GRAPH_TYPE_STATEMENTS
 from rayft.transfer.driver_values import with_local_times
 from rayft.transfer.entities import BlockWriter, GraphWriter
 from rayft.transfer.export_cells import entity_blocks, entity_rows
@@ -58,7 +55,7 @@ class ExportReader:
             "WHERE owningConstraint IS NULL RETURN createStatement",
         ):
             found += [row[0] for row in self._transaction.run(query) if row[0]]
-        if list(self._transaction.run(HAS_GRAPH_TYPES)):
+        if isinstance(self._transaction, Transaction):  # other products have no such command
             ((statements,),) = self._transaction.run(GRAPH_TYPE_STATEMENTS)
             found += statements
         return found

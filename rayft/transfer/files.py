@@ -15,7 +15,7 @@ from typing import Final
 from rayft.actors.base.stray_files import is_stray, own_paths
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.graphml import GraphMLSource
-from rayft.transfer.json_lines import JsonLinesSource, is_graph_record
+from rayft.transfer.json_lines import JsonLinesSource, is_graph_file
 from rayft.transfer.kuzu.schema import DERIVED_FILE, DeclaredTable, is_export, read_export
 from rayft.transfer.kuzu.tables import KuzuTable
 from rayft.transfer.mapping.options import (
@@ -35,7 +35,7 @@ from rayft.transfer.tables.arrow_tables import ParquetTable, parts_in
 from rayft.transfer.tables.csv_columns import parse_header
 from rayft.transfer.tables.csv_tables import CsvTable
 from rayft.transfer.tables.csv_writer import HEADER_END, SCHEMA_FILE
-from rayft.transfer.tables.json_tables import first_object, json_tables
+from rayft.transfer.tables.json_tables import json_tables
 from rayft.transfer.tables.lake_folders import lake_format, refuse_lake_files
 from rayft.transfer.tables.part_names import is_numbered, is_part, partition_of, table_name
 from rayft.transfer.tables.sqlite_tables import sqlite_tables
@@ -297,7 +297,7 @@ class Files:
         else:
             file = TextFile(path, options.encoding_of(path))
             is_empty_export = _form(path) == ".jsonl" and not path.stat().st_size
-            if not (is_graph_record(first_object(file)) or is_empty_export):
+            if not (is_graph_file(file) or is_empty_export):
                 return json_tables(file, self.nested, self.spool)
             self.graphs.append(JsonLinesSource(file, self.nested))
         return []

@@ -14,6 +14,7 @@ from rayft.client.display.warned import warn_of
 from rayft.client.errors import NotReachable, QueryError
 from rayft.client.handle_result import Result
 from rayft.client.query_runner import QueryOptions, retry_pauses
+from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.errors import ErrorText
 from rayft.graph.notifications import VECTOR_NOT_INDEXED
 from rayft.transfer.entities import FileProblem
@@ -186,21 +187,40 @@ def rows_if_allowed(database: ImportTarget, query: str) -> list[list[Any]]:
         return []
 
 
-def keeps_past(database: ImportTarget) -> bool:
-    """Whether a database keeps its past, or its user may not ask."""
+def pattern_of(name: str, ends: Sequence[str] = ()) -> str:
+    """A pattern that binds ``x`` to a label's nodes or, with ``ends``, a type's relationships.
+
+    ``ends`` has the labels of ``a`` and ``b``. An empty one allows any node.
+    """
+    if not ends:
+        return f"(x:{quoted_name(name)})"
+    start, end = (label and f":{quoted_name(label)}" for label in ends)
+    return f"(a{start})-[x:{quoted_name(name)}]->(b{end})"
+
+
+def has_any(database: ImportTarget, name: str, ends: Sequence[str] = (), key: str = "") -> bool:
+    """Whether the graph has an entity of that pattern, with the property ``key`` if given."""
+    condition = f" WHERE x.{quoted_name(key)} IS NOT NULL" if key else ""
+    return bool(database.run(f"MATCH {pattern_of(name, ends)}{condition} RETURN 1 LIMIT 1", {}))
+
+
+def _option(database: ImportTarget, option: str) -> list[Any]:
+    """The value of a database's option, as each server has it; empty if the user may not ask."""
     names = rows_if_allowed(database, "CALL db.info() YIELD name")
     shown = "SHOW DATABASE $name YIELD options"
     rows = [row for (name,) in names for row in database.run(shown, {"name": name})]
-    return not rows or any("pastRetention" in (options or {}) for (options,) in rows)
+    return [(options or {}).get(option) for (options,) in rows]
+
+
+def keeps_past(database: ImportTarget) -> bool:
+    """Whether a database keeps its past, or its user may not ask."""
+    values = _option(database, "pastRetention")
+    return not values or any(value is not None for value in values)
 
 
 def stores_nested(database: ImportTarget | None) -> bool:
     """Whether a database stores maps and nested lists; False if that cannot be determined."""
-    if database is None:
-        return False
     try:
-        ((name,),) = database.run("CALL db.info() YIELD name", {})
-        rows = database.run("SHOW DATABASE $name YIELD options", {"name": name})
+        return database is not None and any(_option(database, "nestedProperties"))
     except QueryError:  # a serious cause stops the import's next statement
         return False
-    return any((options or {}).get("nestedProperties") for (options,) in rows)

@@ -162,11 +162,13 @@ class _Relationship(_Record, tag="relationship"):
 _ANY_RECORD: Final = _Node | _Relationship
 
 
-def is_graph_record(record: Mapping[str, Any]) -> bool:
-    """Whether a JSON object is a node or relationship as APOC exports them, not a table row."""
-    if record.get("type") == "relationship":
+def is_graph_file(file: TextFile) -> bool:
+    """Whether a file begins with a node or relationship as APOC exports them, not a table's row."""
+    record: Any = next((row for _, row in JsonLines(file)()), None)
+    kind = record.get("type") if isinstance(record, dict) else None
+    if kind == "relationship":
         return isinstance(record.get("start"), dict)
-    return record.get("type") == "node" and record.keys() <= {"type", *_Node.__struct_fields__}
+    return kind == "node" and record.keys() <= {"type", *_Node.__struct_fields__}
 
 
 class JsonLinesSource:

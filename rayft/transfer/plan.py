@@ -27,7 +27,6 @@ from rayft.transfer.mapping.mapped_table import MappedTable, has_null_ends
 from rayft.transfer.mapping.mapping_file import (
     MappingFile,
     earlier_mapping,
-    keep_invalid_mapping,
     save_mapping,
 )
 from rayft.transfer.mapping.options import Choice, MappingOptions, Question
@@ -203,19 +202,18 @@ class ImportPlan:
         ``original`` is the file that the mappings come from. Without one, a mapping at ``path``
         keeps its edits. Raises ``FileProblem`` if another kind of file is there.
         """
-        earlier = None if original else earlier_mapping(path)
+        notes = [*self.notes]
+        earlier = earlier_mapping(path, notes)
+        earlier = None if original else earlier
         named = {one.table: one for one in self.files.tables}
         proposed = [(named[one.table], one.mapping) for one in self.tables]
-        replaced = [] if earlier else keep_invalid_mapping(path)
         options = replace(self.options, leave_out=(*self.options.leave_out, *self.files.unchosen))
         save_mapping(path, proposed, options, earlier, original)
         if earlier is None:
-            return replace(self, notes=[*self.notes, *replaced])
+            return replace(self, notes=notes)
         pairs = MappingFile(path).mappings([t.table for t in self.tables], allows_missing=True)
         tables = [MappedTable(table, mapping, append=self.append) for table, mapping in pairs]
-        return replace(
-            self, tables=tables, notes=[*self.notes, *map(self.files.shown, earlier.notes)]
-        )
+        return replace(self, tables=tables, notes=[*notes, *map(self.files.shown, earlier.notes)])
 
     def graph_type(self, database: ImportTarget | None, report: ImportReport | None = None) -> str:
         """The graph type that the catalog of a SQL source gives; empty for other sources."""

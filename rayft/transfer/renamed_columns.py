@@ -7,12 +7,11 @@ the input lacks a name which a denial has, and brings one that the graph has not
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.guarded_names import Guards, Place, read_guards
-from rayft.transfer.import_target import ImportTarget
+from rayft.transfer.import_target import ImportTarget, has_any, pattern_of
 from rayft.transfer.mapping.mapped_table import MappedTable
-from rayft.transfer.mapping.options import Choice, MappingOptions, column_in
+from rayft.transfer.mapping.options import Choice, MappingOptions, flagged_columns
 
 _SAMPLE_ROWS: Final = 1_000
 _SHARED_MIN: Final = 0.5  # the fraction of its properties that a renamed table still has
@@ -44,7 +43,7 @@ class _Search:
         self._database = database
         self._guards = guards
         self._tables = [one for one in tables if one.mapping.labels or one.mapping.type]
-        self._stated = [text.partition("=")[0] for text in (*options.column, *options.reference)]
+        self._stated = (*options.column, *options.reference)
         self._filled = {
             _identity(place)
             for one in self._tables
@@ -65,7 +64,7 @@ class _Search:
                     break
 
     def _of_columns(self, table: MappedTable, rows: Place) -> Iterator[str]:
-        stated = {column_in(table.table, text) for text in self._stated}
+        stated = flagged_columns(table.table, self._stated)
         lost = [one for one in self._guarded(rows) if _identity(one) not in self._filled]
         lost = [one for one in lost if self._has(one)]
         for name, new in _columns(table) if lost else ():
@@ -105,12 +104,10 @@ class _Search:
                     yield old
 
     def _has(self, place: Place) -> bool:
-        condition = f"x.{quoted_name(place.key)} IS NOT NULL" if place.key else "true"
-        query = f"MATCH {_pattern(place)} WHERE {condition} RETURN 1 LIMIT 1"
-        return bool(self._database.run(query, {}))
+        return has_any(self._database, place.names[0], place.ends, place.key)
 
     def _keys(self, place: Place) -> list[str]:
-        some = f"MATCH {_pattern(place)} WITH x LIMIT {_SAMPLE_ROWS}"
+        some = f"MATCH {pattern_of(place.names[0], place.ends)} WITH x LIMIT {_SAMPLE_ROWS}"
         rows = self._database.run(f"{some} UNWIND keys(x) AS key RETURN DISTINCT key", {})
         return [key for (key,) in rows]
 
@@ -121,14 +118,6 @@ def _remedy(old: Place, new: Place) -> str:
 
 def _identity(place: Place) -> tuple[str, tuple[str, ...], str]:
     return place.names[0], place.ends[:1], place.key
-
-
-def _pattern(place: Place) -> str:
-    name = quoted_name(place.names[0])
-    if not place.ends:
-        return f"(x:{name})"
-    start, end = (label and f":{quoted_name(label)}" for label in place.ends)
-    return f"({start})-[x:{name}]->({end})"
 
 
 def _rows(table: MappedTable) -> Place:

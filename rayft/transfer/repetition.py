@@ -8,7 +8,6 @@ overlap is for the user to decide, before the first write.
 
 import shlex
 from collections import Counter
-from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -20,17 +19,9 @@ from rayft.graph.values.vector import BoolArray
 from rayft.transfer.constraints import read_constraints
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.entity_batches import Batch, Matching
-from rayft.transfer.import_target import ImportTarget
+from rayft.transfer.import_target import ImportTarget, pattern_of
 
 FLAGS: Final = ("--append", "--skip-existing", "--id")
-
-
-def pattern_of(name: str, end_labels: Sequence[str]) -> str:
-    """A pattern in which ``x`` is each node of a label or, with ends, relationship of a type."""
-    if not end_labels:
-        return f"(x:{quoted_name(name)})"
-    start, end = (f":{quoted_name(label)}" if label else "" for label in end_labels)
-    return f"({start})-[x:{quoted_name(name)}]->({end})"
 
 
 def guess_would_overwrite(database: ImportTarget, batch: Batch, row: int, what: str) -> FileProblem:

@@ -107,7 +107,6 @@ class ScriptRunner:
         self._digest = hashlib.sha256()
         self._done = 0
         self._token = ""
-        self.resumed = 0
 
     def run(self, progress: Callable[[], None]) -> int:
         """Run the statements that no earlier run has done. Returns the script's statement count.
@@ -143,7 +142,6 @@ class ScriptRunner:
         if self._done < done:
             raise self._changed()
         self._run_in_transaction(waiting)
-        self.resumed = done
         return self._done
 
     def forget(self) -> None:

@@ -11,12 +11,11 @@ from rayft.transfer.constraints import key_constraint_name, read_constraints
 from rayft.transfer.declared_schema import fitted_to_graph_type
 from rayft.transfer.entities import FileProblem, Skipped
 from rayft.transfer.entity_batches import Batch, ImportInput
-from rayft.transfer.import_target import ImportStopped, ImportTarget, rows_if_allowed
+from rayft.transfer.import_target import ImportStopped, ImportTarget, has_any, rows_if_allowed
 from rayft.transfer.importer import Importer, ImportReport, check, unwritable
 from rayft.transfer.keyed_rows import KeyedRows
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.model import TableMapping
-from rayft.transfer.repetition import pattern_of
 from rayft.transfer.tables.table import Table
 
 _INDEXES: Final = "SHOW RANGE INDEXES YIELD labelsOrTypes, properties"
@@ -93,8 +92,8 @@ def import_tables(
 def _may_overlap(database: ImportTarget, table: MappedTable) -> bool:
     """Whether a table has no key, and the graph has entities of its label or type."""
     mapping = table.mapping
-    pattern = pattern_of(mapping.type or mapping.labels[0], [end.label for end in mapping.ends])
-    return not mapping.key and bool(database.run(f"MATCH {pattern} RETURN 1 LIMIT 1", {}))
+    ends = [end.label for end in mapping.ends]
+    return not mapping.key and has_any(database, mapping.type or mapping.labels[0], ends)
 
 
 def _rehearsed(

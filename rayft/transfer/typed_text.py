@@ -67,10 +67,6 @@ def type_of(value: Any) -> str:
     if isinstance(value, list):
         name = type_of(value[0]) if value else ""
         return f"{ANY if name.endswith((']', '}')) else name}[]"
-    return _scalar_type(value)
-
-
-def _scalar_type(value: Any) -> str:
     for kind, name in _PLAIN_NAMES.items():
         if isinstance(value, kind):
             return name
@@ -265,17 +261,11 @@ def _json(text: str, reading: TextConventions) -> Any:
 def parse_json_form(form: Any) -> Any:
     """Convert decoded JSON of the type ``json`` to a property value. Raises ``ValueError``."""
     try:
-        return checked_nested(_typed(form))
-    except KeyError, TypeError, AttributeError, RecursionError:
-        raise ValueError(f"this JSON is nested too deeply, or has a wrong {TYPE_KEY}") from None
-
-
-def checked_nested(value: Any) -> Any:
-    """Convert a possibly nested value to its stored form. Raises ``ValueError`` if invalid."""
-    try:
-        return property_value(value, nested=True)
+        return property_value(_typed(form), nested=True)
     except GraphError as error:
         raise ValueError(str(error)) from None
+    except KeyError, TypeError, AttributeError, RecursionError:
+        raise ValueError(f"this JSON is nested too deeply, or has a wrong {TYPE_KEY}") from None
 
 
 def _typed(form: Any) -> Any:

@@ -10,10 +10,9 @@ _STEP: Final = 10_000  # the nodes or relationships that one statement deletes
 _OTHERS: Final = """
 MATCH (p:RayftImport) WHERE p.phase IN [0, 3] RETURN p.import, p.files, p.phase
 """
-# Records of earlier releases have no ``made``: all their rows were new.
 _MADE: Final = """
 MATCH (p:RayftImport) WHERE p.first IS NOT NULL AND (p.phase = 1 OR p.merged)
-RETURN p.phase, p.first, coalesce(p.made, p.count), coalesce(p.found + p.replaced, 0)
+RETURN p.phase, p.first, p.made, p.found + p.replaced
 """
 _SCRIPTS: Final = "MATCH (p:RayftImport {phase: 3}) WHERE p.done > 0 RETURN p.files, p.done"
 DELETE_NODES: Final = "UNWIND $ids AS i MATCH (n) WHERE id(n) = i DETACH DELETE n"

@@ -6,6 +6,7 @@ import logging
 import threading
 import warnings
 from collections.abc import Mapping
+from contextlib import closing
 from typing import TYPE_CHECKING, Any, Final
 
 from rayft.client.bulk.file_import import follow_request, public_errors
@@ -84,7 +85,7 @@ class FollowThread:
         def is_confirmed() -> bool:
             return marker.is_confirmed() and self.job.progress.status().state != "refreshing"
 
-        with marker:
+        with closing(marker):
             stored = wait_for_position(
                 self._db, marker.position, slot, timeout, check, is_confirmed
             )

@@ -11,11 +11,12 @@ extension values, in the engine's own encoding.
 
 import hashlib
 import struct
-import tempfile
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import ExitStack
 from dataclasses import dataclass, field
-from typing import IO, Any, Final
+from tempfile import TemporaryFile
+from typing import Any, Final
 
 import neo4j
 import zstandard
@@ -91,7 +92,7 @@ def count_graph(run: Callable[[str], Iterable[Any]], after_id: int | None = None
     return counts
 
 
-class SourceGraph:
+class SourceGraph(ExitStack):
     """Another database's graph, copied to temporary files by ``read``, as an ``ImportInput``.
 
     Attributes:
@@ -100,22 +101,16 @@ class SourceGraph:
     """
 
     def __init__(self, source: BoltSource, database: str | None, nested: bool) -> None:
+        super().__init__()
         self._nested = nested  # whether the target stores maps and nested lists
         self._source = source
         self._database = database
-        self._files = {entity: _temporary_file() for entity in _PATTERNS}
+        self._files = {entity: self.enter_context(TemporaryFile()) for entity in _PATTERNS}  # noqa: SIM115
         self._read = EntityCounts()
         # Maps a description of each omitted property to (occurrences, id of the first entity).
         self._left_out: dict[str, tuple[int, int]] = {}
         self.digest = hashlib.sha256()
         self.counts = count_graph(lambda text: read_alone(source, database, text))
-
-    def __enter__(self) -> SourceGraph:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        for file in self._files.values():
-            file.close()
 
     def read(self, progress: Callable[[int], None]) -> list[str]:
         """Read the whole graph in one transaction, and return the problems found.
@@ -223,11 +218,6 @@ class SourceGraph:
         while head := file.read(_SIZE.size):
             data = zstandard.decompress(file.read(*_SIZE.unpack(head)))
             yield map(_decode_row, _decode_block(data))
-
-
-def _temporary_file() -> IO[bytes]:
-    """Return an unlinked temporary file, which disappears even if the process crashes."""
-    return tempfile.TemporaryFile(prefix="rayft-import-")
 
 
 def _extension(value: Any, nested: bool) -> msgpack.Ext:

@@ -20,9 +20,6 @@ from rayft.graph.errors import GraphError
 Row = Mapping[str, Any]
 Query = Callable[[str], Sequence[Row]]
 
-# Returns a row only on Rayft 0.7 or later. It is run first, because asking any other server for its
-# graph type would abort the transaction.
-HAS_GRAPH_TYPES: Final = "SHOW PROCEDURES YIELD name WHERE name = 'db.schema.graphType'"
 GRAPH_TYPE_STATEMENTS: Final = "SHOW CURRENT GRAPH TYPE YIELD createStatements"
 _CREATING_ACTIONS: Final = ("create", "add", "close")
 

@@ -1,15 +1,14 @@
 """Reads which names a graph uses, and which its schema and its privileges hold fast."""
 
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Final
 
+from rayft.graph.storage.schema import EXISTS, KEY, UNIQUE
+from rayft.transfer.constraints import all_constraints
 from rayft.transfer.guarded_names import Place
 from rayft.transfer.import_target import ImportTarget, rows_if_allowed
 
-_CONSTRAINTS: Final = """
-SHOW CONSTRAINTS YIELD type, labelsOrTypes, properties, enforcedLabel, propertyType
-"""
 _IS_CLOSED: Final = "SHOW CURRENT GRAPH TYPE YIELD closed"
 
 
@@ -35,17 +34,17 @@ class GraphNames:
 def read_graph_names(graph: ImportTarget) -> GraphNames:
     names = GraphNames({label for (label,) in rows_if_allowed(graph, "CALL db.labels()")})
     is_closed = rows_if_allowed(graph, _IS_CLOSED) == [[True]]
-    for kind, (owner,), properties, label, _ in rows_if_allowed(graph, _CONSTRAINTS):
-        pairs = [(owner, name) for name in properties or ()]
-        if is_closed or "UNIQUE" not in kind:
-            names.declared.update(filter(None, [owner, label]))
+    for one in all_constraints(graph):
+        pairs = [(one.label, name) for name in one.properties]
+        if is_closed or one.kind != UNIQUE:
+            names.declared.update(filter(None, [one.label, one.enforced_label]))
             names.declared_properties.update(pairs)
-        if "EXISTENCE" in kind or "KEY" in kind:
+        if one.kind in (EXISTS, KEY):
             names.required_properties.update(pairs)
     return names
 
 
 def schema_version(graph: ImportTarget) -> int:
     """A hash that changes with the graph's constraints. It is valid within this process."""
-    rows = [*rows_if_allowed(graph, _CONSTRAINTS), *rows_if_allowed(graph, _IS_CLOSED)]
-    return hash(frozenset(map(str, rows)))
+    rules = frozenset(replace(one, name="", is_dependent=False) for one in all_constraints(graph))
+    return hash((rules, str(rows_if_allowed(graph, _IS_CLOSED))))

@@ -35,11 +35,9 @@ from rayft.transfer.follow.taken_names import TakenNames
 from rayft.transfer.guarded_names import read_guards
 from rayft.transfer.import_options import ImportOptions
 from rayft.transfer.import_target import ImportTarget, stores_nested
-from rayft.transfer.mapping.earlier_imports import usual_subjects
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.mapping_file import MappingFile
 from rayft.transfer.mapping.model import TableMapping
-from rayft.transfer.mapping.names import label_of
 from rayft.transfer.mapping.options import Choice, MappingOptions
 from rayft.transfer.mapping.proposal import Proposal
 from rayft.transfer.mapping.rounding import exact_columns
@@ -111,10 +109,7 @@ class FollowPlan:
 
 
 class Planner:
-    """Makes one plan. ``earlier`` is None before the first refresh of this release.
-
-    ``owned`` has the patterns that the subscriber has filled so far.
-    """
+    """Makes one plan. ``earlier`` is None before the first refresh."""
 
     def __init__(
         self,
@@ -123,10 +118,9 @@ class Planner:
         snapshot: SourceSnapshot,
         source: str,
         earlier: AppliedMapping | None,
-        owned: Sequence[str],
     ) -> None:
         self._request, self._graph, self._snapshot = request, graph, snapshot
-        self._has_precedents, self._owned = earlier is not None, owned
+        self._has_precedents = earlier is not None
         earlier, catalog = earlier or AppliedMapping(), snapshot.catalog()
         traced = catalog if earlier.source == source else []
         replaced = {*replaced_tables(snapshot.source.sql, earlier, traced)}
@@ -147,11 +141,6 @@ class Planner:
         self._shapes = {one: precedents.shape_of(one, self._options) for one in chosen}
         if self._has_precedents:
             precedents.set_precedents(self._lineage, chosen, self._names, self._options)
-            return
-        # Release 0.8.0 has given tables such as port and ports one label, under which they stay.
-        for relation, subject in zip(chosen, usual_subjects(chosen), strict=True):
-            if not relation.label and f"(:{label_of(subject)})" in self._owned:
-                relation.label = label_of(subject)
 
     def plan(self) -> FollowPlan:
         """Read the source. Raises ``FileProblem``, and ``Interrupted`` while it has no tables."""
@@ -189,7 +178,7 @@ class Planner:
     def _open(self) -> Files:
         request, saved = self._request, self._saved
         if saved:
-            saved.replace_entries(self._outdated.entries(saved.document.tables))
+            saved.document.tables = self._outdated.entries(saved.document.tables)
             has_tables = bool(saved.document.tables)
         elif request.given.tables.table:
             has_tables = bool(self._options.table)
@@ -311,8 +300,6 @@ class Planner:
     ) -> tuple[list[Succession], list[AppliedTable]]:
         """Pair the earlier mappings with the new. Also returns those that are set aside."""
         lineage, found, frozen = self._lineage, [], []
-        if not self._has_precedents:
-            return list(map(_first_succession, mapped, records)), []
         left = [old for old in lineage.earlier.tables if old.scope.name]
         heirs = set(map(_relation, mapped))
         for one, new in zip(mapped, records, strict=True):
@@ -357,15 +344,6 @@ class Planner:
 def _relation(mapped: MappedTable) -> Relation:
     assert isinstance(mapped.table, SqlTable)
     return mapped.table.relation
-
-
-def _first_succession(mapped: MappedTable, new: AppliedTable) -> Succession:
-    """Releases up to 0.8.0 have stored other digits of a ``real``, which so identifies no row."""
-    assert isinstance(mapped.table, SqlTable)
-    reals = {column.name for column in mapped.table.selected if column.type.is_real}
-    columns = [replace_fields(c, source_type="") if c.name in reals else c for c in new.columns]
-    names = {column.name: column.name for column in new.columns}
-    return Succession(replace_fields(new, columns=tuple(columns)), new, names, frozenset(names))
 
 
 def _relabelled(table: AppliedTable, labels: dict[str, str]) -> AppliedTable:

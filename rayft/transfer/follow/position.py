@@ -64,7 +64,7 @@ class StoredPosition:
     history: str = ""  # identifies the source's log; empty before the first import has ended
     address: str = ""  # the source's, without secrets
     last_commit: str = ""  # see ``history.py``
-    applied: bytes = b""  # the encoded ``AppliedMapping``; 0.8.0 has stored none
+    applied: bytes = b""  # the encoded ``AppliedMapping``
     owns: Sequence[str] = ()  # the patterns of the nodes and relationships that the tables fill
     rows_set_aside: int = 0  # with references, but without tables
     set_aside: int = 0

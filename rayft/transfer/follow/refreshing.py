@@ -24,7 +24,7 @@ from rayft.transfer.follow.node_changes import NodeChanges
 from rayft.transfer.follow.position import FencedGraph
 from rayft.transfer.follow.relationship_changes import RelationshipChanges
 from rayft.transfer.follow.screening import refusal_for
-from rayft.transfer.follow.set_aside import Refusal, row_place
+from rayft.transfer.follow.set_aside import Place, Refusal
 from rayft.transfer.import_target import ImportStopped
 from rayft.transfer.importer import OF_ROWS
 from rayft.transfer.mapping.mapped_table import MappedTable
@@ -210,7 +210,7 @@ class TableRefresh:
             }
             if refused := refused | self._refused[origin]:
                 for line, name in screen.names.of_table(_table(mapped).with_lines(refused)).items():
-                    set_aside.add(row_place(screen.names, name), refused[line])
+                    set_aside.add(Place(screen.names, name), refused[line])
             types = {link.type for link in links_of(mapped.mapping)}
             for batch in following.unlinked:
                 is_own = batch.file == origin and batch.names[0][0] in types

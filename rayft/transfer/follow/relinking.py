@@ -24,7 +24,6 @@ from rayft.transfer.follow.set_aside import (
     SetAside,
     Unlinked,
     reference_place,
-    row_place,
 )
 from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.mapping.model import Reference
@@ -134,7 +133,7 @@ class Relinking:
                     f"rows of {names.mapped.table.name} still refer to a former key"
                 )
             properties = dict(zip(stored, row, strict=True))
-            place = row_place(names, names.of_relationship(key, properties))
+            place = Place(names, names.of_relationship(key, properties))
             yield _Loose(place, Unlinked(link, key, 0, properties))
 
     def _read(self, ids: list[int], keys: Sequence[str], *, of_nodes: bool) -> list[Sequence[Any]]:

@@ -10,7 +10,7 @@ from rayft.graph.storage.base.value_codec import encode_value
 from rayft.transfer.follow.errors import RefreshNeeded
 from rayft.transfer.follow.followed_table import ChangedRows, SelectedChange
 from rayft.transfer.follow.row_names import RowName, RowNames
-from rayft.transfer.follow.set_aside import Entry, Refusal, SetAside, row_place
+from rayft.transfer.follow.set_aside import Entry, Place, Refusal, SetAside
 from rayft.transfer.follow.source_tables import Member
 from rayft.transfer.importer import ROW_BYTES_MAX
 from rayft.transfer.mapping.mapped_table import MappedTable
@@ -134,13 +134,13 @@ class RowScreen:
             for some, numbers in ((rows.old, rows.old_changes), (rows.new, rows.new_changes))
         )
         for name in (*old.values(), *new.values()):
-            entries = set_aside.at(row_place(names, name))
+            entries = set_aside.at(Place(names, name))
             # The entry may be that of another row with this key.
             is_unclear = names.has_key and rows.table.may_repeat_keys and None not in name
             if any(is_unclear or (isinstance(e, Refusal) and e.needs_refresh) for e in entries):
                 raise RefreshNeeded(f"{names.shown(name)} was set aside, and has changed")
         earlier = {
-            number: set_aside.take(row_place(names, name), only_one=self._may_repeat(name))
+            number: set_aside.take(Place(names, name), only_one=self._may_repeat(name))
             for number, name in old.items()
         }
         changes = list(rows.changes)
@@ -151,7 +151,7 @@ class RowScreen:
                 refusal = refusal or self._lasting(rows, change, left_out)
                 change = self._retried(rows, change, old[number], left_out)
             if refusal:
-                set_aside.add(row_place(names, new[number]), refusal)
+                set_aside.add(Place(names, new[number]), refusal)
                 stays = old.get(number) == new[number] and not names.is_whole_row
                 change = SelectedChange(None if stays else change.old, None)
             changes[number] = change

@@ -123,20 +123,17 @@ class Session:
             is_strict=is_strict,
             gives_way=gives_way,
         ) as snapshot:
-            planner = Planner(
-                memory.request, graph, snapshot, self._database, self._applied, stored.owns
-            )
-            plan = planner.plan()
+            plan = Planner(memory.request, graph, snapshot, self._database, self._applied).plan()
             integers = [[c.name for c in one.columns if c.was_integer] for one in plan.records]
             applier = Applier(plan.tables, integers)
             applier.set_aside.tables = plan.left_out
             yield plan, FollowedPlan(applier, plan.digest, plan.watch, schema), snapshot.position
 
-    def _outline(self, digest: str, mode: Reading = Reading.OUTLINE) -> FollowedPlan | None:
+    def _outline(self, digest: str) -> FollowedPlan | None:
         """Plan without changing the source. Returns None if the plan has another digest."""
         try:
-            with self._planned(mode) as (plan, followed, _):
-                if digest in ("", plan.digest):
+            with self._planned(Reading.OUTLINE) as (plan, followed, _):
+                if digest == plan.digest:
                     self._progress.report_once([f"note: {note}" for note in plan.catalog_notes])
                     return followed
         except SourceChanged as change:
@@ -182,21 +179,15 @@ class Session:
         memory.refresh_reason = memory.refresh_reason or self._gap(slot_position)
         if memory.refresh_reason or slot_position is None:
             return None
-        is_upgrade = not (self._applied and stored.last_commit)
-        if is_upgrade:
-            memory.followed = self._outline("", Reading.ROWS)
-        elif not (memory.followed and memory.followed.digest == stored.digest):
-            memory.followed = self._outline(stored.digest or "none")
+        if not (memory.followed and memory.followed.digest == stored.digest):
+            memory.followed = self._outline(stored.digest)
         if memory.followed is None:
             memory.refresh_reason = "the mapping or the tables have changed"
             return None
         stream = self._stream(stored.position)
-        stream.start(slot_position, "" if is_upgrade else stored.last_commit)
-        is_known = memory.followed.applier.set_aside.reach(stored.position, stored.rows_set_aside)
-        if is_upgrade or not is_known:
-            stream.drain(
-                "an earlier release has followed so far" if is_upgrade else "rows are set aside"
-            )
+        stream.start(slot_position, stored.last_commit)
+        if not memory.followed.applier.set_aside.reach(stored.position, stored.rows_set_aside):
+            stream.drain("rows are set aside")
         elif self._identity() != {"history": stored.history, "address": stored.address}:
             with self._graph.writing():
                 self._graph.store(**self._identity())

@@ -40,10 +40,6 @@ class Place(NamedTuple):
     link: tuple[str, tuple[str, str]] | None = None  # its type and labels
 
 
-def row_place(table: RowNames, name: RowName) -> Place:
-    return Place(table, name)
-
-
 def reference_place(table: RowNames, link: Link, node: int) -> Place:
     return Place(table, node, (link.type, link.labels))
 
@@ -157,7 +153,7 @@ class SetAside:
         for key, nodes, properties in zip(keys, ends, batch.rows(), strict=True):
             end = int(nodes[0] >= 0)
             if batch.own_end is None:
-                place, values = row_place(table, table.of_relationship(key, properties)), properties
+                place, values = Place(table, table.of_relationship(key, properties)), properties
             else:
                 place, values = reference_place(table, link, nodes[batch.own_end]), None
             self.add(place, Unlinked(link, key, end, values, nodes[end] == SEVERAL))

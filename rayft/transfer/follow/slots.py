@@ -5,7 +5,7 @@ import re
 import time
 from collections.abc import Callable
 from contextlib import ExitStack, closing
-from typing import TYPE_CHECKING, Any, Final, Self
+from typing import TYPE_CHECKING, Any, Final
 
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.follow.errors import Interrupted
@@ -97,7 +97,7 @@ def unfollow(address: SourceAddress, given: str, graph: ImportTarget | None) -> 
 
 
 class LogMarker:
-    """A position after all of a source's commits so far. Leaving its ``with`` block disconnects.
+    """A position after all of a source's commits so far. It has a connection until ``close``.
 
     The marker's own commit flushes the log. Only flushed log is streamed.
     """
@@ -112,20 +112,14 @@ class LogMarker:
         except Interrupted as error:
             raise FileProblem(str(error)) from None
 
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self._disconnect()
-
-    def _disconnect(self) -> None:
+    def close(self) -> None:
         if self._connection is not None:
             self._connection.close()
         self._connection = None
 
     def _value(self, query: str, *parameters: str) -> Any:
         with ExitStack() as on_failure, source_errors(self._address):
-            on_failure.callback(self._disconnect)
+            on_failure.callback(self.close)
             if self._connection is None:
                 self._connection = connected(self._address)
                 self._connection.execute("SET synchronous_commit = local")

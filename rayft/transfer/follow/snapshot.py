@@ -41,7 +41,6 @@ _CHANGED: Final = "the definition of a table has changed"
 
 class Reading(Enum):
     OUTLINE = auto()  # the source is not changed, and the tables are empty
-    ROWS = auto()  # the source is not changed
     NEW_SLOT = auto()  # the tables are published, and the rows are those at a new slot's position
 
 

@@ -12,8 +12,9 @@ from msgspec.structs import replace
 
 from rayft.client.errors import QueryError
 from rayft.graph.cypher.syntax.literals import quoted_name
-from rayft.transfer.follow.applied import AppliedMapping, Scope, Step
+from rayft.transfer.follow.applied import AppliedMapping, Step
 from rayft.transfer.follow.position import FencedGraph
+from rayft.transfer.import_target import pattern_of
 
 _ENTITIES_A_STATEMENT: Final = 50_000
 
@@ -39,14 +40,6 @@ def drop_constraints(graph: FencedGraph, names: Sequence[str]) -> None:
             graph.run(f"DROP CONSTRAINT {quoted_name(name)} IF EXISTS", {})
 
 
-def pattern_of(scope: Scope) -> str:
-    """A pattern that binds a scope's entities to ``x``, and their ends to ``a`` and ``b``."""
-    if not scope.ends:
-        return f"(x:{quoted_name(scope.name)})"
-    start, end = (label and f":{quoted_name(label)}" for label in scope.ends)
-    return f"(a{start})-[x:{quoted_name(scope.name)}]->(b{end})"
-
-
 def _statement(step: Step) -> str:
     """A statement that changes some entities, so that it finds others next time."""
     own, name, new = map(quoted_name, (step.scope.name, step.name, step.new_name))
@@ -65,7 +58,7 @@ def _statement(step: Step) -> str:
         case "rename property":
             condition, change = f"x.{name} IS NOT NULL", f"SET x.{new} = x.{name} REMOVE x.{name}"
     some = f"WITH {kept} LIMIT {_ENTITIES_A_STATEMENT}"
-    return f"MATCH {pattern_of(step.scope)} WHERE {condition} {some} {change} RETURN count(*)"
+    return f"MATCH {pattern_of(*step.scope)} WHERE {condition} {some} {change} RETURN count(*)"
 
 
 def describe_step(step: Step) -> str:

@@ -9,12 +9,10 @@ from dataclasses import replace
 from functools import cached_property
 from typing import Final
 
-from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.transfer.follow.applied import AppliedTable, Scope
 from rayft.transfer.follow.lineage import Lineage
 from rayft.transfer.follow.precedents import with_renamed_keys
-from rayft.transfer.follow.steps import pattern_of
-from rayft.transfer.import_target import ImportTarget, rows_if_allowed
+from rayft.transfer.import_target import ImportTarget, has_any, rows_if_allowed
 from rayft.transfer.mapping.model import Reference, TableMapping
 from rayft.transfer.sources.sql_tables import SqlTable
 
@@ -104,11 +102,8 @@ class TakenNames:
 
     def _has(self, scope: Scope, name: str = "") -> bool:
         """Whether the graph has an entity of a scope, with the property ``name`` if given."""
-        if (name or scope.name) not in (self._keys if name else self._types):
-            return False
-        condition = f"x.{quoted_name(name)} IS NOT NULL" if name else "true"
-        query = f"MATCH {pattern_of(scope)} WHERE {condition} RETURN 1 LIMIT 1"
-        return bool(self._graph.run(query, {}))
+        is_known = (name or scope.name) in (self._keys if name else self._types)
+        return is_known and has_any(self._graph, *scope, name)
 
     @cached_property
     def _keys(self) -> set[str]:

@@ -59,14 +59,6 @@ class Declarations:
         table = self._tables.get(draft)
         return table is not None and table.relation.is_table and self.have_foreign_keys
 
-    def notes_on_guess(self, draft: MappingDraft, column: str) -> list[str]:
-        """Point out a foreign key that was guessed although the database declares others."""
-        note = (
-            f"{column!r} is not declared as a foreign key, but is named like one and becomes a "
-            f"relationship; --reference {column}=none prevents that"
-        )
-        return [note] if self.is_complete(draft) else []
-
     def set_names(self) -> None:
         """Give tables the names that they have in the graph, and no label of another table."""
         # The table of each label. Tables of the same name in several databases share one.

@@ -21,7 +21,6 @@ from rayft.transfer.mapping.options import (
     RELATIONSHIPS,
     Choice,
     MappingOptions,
-    column_in,
 )
 from rayft.transfer.mapping.reshaping import TYPES_MAX, flag_value
 from rayft.transfer.mapping.targets import ANY_LABEL, Target
@@ -247,11 +246,6 @@ class Documents:
                 return [("split", flag_value(table, name))]
         return []
 
-    def _is_flagged(self, draft: MappingDraft, texts: Sequence[str], column: str = "") -> bool:
-        """Whether one of a flag's values names ``column``, or else any column of the table."""
-        named = {column_in(draft.profile.table, text.partition("=")[0]) for text in texts}
-        return column in named if column else any(named)
-
     def _is_undecided(self, draft: MappingDraft) -> bool:
         profile = draft.profile
         is_described = draft.named.kind or profile.is_neo4j or profile.table.source_table
@@ -259,7 +253,7 @@ class Documents:
 
     def _unstated_ends(self, draft: MappingDraft) -> Flags:
         options = self._options
-        is_stated = options.kind_of(draft.profile.table) or self._is_flagged(draft, options.start)
+        is_stated = options.kind_of(draft.profile.table) or draft.flagged(options.start)
         return [] if is_stated else self.relationship_flags(draft)
 
     def _awaits_split(self, draft: MappingDraft) -> bool:
@@ -288,7 +282,7 @@ class Documents:
         else:
             lists = (one for one in draft.plain_columns if one in draft.profile.members)
             for column in (one for one in lists if one not in draft.references):
-                is_answered = self._is_flagged(draft, self._options.reference, column)
+                is_answered = column in draft.flagged(self._options.reference)
                 targets = () if is_answered else self._list_targets(draft, column, keys())
                 answers = {f"link it to {target}": str(target) for target in targets}
                 answers["keep it as a property"] = "none"

@@ -1,5 +1,6 @@
 """A table's mapping while it is being proposed, and how its key is chosen."""
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from typing import Final
 
@@ -7,7 +8,7 @@ import numpy as np
 
 from rayft.transfer.mapping import names
 from rayft.transfer.mapping.model import Reference, TableMapping
-from rayft.transfer.mapping.options import RELATIONSHIPS, NamedTable
+from rayft.transfer.mapping.options import RELATIONSHIPS, NamedTable, flagged_columns
 from rayft.transfer.mapping.profiles import TableProfile
 from rayft.transfer.sources.catalog import Precedent
 from rayft.transfer.tables.csv_columns import NATIVE
@@ -76,6 +77,9 @@ class MappingDraft:
             if name not in self.profile.unstorable
             and (columns[name].type in _KEY_TYPES or self._has_whole_numbers(name))
         ]
+
+    def flagged(self, texts: Iterable[str]) -> dict[str, str]:
+        return flagged_columns(self.profile.table, texts)
 
     def has_lists(self, name: str) -> bool:
         """Whether a column's cells are lists, whose members may be ids."""

@@ -183,18 +183,12 @@ class Evidence:
 
     def other_ids(self, key: Target) -> Iterator[Target]:
         """Yield the further unique ids of a key's table that have this column's values."""
-        tables = [profile for profile, _ in key.columns]
-        stored = [column.name for table in tables[:1] for column in table.columns.values()]
-        for name in stored or self._graph.properties.get(key.label, []):
-            is_alike = names.words(name) == names.words(self.name)
-            if name == key.property or not (names.is_id_like(name) or is_alike):
+        for other in map(key.beside, self._graph.property_names(key)):
+            name = other.property
+            is_id = names.is_id_like(name) or names.words(name) == names.words(self.name)
+            if not is_id or name == key.property or (self.profile, self.column) in other.columns:
                 continue
-            columns = tuple((t, n) for t in tables for n, c in t.columns.items() if c.name == name)
-            other = Target(key.label, name, key.subject, columns, is_key=False)
-            if (self.profile, self.column) in columns or self.share(other) < _OFFERED_FIT_MIN:
-                continue
-            repeats = [table.has_repeats(column) for table, column in columns]
-            if not any(repeats or [self._graph.has_repeats(key.label, name)]):
+            if self.share(other) >= _OFFERED_FIT_MIN and not self._graph.has_repeats(other):
                 yield other
 
     def is_rare_fit(self, target: Target) -> bool:
@@ -334,10 +328,7 @@ class Evidence:
             return False
         if self.is_own(target):
             return chance.is_counter(target)
-        return self._has_same_columns(target) or self._counts_rows(target)
-
-    def _counts_rows(self, target: Target) -> bool:
-        return chance.counts_from_start(self.values, target)
+        return self._has_same_columns(target) or chance.counts_from_start(self.values, target)
 
     def own_key_weight(self, target: Target) -> float:
         """The evidence that tells a table's own key from that of a one-to-one extension."""
@@ -348,7 +339,7 @@ class Evidence:
         if self._has_same_columns(target):
             return _SAME_COLUMNS
         weight = _OTHER_REFERENCES * self._agreement(target)
-        if not self._counts_rows(target):
+        if not chance.counts_from_start(self.values, target):
             return weight
         # Two counters rarely end at the same number.
         count = target.row_count() if target.columns else self._graph.count(target.label)
@@ -364,8 +355,7 @@ class Evidence:
 
     def _other_columns(self, target: Target) -> tuple[set[names.Words], set[names.Words]]:
         """The names of both tables' further columns, except those that any table may have."""
-        stored = [c.name for table, _ in target.columns[:1] for c in table.columns.values()]
-        stored = stored or self._graph.properties.get(target.label, [])
+        stored = self._graph.property_names(target)
         theirs = {names.words(name) for name in stored if name != target.property}
         own = {names.words(name) for name in self._draft.plain_columns if name != self.column}
         audits = {words for words in own | theirs if _AUDIT_WORDS.intersection(words)}

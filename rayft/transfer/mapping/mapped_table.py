@@ -46,32 +46,20 @@ class MappedTable:
     """A table with its mapping, as an ``ImportInput``.
 
     With ``append``, rows without a key are not matched with equal ones in the graph.
-    ``implied_labels`` maps a label to the additional labels that a node gets when a reference
-    creates it. ``added_labels`` are the mapping's labels that come from the graph type, and not
-    from the user. ``undeclared`` are the properties that a closed schema would refuse.
 
     Raises:
         FileProblem: the mapping does not fit the table.
     """
 
-    def __init__(
-        self,
-        table: Table,
-        mapping: TableMapping,
-        *,
-        append: bool = False,
-        implied_labels: Mapping[str, Sequence[str]] | None = None,
-        added_labels: Sequence[str] = (),
-        undeclared: Collection[str] = (),
-    ) -> None:
+    def __init__(self, table: Table, mapping: TableMapping, *, append: bool = False) -> None:
         mapping.validate(table.origin, table.header)
         table.read_as = {name: column.type for name, column in mapping.columns.items()}
         self.table = table
         self.mapping = mapping
-        self.added_labels = added_labels
+        self.added_labels: Sequence[str] = ()  # those of the graph type, and not of the user
         self._append = append
-        self._undeclared = undeclared
-        self._implied_labels = implied_labels or {}
+        self._undeclared: Collection[str] = ()
+        self._implied_labels: Mapping[str, Sequence[str]] = {}
         self._own_columns = mapping.own_columns(table.header)
         # Rows whose ids are not stored as properties come from an export, and are never matched
         # with the graph. Their ids mean nothing here, and nodes with equal properties may still be
@@ -95,14 +83,15 @@ class MappedTable:
         implied_labels: Mapping[str, Sequence[str]],
         undeclared: Collection[str] = (),
     ) -> MappedTable:
-        return MappedTable(
-            self.table,
-            mapping,
-            append=self._append,
-            implied_labels=implied_labels,
-            added_labels=[label for label in mapping.labels if label not in self.mapping.labels],
-            undeclared=undeclared,
-        )
+        """Take a mapping that fits the graph type, and the labels that each label implies.
+
+        ``undeclared`` are the properties that a closed schema would refuse.
+        """
+        other = MappedTable(self.table, mapping, append=self._append)
+        other.added_labels = [label for label in mapping.labels if label not in self.mapping.labels]
+        other._implied_labels = implied_labels
+        other._undeclared = undeclared
+        return other
 
     def with_table(self, table: Table) -> MappedTable:
         """Apply the same mapping to other rows, in a table with the same header."""

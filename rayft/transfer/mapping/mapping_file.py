@@ -66,13 +66,13 @@ class MappingFile:
             ) from None
         except (yaml.YAMLError, msgspec.ValidationError) as error:
             raise FileProblem(f"{path} is not a valid mapping file: {error}") from None
-        self.document, self._entries = document, document.tables
+        self.document = document
         self.notes: list[str] = []  # what ``mappings`` and ``updated`` have to report
         self.unlisted: dict[str, str] = {}  # what ``mappings`` leaves out, as omissions
         self.rounding: dict[Table, set[str]] = {}  # the columns of ``mappings`` that may round
-        for entry in self._entries:
+        for entry in self.document.tables:
             entry.files = entry.files or tuple(filter(None, [document.source]))
-        if {document.dialect, *(entry.dialect for entry in self._entries)} - {"", *DIALECTS}:
+        if {document.dialect, *(entry.dialect for entry in self.document.tables)} - {"", *DIALECTS}:
             raise FileProblem(f"{path}: the dialect must be one of {', '.join(DIALECTS)}")
         self.options = MappingOptions(
             document.delimiter,
@@ -86,10 +86,6 @@ class MappingFile:
             part=document.part,
         )
 
-    def replace_entries(self, entries: list[TableEntry]) -> None:
-        """Go on as if the file had these entries. The file itself does not change."""
-        self.document.tables = self._entries = entries
-
     def open_files(
         self,
         paths: Sequence[Location],
@@ -101,7 +97,7 @@ class MappingFile:
         options = options.of_files(self.options)
         layouts = {
             name: MappingOptions(entry.delimiter, dialect=entry.dialect)
-            for entry in self._entries
+            for entry in self.document.tables
             for name in (entry.table, *(Path(file).name for file in entry.files[:1]))
         }
         files = Files(nested=nested, layouts=layouts, external=external)
@@ -122,7 +118,7 @@ class MappingFile:
 
     def ignores(self, relation: Relation, column: str) -> bool:
         """Whether the file says that a column of a SQL table is not to be read."""
-        own = _entries_of(self._entries, relation)
+        own = _entries_of(self.document.tables, relation)
         return bool(own) and all(entry.ignores(column) for entry in own)
 
     def _inputs(
@@ -130,12 +126,14 @@ class MappingFile:
     ) -> Iterator[tuple[list[Location], list[TableEntry]]]:
         """Yield each input to open, with the mapping file's entries that may apply to it."""
         for location in given:
-            own = [entry for entry in self._entries if entry.files == (str(location),)]
-            yield [location], own or self._entries
-        for names in () if given else dict.fromkeys(e.files for e in self._entries if e.files):
+            own = [entry for entry in self.document.tables if entry.files == (str(location),)]
+            yield [location], own or self.document.tables
+        for names in (
+            () if given else dict.fromkeys(e.files for e in self.document.tables if e.files)
+        ):
             folder = self._path.parent
             group = [SourceAddress.parse(n) if is_address(n) else folder / n for n in names]
-            yield group, [entry for entry in self._entries if entry.files == names]
+            yield group, [entry for entry in self.document.tables if entry.files == names]
 
     def _tables_of(self, entry: TableEntry, tables: Sequence[Table]) -> list[Table]:
         """The tables with an entry's name. If several match, the entry's files break the tie."""
@@ -147,9 +145,6 @@ class MappingFile:
 
         named = [table for table in tables if table.name == entry.table]
         named = named or [table for table in tables if table.part == entry.table]
-        # Earlier releases took the whole name of a file, with a part's number and its compression.
-        if not named and any(name.startswith(f"{entry.table}.") for name in file_names):
-            named = list(filter(has_file_names, tables))
         named = [table for table in named if table.query == entry.query]
         named = list(filter(has_file_names, named)) or named
         own = _absolute([n if is_address(n) else self._path.parent / n for n in entry.files])
@@ -165,7 +160,7 @@ class MappingFile:
         ``FileProblem`` for a missing table or column, unless ``allows_missing`` excuses the table.
         """
         found = []
-        for entry in self._entries:
+        for entry in self.document.tables:
             named = self._tables_of(entry, tables)
             if allows_missing and not named:
                 continue
@@ -212,20 +207,20 @@ class MappingFile:
         """
         opened = [named.table for named in tables]
         proposed = dict(zip(opened, zip(deepcopy(new.tables), tables, strict=True), strict=True))
-        matches = [(entry, self._tables_of(entry, opened)[:1]) for entry in self._entries]
+        matches = [(entry, self._tables_of(entry, opened)[:1]) for entry in self.document.tables]
         pairs = [(entry, deepcopy(proposed[t][0])) for entry, found in matches for t in found]
         databases = {tuple(table.sources) for table in opened if isinstance(table, SqlTable)}
-        if not (pairs or any(entry.files in databases for entry in self._entries)):
+        if not (pairs or any(entry.files in databases for entry in self.document.tables)):
             return new
         # If a database has a new address, so have its queries and the tables that were not opened.
         moved = {old.files: one.files for old, one in pairs if one.files in databases}
-        for entry in self._entries:
+        for entry in self.document.tables:
             entry.files = moved.get(entry.files, entry.files)
         listed_tables = {table for _, found in matches for table in found}
         unlisted = [table for table in opened if table not in listed_tables]
         removed = [t for t in unlisted if self._was_removed(proposed[t][1], options)]
         absent = {label for table in removed for label in proposed[table][0].labels[:1]}
-        absent -= {label for entry in self._entries for label in entry.labels}
+        absent -= {label for entry in self.document.tables for label in entry.labels}
         for entry, _ in proposed.values():
             without_references_to(entry, absent)
             with_saved_names(entry, pairs)
@@ -254,7 +249,7 @@ class MappingFile:
         """Whether a table without an entry was left out on purpose, and no flag asks for it now."""
         table, asked = named.table, {name.lower() for name in options.table}
         is_asked = named.kind or asked & {table.name.lower(), table.part.lower()}
-        has_query = any(entry.query and entry.table == table.name for entry in self._entries)
+        has_query = any(entry.query and entry.table == table.name for entry in self.document.tables)
         return has_query or (table.name in self.document.seen_tables and not is_asked)
 
     def _still_exists(self, entry: TableEntry, opened: Sequence[Table]) -> bool:
@@ -352,24 +347,19 @@ def _needs(entries: Sequence[TableEntry], relation: Relation, column: str) -> bo
     )
 
 
-def earlier_mapping(path: Path) -> MappingFile | None:
-    """Read the mapping that saving to ``path`` will update, if there is a valid one."""
-    if not (path.is_file() and _is_mapping(path)):
-        return None
+def earlier_mapping(path: Path, notes: list[str] | None = None) -> MappingFile | None:
+    """Read the mapping that saving to ``path`` will update, if there is a valid one.
+
+    With ``notes``, an invalid one is about to be replaced. It is copied, and a note says so.
+    """
     try:
-        return MappingFile(path)
-    except FileProblem:
+        return MappingFile(path) if path.is_file() and _is_mapping(path) else None
+    except FileProblem as problem:
+        if notes is not None:
+            notes.append(
+                f"{problem}. It is replaced, and its edits are kept only in {_back_up(path)}"
+            )
         return None
-
-
-def keep_invalid_mapping(path: Path) -> list[str]:
-    """Copy an invalid mapping that saving is about to replace. Returns a note if there is one."""
-    if path.is_file() and _is_mapping(path):
-        try:
-            MappingFile(path)
-        except FileProblem as problem:
-            return [f"{problem}. It is replaced, and its edits are kept only in {_back_up(path)}"]
-    return []
 
 
 def _back_up(path: Path) -> Path:
@@ -479,12 +469,6 @@ def _text(given: MappingDocument) -> str:
         for entry in whole.tables:
             entry.files = ()
     document = msgspec.json.decode(msgspec.json.encode(whole))
-    document = {name: value for name, value in document.items() if value != [] or name == "tables"}
-    for written in document["tables"]:
-        ends = written.get("start"), written.get("end")
-        for part in (written, *ends, *written.get("references", ())):
-            for name in [name for name, value in (part or {}).items() if value == []]:
-                del part[name]
     text: str = yaml.safe_dump(
         document, sort_keys=False, allow_unicode=True, default_flow_style=None, width=100
     )

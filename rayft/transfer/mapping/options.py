@@ -3,7 +3,7 @@
 import codecs
 import re
 import shlex
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final
@@ -166,8 +166,9 @@ class MappingOptions:
 
     def typed_columns(self, table: Table) -> set[str]:
         """The columns of a table whose type ``--column`` names."""
-        pairs = (text.partition("=") for text in self.column)
-        return {column_in(table, name) for name, _, header in pairs if ":" in header} - {""}
+        return {
+            name for name, header in flagged_columns(table, self.column).items() if ":" in header
+        }
 
     def answered(self, choice: Choice) -> MappingOptions:
         """Return a copy of these options with the flags of a choice added."""
@@ -205,6 +206,13 @@ def column_in(table: Table, text: str) -> str:
     if found or table.family == table.name:
         return found
     return column_among(table.family, table.header, text)
+
+
+def flagged_columns(table: Table, texts: Iterable[str]) -> dict[str, str]:
+    """Map those columns of a table that flags name as ``COLUMN=VALUE`` to their values."""
+    pairs = (text.partition("=") for text in texts)
+    found = ((column_in(table, name), value) for name, _, value in pairs)
+    return {column: value for column, value in found if column}
 
 
 def column_among(table: str, columns: Sequence[str], text: str) -> str:

@@ -23,7 +23,12 @@ from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.vector import IntArray, Kind
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.mapping.cell_hashes import MISSING, cell_hashes, comparable
-from rayft.transfer.mapping.options import NODES, MappingOptions, NamedTable, column_in
+from rayft.transfer.mapping.options import (
+    NODES,
+    MappingOptions,
+    NamedTable,
+    flagged_columns,
+)
 from rayft.transfer.tables.csv_blocks import TableBlock
 from rayft.transfer.tables.csv_columns import (
     NATIVE,
@@ -97,10 +102,8 @@ class TableProfile:
             named.kind == NODES and table.is_text and any(column.declared for column in header)
         )
         self.columns = dict(zip(table.header, header, strict=True))
-        for text in options.column:
-            name, _, new = text.partition("=")
-            if found := column_in(table, name):
-                (self.columns[found],) = parse_header([new], table.origin, options.reading)
+        for name, new in flagged_columns(table, options.column).items():
+            (self.columns[name],) = parse_header([new], table.origin, options.reading)
         for name, column in self.columns.items():
             kind = column.type if column.declared or table.is_text else NATIVE
             if (
@@ -464,7 +467,7 @@ def _header(named: NamedTable, options: MappingOptions) -> list[ImportColumn]:
         return [
             ImportColumn(n, type=types.get(n, NATIVE), declared=n in types) for n in table.header
         ]
-    renamed = {column_in(table, text.partition("=")[0]) for text in options.column}
+    renamed = flagged_columns(table, options.column)
     cells = zip(table.raw_header, table.header, strict=True)
     header = [None if name in renamed else cell for cell, name in cells]
     if _is_gremlin(named, options):

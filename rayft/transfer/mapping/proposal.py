@@ -225,8 +225,8 @@ class _Proposer:
             self._extract(draft)
             self._adopt_referred_types(draft)
             self._keep_columns(draft)
-            self._declared.set_types(draft, self._flagged(draft, self._options.column))
-            self._declared.find_rounded(draft, self._flagged(draft, self._options.column))
+            self._declared.set_types(draft, draft.flagged(self._options.column))
+            self._declared.find_rounded(draft, draft.flagged(self._options.column))
             draft.profile.note_misfits()
             table = draft.profile.table
             table.has_guessed_key = bool(draft.key) and not (
@@ -249,11 +249,11 @@ class _Proposer:
 
     def _keep_columns(self, draft: MappingDraft) -> None:
         chosen = self._options.keep_column
-        draft.kept.update(draft.profile.columns if "*" in chosen else self._flagged(draft, chosen))
+        draft.kept.update(draft.profile.columns if "*" in chosen else draft.flagged(chosen))
         self._declared.keep_columns(draft)
 
     def _extract(self, draft: MappingDraft) -> None:
-        chosen = self._flagged(draft, self._options.extract)
+        chosen = draft.flagged(self._options.extract)
         if draft.kind == NODES and (chosen or not draft.profile.is_neo4j):
             taken = {label for d in self._drafts if d.kind == NODES for label in d.labels}
             self._proposal.offers += extract_nodes(draft, chosen, taken)
@@ -277,21 +277,15 @@ class _Proposer:
     def _others(self, draft: MappingDraft) -> list[MappingDraft]:
         return [other for other in self._drafts if other.subject != draft.subject]
 
-    def _flagged(self, draft: MappingDraft, texts: Sequence[str]) -> dict[str, str]:
-        """Parse flag values ``COLUMN=VALUE`` into a dict, keeping only this table's columns."""
-        pairs = (text.partition("=") for text in texts)
-        found = ((column_in(draft.profile.table, name), value) for name, _, value in pairs)
-        return {column: value for column, value in found if column}
-
     # ----------------------------------------------------------------- columns and keys
 
     def _set_kind(self, draft: MappingDraft) -> None:
         profile, options = draft.profile, self._options
         has_ends = profile.with_role("START_ID") or profile.with_role("END_ID")
         has_ends = has_ends or tuple(end.table for end in profile.table.ends)
-        if self._flagged(draft, options.start) and self._flagged(draft, options.end):
+        if draft.flagged(options.start) and draft.flagged(options.end):
             has_ends = ("",)
-        has_nodes = profile.is_neo4j or self._flagged(draft, options.extract)
+        has_nodes = profile.is_neo4j or draft.flagged(options.extract)
         are_nodes = has_nodes or profile.table.is_aside
         by_header = RELATIONSHIPS if has_ends else NODES if are_nodes else ""
         draft.kind = draft.named.kind or options.kind_of(profile.table) or by_header
@@ -544,7 +538,7 @@ class _Proposer:
 
     def _find_references(self, draft: MappingDraft) -> None:
         table = draft.profile.table
-        flagged = self._flagged(draft, self._options.reference)
+        flagged = draft.flagged(self._options.reference)
         for column, text in flagged.items():
             if text != "none":
                 reference = self._named_target(column, text)
@@ -554,7 +548,7 @@ class _Proposer:
                 draft.references[column] = replace(reference, type=kind, many=many)
         if draft.named.kind or draft.profile.is_neo4j or draft.is_open:
             return
-        flagged |= dict.fromkeys(self._flagged(draft, self._options.extract), "")
+        flagged |= dict.fromkeys(draft.flagged(self._options.extract), "")
         declared = self._declared.add_references(draft, flagged)
         natural = draft.natural_key(self._others(draft))
         for column in draft.id_columns:
@@ -618,7 +612,7 @@ class _Proposer:
                     found.append((draft, owner, key))
         for draft, owner, key in found:
             columns = tuple(map(draft.column_like, key))
-            if not self._flagged(draft, self._options.reference).keys().isdisjoint(columns):
+            if not draft.flagged(self._options.reference).keys().isdisjoint(columns):
                 continue
             owner.key = key
             stored = tuple(owner.profile.columns[name].name for name in key)
@@ -664,7 +658,11 @@ class _Proposer:
                 create = self._options.create_nodes and bool(reference.label)
                 many = draft.has_lists(column) and not draft.profile.table.source_table
                 draft.references[column] = replace(reference, create=create, many=many)
-                draft.profile.notes += self._declared.notes_on_guess(draft, column)
+                if self._declared.is_complete(draft):
+                    draft.profile.notes.append(
+                        f"{column!r} is not declared as a foreign key, but is named like one and "
+                        f"becomes a relationship; --reference {column}=none prevents that"
+                    )
             return
         # ``Documents`` looks at the members of lists, and a split comes before all else.
         if draft.has_lists(column) or self._documents.split_flags(draft):
@@ -735,8 +733,8 @@ class _Proposer:
             pair = self._guessed_ends(draft)
         sides = (("START_ID", "from", options.start), ("END_ID", "to", options.end))
         for side, (role, flag, texts) in enumerate(sides):
-            flagged = self._flagged(draft, (*options.reference, *texts))
-            columns = tuple(self._flagged(draft, texts))[-1:] or profile.with_role(role)
+            flagged = draft.flagged((*options.reference, *texts))
+            columns = tuple(draft.flagged(texts))[-1:] or profile.with_role(role)
             columns = columns or tuple(pair[side : side + 1])
             if not columns:
                 raise FileProblem(
@@ -865,7 +863,7 @@ class _Proposer:
         return Reference(columns, space or _IMPLIED_LABEL, (_IMPLIED_KEY,), create=True)
 
     def _set_type_column(self, draft: MappingDraft) -> None:
-        flagged = "".join([*self._flagged(draft, self._options.type_column)][-1:])
+        flagged = "".join([*draft.flagged(self._options.type_column)][-1:])
         if draft.kind == RELATIONSHIPS:
             guessed = type_column(draft) if _is_derived(draft) and not draft.named.names else ""
             draft.type_column = flagged or draft.type_column or guessed
@@ -910,7 +908,7 @@ class _Proposer:
             self._ask_for_kind(draft)
 
     def _has_stated_list(self, draft: MappingDraft) -> bool:
-        flagged = self._flagged(draft, self._options.reference)
+        flagged = draft.flagged(self._options.reference)
         return any(one.many for name, one in draft.references.items() if name in flagged)
 
     def _are_twins(self, draft: MappingDraft, ends: Sequence[str]) -> bool:

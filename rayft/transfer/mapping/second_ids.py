@@ -36,9 +36,7 @@ def _second_ids(evidence: Evidence, key: Target, graph: GraphKeys) -> Iterator[T
     names_table = set(key.subject) <= set(wanted) or evidence.naming(key) > 0
     if evidence.is_own(key) or not names_table or wanted == sorted(names.words(key.property)):
         return
-    tables = [profile for profile, _ in key.columns]
-    stored = [column.name for table in tables[:1] for column in table.columns.values()]
-    for name in stored or graph.properties.get(key.label, []):
+    for name in graph.property_names(key):
         words = names.words(name)
         if (
             name == key.property
@@ -47,10 +45,8 @@ def _second_ids(evidence: Evidence, key: Target, graph: GraphKeys) -> Iterator[T
             or names.relates_rows(name, key.subject)
         ):
             continue
-        columns = tuple((t, n) for t in tables for n, c in t.columns.items() if c.name == name)
-        repeats = [table.has_repeats(column) for table, column in columns]
-        if not any(repeats or [graph.has_repeats(key.label, name)]):
-            yield Target(key.label, name, key.subject, columns, is_key=False, is_second_id=True)
+        if not graph.has_repeats(second := key.beside(name)):
+            yield replace(second, is_second_id=True)
 
 
 def _names_other_table(second: Target, targets: Sequence[Target]) -> bool:

@@ -9,7 +9,6 @@ from collections.abc import Iterator, Sequence
 from types import NoneType
 from typing import Final, NamedTuple
 
-from rayft.client.errors import QueryError
 from rayft.graph.library.graph_types.commands import dependent_constraint
 from rayft.graph.library.graph_types.specification import specification
 from rayft.graph.storage.schema import (
@@ -25,7 +24,7 @@ from rayft.graph.storage.schema import (
     UNIQUE,
     ConstraintInfo,
 )
-from rayft.transfer.constraints import key_constraint_name
+from rayft.transfer.constraints import all_constraints, key_constraint_name
 from rayft.transfer.declared_schema import COLUMN_TYPES
 from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.mapping.mapped_table import MappedTable
@@ -42,21 +41,6 @@ _CYPHER_TYPES: Final = {
     cells.TIME_SPAN: "LOCAL TIME | DURATION",
     cells.EMBEDDING: "LIST<FLOAT NOT NULL>",
 }
-# Maps the end of a type in SHOW CONSTRAINTS to the kind of constraint.
-_KINDS: Final = {
-    "UNIQUENESS": UNIQUE,
-    "KEY": KEY,
-    "PROPERTY_EXISTENCE": EXISTS,
-    "PROPERTY_TYPE": TYPE,
-    "LABEL_EXISTENCE": IMPLIED,
-    "SOURCE_LABEL": SOURCE,
-    "TARGET_LABEL": TARGET,
-    "DECLARATION": DECLARED,
-}
-_CONSTRAINTS: Final = """
-SHOW CONSTRAINTS
-YIELD name, type, entityType, labelsOrTypes, properties, propertyType, enforcedLabel, classification
-"""
 
 
 class _Property(NamedTuple):
@@ -86,7 +70,7 @@ def source_graph_type(
     elements: dict[tuple[str, str], list[_Element]] = defaultdict(list)
     for element in (e for one in tables for e in _elements(one, has_dangling)):
         elements[element.entity, element.name].append(element)
-    present = _present_constraints(database)
+    present = list(all_constraints(database)) if database else []
     rules = {rule.name: rule for alike in elements.values() for rule in _rules(alike, present)}
     for rule in present:
         alike = elements.get((rule.entity, rule.label), [])
@@ -182,22 +166,6 @@ def _rules(
         yield dependent_constraint(TYPE if text else DECLARED, entity, name, (key,), text)
         if len(found) == len(alike) and all(one.is_required for one in found):
             yield dependent_constraint(EXISTS, entity, name, (key,))
-
-
-def _present_constraints(database: ImportTarget | None) -> list[ConstraintInfo]:
-    found = []
-    try:
-        rows = database.run(_CONSTRAINTS, {}) if database else []
-    except QueryError as error:
-        if not error.code.startswith("Neo.ClientError."):
-            raise
-        rows = []  # the user may not list constraints
-    for name, shown, entity, (owner,), keys, types, label, classification in rows:
-        kind = next(kind for end, kind in _KINDS.items() if shown.endswith(end))
-        is_dependent, keys = classification == "dependent", tuple(keys or ())
-        value = label or types or ""
-        found.append(ConstraintInfo(name, kind, entity.lower(), owner, keys, value, is_dependent))
-    return found
 
 
 def _missing_keys(

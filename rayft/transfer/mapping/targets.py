@@ -14,7 +14,7 @@ from rayft.graph.values.vector import BoolArray, IntArray
 from rayft.transfer.entity_batches import Keys, NodeIdentity
 from rayft.transfer.existing import Existing
 from rayft.transfer.id_table import NOWHERE
-from rayft.transfer.import_target import ImportTarget
+from rayft.transfer.import_target import ImportTarget, pattern_of
 from rayft.transfer.mapping import names
 from rayft.transfer.mapping.model import Reference
 from rayft.transfer.mapping.profiles import TableProfile
@@ -56,6 +56,12 @@ class Target:
         for profile, column in self.columns:
             found |= among(hashes, profile.values(column))
         return found
+
+    def beside(self, name: str) -> Target:
+        """The same nodes by another property, which is not their key."""
+        tables = (table for table, _ in self.columns)
+        columns = tuple((t, n) for t in tables for n, c in t.columns.items() if c.name == name)
+        return Target(self.label, name, self.subject, columns, is_key=False)
 
     def __str__(self) -> str:
         return f"{self.label or ANY_LABEL}.{self.property}"
@@ -105,6 +111,11 @@ class GraphKeys:
             found += [Target(label, key, subject) for key in keys]
         return found
 
+    def property_names(self, key: Target) -> list[str]:
+        """The properties of a target's nodes: those of its table, or else those in the graph."""
+        stored = [column.name for table, _ in key.columns[:1] for column in table.columns.values()]
+        return stored or self.properties.get(key.label, [])
+
     def count(self, label: str) -> int:
         query = f"MATCH (n:{quoted_name(label)}) RETURN count(n)"
         return int(self._database.run(query, {})[0][0]) if self._database else 0
@@ -117,10 +128,12 @@ class GraphKeys:
         step = f"(:{quoted_name(start)}){step}>" if start else f"(){step}"
         return bool(self._database.run(f"MATCH {step}(:{quoted_name(end)}) RETURN 1 LIMIT 1", {}))
 
-    def has_repeats(self, label: str, name: str) -> bool:
-        """Whether two nodes of a label have the same value of a property."""
-        value = f"n.{quoted_name(name)}"
-        query = f"MATCH (n:{quoted_name(label)}) RETURN count(DISTINCT {value}) < count({value})"
+    def has_repeats(self, target: Target) -> bool:
+        """Whether two nodes of a target have the same value of its property."""
+        if target.columns:
+            return any(table.has_repeats(column) for table, column in target.columns)
+        value = f"x.{quoted_name(target.property)}"
+        query = f"MATCH {pattern_of(target.label)} RETURN count(DISTINCT {value}) < count({value})"
         return bool(self._database and self._database.run(query, {})[0][0])
 
     def share(self, target: Target, texts: Sequence[str]) -> float:

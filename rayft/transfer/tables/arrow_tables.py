@@ -33,7 +33,7 @@ from rayft.transfer.tables.parquet_values import (
     leaf_types,
 )
 from rayft.transfer.tables.parquet_variants import Variants
-from rayft.transfer.tables.part_names import is_part, partition_of, table_name
+from rayft.transfer.tables.part_names import is_part, table_name, typed_partitions
 from rayft.transfer.tables.table import Table, block_rows
 
 _PANDAS_PERIOD: Final = re.compile(r"period\[(.+)\]")
@@ -57,7 +57,7 @@ class ParquetTable(Table):
         count = 0
         schemas = set()
         has_variants = False
-        self._partitions = _partitions(paths)
+        self._partitions = typed_partitions(paths)
         for path in paths:
             with self._opened(path) as file:
                 fields = self._columns([], Variants(file), file.schema_arrow).schema
@@ -199,20 +199,6 @@ def parts_in(folder: Path) -> list[Path]:
 
 def _data_set(part: Path) -> Path:
     return next(folder for folder in part.parents if "=" not in folder.name)
-
-
-def _partitions(paths: Sequence[Path]) -> dict[Path, dict[str, Any]]:
-    """Each file's partition values, from folder names such as ``year=2024``.
-
-    A column becomes integers if all of its values are integers.
-    """
-    found: dict[Path, dict[str, Any]] = {path: partition_of(path) for path in paths}
-    for name in {name for values in found.values() for name in values}:
-        filled = [values for values in found.values() if values.get(name) is not None]
-        if all(re.fullmatch(r"0|-?[1-9]\d{0,17}", values[name]) for values in filled):
-            for values in filled:
-                values[name] = int(values[name])
-    return found
 
 
 def _range_index(file: Any) -> dict[str, range]:

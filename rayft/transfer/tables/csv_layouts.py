@@ -4,7 +4,7 @@ import re
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from itertools import islice
+from itertools import islice, pairwise
 from typing import Any, Final
 
 from rayft.actors.base.csv_reader import BadRecord, read_records
@@ -26,7 +26,7 @@ class CsvLayout:
     delimiter: str
     header: Sequence[str | None] = ()
     header_line: int = 0
-    above: Sequence[Cells] = ()  # the records above the header
+    above: str = ""  # see ``above_header``
 
     @property
     def has_graph_header(self) -> bool:
@@ -50,7 +50,7 @@ def find_layout(lines: Iterable[str], delimiter: str = "") -> CsvLayout:
     for number, cells in enumerate(rows[:place]):
         if _names_graph(cells) or any(map(is_types_header, cells)):
             place = min(place, number)
-    return CsvLayout(delimiter, rows[place], found[place][0], rows[:place])
+    return CsvLayout(delimiter, rows[place], found[place][0], above_header(rows, place))
 
 
 def header_place(rows: Sequence[Sequence[Any]]) -> int:
@@ -72,14 +72,25 @@ def _usual(numbers: Iterable[int]) -> int:
     return max(Counter(numbers).items(), key=lambda pair: pair[::-1])[0]
 
 
-def above_header(table: str, line: int, rows: Sequence[Sequence[Any]]) -> dict[str, str]:
-    """Describe the rows above a header as an omission, unless they are plain titles."""
-    for row in rows:
+def above_header(rows: Sequence[Sequence[Any]], place: int) -> str:
+    """Show the first row above the header ``rows[place]`` that is no plain title, if any."""
+    has_digits = [bool(re.search(r"\d", "".join(map(str, row)))) for row in rows[: place + 2]]
+    for number, row in enumerate(rows[:place]):
         cells = [str(cell) for cell in row if cell is not None]
-        if not (cells[0].startswith("#") or all(cell[:1] == " " for cell in cells[1:])):
-            shown = ", ".join(cells)[:60]
-            return {f"{table}:titles": f"the header seems to be line {line}, below {shown!r}"}
-    return {}
+        is_sentence = cells[0].startswith("#") or all(cell[:1] == " " for cell in cells[1:])
+        # The title of a group of columns has empty cells to its right. So may a header with
+        # unnamed columns, unless the next row is words above numbers.
+        has_gaps = all(None in pair for pair in pairwise(row))
+        is_groups = has_gaps and has_digits[number:] == [False, False, True] and number == place - 1
+        if not (is_sentence or is_groups):
+            return ", ".join(cells)[:60]
+    return ""
+
+
+def titles_omission(table: str, line: int, above: str) -> dict[str, str]:
+    """The omission for the result of ``above_header``."""
+    text = f"the header seems to be line {line}, below {above!r}"
+    return {f"{table}:titles": text} if above else {}
 
 
 def _names_graph(cells: Sequence[str | None]) -> bool:

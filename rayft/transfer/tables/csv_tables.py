@@ -26,7 +26,7 @@ from rayft.transfer.tables.csv_dialects import (
     CsvDialect,
     find_dialect,
 )
-from rayft.transfer.tables.csv_layouts import CsvLayout, above_header, find_layout
+from rayft.transfer.tables.csv_layouts import CsvLayout, find_layout, titles_omission
 from rayft.transfer.tables.csv_types import is_types_header, parse_types_header
 from rayft.transfer.tables.gremlin_headers import is_gremlin_header
 from rayft.transfer.tables.part_names import partition_of, table_name
@@ -95,7 +95,7 @@ class CsvTable(Table):
         if types:
             self._declare(parse_types_header(types, self.origin))
         for own in self._layouts.values():
-            self.omissions |= above_header(self.name, own.header_line, own.above)
+            self.omissions |= titles_omission(self.name, own.header_line, own.above)
         self.truncated = [file.path for file in self.files if self._is_short(file.unended_line)]
         if not dialect:
             self.notes += filter(None, dict.fromkeys(found.note for found in self._dialects))

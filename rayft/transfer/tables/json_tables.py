@@ -21,11 +21,11 @@ import numpy as np
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.entity_batches import id_text
 from rayft.transfer.sources.spool_file import SpoolFile
-from rayft.transfer.tables.cell_forms import PATTERNS, is_rounded
+from rayft.transfer.tables.cell_forms import is_rounded
 from rayft.transfer.tables.csv_blocks import TableBlock
 from rayft.transfer.tables.json_blocks import Columns, JsonLines, NumberedRows, with_distinct_keys
 from rayft.transfer.tables.native_values import PLAIN_TYPES
-from rayft.transfer.tables.part_names import partition_of, table_name
+from rayft.transfer.tables.part_names import table_name, typed_partitions
 from rayft.transfer.tables.table import BLOCK_ROWS, ForeignKey, Table
 from rayft.transfer.text_files import TextFile
 
@@ -81,7 +81,8 @@ class JsonTable(Table):
             raise FileProblem(f"{origin} is not a table: it needs an object for each row")
         # The paths within the rows, such as ``data.items``, that lead to lists of objects.
         self.object_lists = list(self._lists)
-        self._partition = {n: v for n, v in partition_of(path).items() if n not in self._names}
+        partition = typed_partitions([path])[path]
+        self._partition = {n: v for n, v in partition.items() if n not in self._names}
         super().__init__(name, origin, [*self._names, *self._partition], count, [path])
 
     def derived(self, name: str, path: str, rows: Rows) -> JsonTable:
@@ -107,7 +108,7 @@ class JsonTable(Table):
     def blocks(self) -> Iterator[TableBlock]:
         for block, found in self._parts():
             columns = [found.get(name) or [None] * len(block.lines) for name in self._names]
-            columns += ([_number_or_text(v)] * len(block.lines) for v in self._partition.values())
+            columns += ([v] * len(block.lines) for v in self._partition.values())
             yield TableBlock(block.lines, columns, block.broken)
 
     def _parts(self) -> Iterator[_Part]:
@@ -156,10 +157,6 @@ class JsonTable(Table):
             return _whole(row) if self.allows_nested else cells
         except RecursionError:
             return "this row is nested too deeply"
-
-
-def _number_or_text(text: str | None) -> int | str | None:
-    return int(text) if text and PATTERNS["long", ""].fullmatch(text) and text.isdigit() else text
 
 
 def json_tables(file: TextFile, nested: bool, spool: SpoolFile) -> list[Table]:
@@ -223,12 +220,6 @@ def _free_key(rows: list[Any], name: str) -> str:
 def _is_wrapper(document: dict[str, Any]) -> bool:
     """Whether a document holds a few lists of objects, rather than a row under each of its keys."""
     return 0 < sum(map(is_rows, flat(document).values())) <= _WRAPPED_LISTS_MAX
-
-
-def first_object(file: TextFile) -> dict[str, Any]:
-    """The JSON object on a file's first line, or an empty one if there is none."""
-    row = next((row for _, row in JsonLines(file)()), None)
-    return row if isinstance(row, dict) else {}
 
 
 def _from_split(document: Any) -> Any:

@@ -2,9 +2,10 @@
 
 import os
 import re
+from collections.abc import Sequence
 from itertools import takewhile
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 from urllib.parse import unquote
 
 _CODEC: Final = re.compile(r"\.(snappy|gz|gzip|zstd?|lz4|lz4raw|lz4_raw|lzo|br|brotli)$")
@@ -37,6 +38,17 @@ def partition_of(path: Path) -> dict[str, str | None]:
     folders = takewhile(bool, map(_PARTITION.fullmatch, reversed(path.parent.parts)))
     pairs = [found.groups() for found in folders if found][::-1]
     return {unquote(n): None if text in _NO_PARTITION else unquote(text) for n, text in pairs}
+
+
+def typed_partitions(paths: Sequence[Path]) -> dict[Path, dict[str, Any]]:
+    """The ``partition_of`` of each file. A column whose values are all integers has that type."""
+    found: dict[Path, dict[str, Any]] = {path: partition_of(path) for path in paths}
+    for name in {name for values in found.values() for name in values}:
+        filled = [values for values in found.values() if values.get(name) is not None]
+        if all(re.fullmatch(r"0|-?[1-9]\d{0,17}", values[name]) for values in filled):
+            for values in filled:
+                values[name] = int(values[name])
+    return found
 
 
 def _stem(path: Path) -> str:

@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from itertools import islice
+from itertools import batched
 from pathlib import Path
 from typing import Any, Final
 
@@ -106,17 +106,11 @@ def block_rows(columns: Sequence[Sequence[Any]]) -> int:
     return BLOCK_ROWS * (_NARROW_BLOCKS if is_narrow else 1)
 
 
-def blocks_of(rows: Iterable[tuple[int, Sequence[Any] | str]], width: int) -> Iterator[TableBlock]:
-    """Batch (line number, row) pairs into blocks.
-
-    A string in place of a row is an error message.
-    """
-    remaining = iter(rows)
-    while some := list(islice(remaining, BLOCK_ROWS)):
-        broken = [(line, row) for line, row in some if isinstance(row, str)]
-        whole = [(line, row) for line, row in some if not isinstance(row, str)]
-        columns = [[row[number] for _, row in whole] for number in range(width)]
-        yield TableBlock(np.array([line for line, _ in whole], np.int64), columns, broken)
+def blocks_of(rows: Iterable[tuple[int, Sequence[Any]]], width: int) -> Iterator[TableBlock]:
+    """Batch (line number, row) pairs into blocks."""
+    for some in batched(rows, BLOCK_ROWS, strict=False):
+        columns = [[row[number] for _, row in some] for number in range(width)]
+        yield TableBlock(np.array([line for line, _ in some], np.int64), columns)
 
 
 def _distinct(header: Sequence[str | None]) -> list[str]:

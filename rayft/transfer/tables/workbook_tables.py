@@ -7,13 +7,15 @@ import re
 import zipfile
 from collections.abc import Iterator
 from contextlib import suppress
+from functools import reduce
 from pathlib import Path
 from typing import Any, Final
+from xml.etree.ElementTree import ParseError, fromstring
 
 from rayft.frames.text_cells import Quoted
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.tables.csv_blocks import TableBlock
-from rayft.transfer.tables.csv_layouts import above_header, header_place
+from rayft.transfer.tables.csv_layouts import above_header, header_place, titles_omission
 from rayft.transfer.tables.part_names import partition_of, table_name
 from rayft.transfer.tables.table import Table, blocks_of
 
@@ -23,6 +25,10 @@ _REMARKS: Final = re.compile(r"read[ _-]?me|licen[cs]e", re.I)
 _UNCALCULATED: Final = re.compile(rb"</f>(<v ?/>|<v>0?</v>|</c>)")
 _SHEET_FILE: Final = re.compile(r"xl/worksheets/[^/]+\.xml|content\.xml")
 _ERROR_CELL: Final = re.compile(rb' t="e"|:value-type="error"')
+_PLACED_ERROR: Final = re.compile(
+    rb'<c r="([A-Z]+)(\d+)"[^>]* t="e"[^>/]*>(?:<f[^>]*/>|<f[^>]*>[^<]*</f>)?<v>(#[ -;=-~]+)</v>'
+)
+_BOOK_FILES: Final = ("xl/workbook.xml", "xl/_rels/workbook.xml.rels")
 _OPEN_AND_SAVE: Final = (
     "the workbook has formulas that no spreadsheet has calculated, so their cells are empty or 0. "
     "Open and save it in a spreadsheet to get their values"
@@ -30,6 +36,8 @@ _OPEN_AND_SAVE: Final = (
 # Workbooks store only doubles, which represent all integers up to this value exactly.
 _EXACT_MAX: Final = 2**53
 _SAMPLE_ROWS: Final = 50
+
+type _Errors = list[tuple[bytes, bytes, bytes]]  # each cell's column letters, row number and text
 
 
 class _Sheet(Table):
@@ -48,7 +56,7 @@ class _Sheet(Table):
         partition = {n: text for n, text in partition_of(path).items() if n not in names}
         self._rows = [(number, [*row, *partition.values()]) for number, row in rows[first + 1 :]]
         super().__init__(name, origin, [*names, *partition], len(self._rows), [path])
-        self.omissions = above_header(name, line, sample[:first])
+        self.omissions = titles_omission(name, line, above_header(sample, first))
 
     def blocks(self) -> Iterator[TableBlock]:
         return blocks_of(self._rows, len(self.header))
@@ -61,10 +69,11 @@ def workbook_tables(path: Path) -> list[Table]:
     try:
         with path.open("rb") as file:
             book = python_calamine.CalamineWorkbook.from_filelike(file)
-            sheets = {name: _rows(book, name) for name in book.sheet_names}
+            errors, lacking = _cells_without_values(path)
+            sheets = {name: _rows(book, name, errors.get(name, [])) for name in book.sheet_names}
             visible = python_calamine.SheetVisibleEnum.Visible
             hidden = {sheet.name for sheet in book.sheets_metadata if sheet.visible != visible}
-    except python_calamine.CalamineError as error:
+    except (python_calamine.CalamineError, ParseError) as error:
         raise FileProblem(
             f"{path} is not a workbook that can be read ({error}). If it is an archive, unpack it"
         ) from None
@@ -72,7 +81,6 @@ def workbook_tables(path: Path) -> list[Table]:
     if not filled:
         raise FileProblem(f"{path} is empty: no sheet has cells")
     count = sum(not _REMARKS.fullmatch(name) for name in filled)
-    lacking = dict(_cells_without_values(path))
     tables: list[Table] = []
     for name, rows in filled.items():
         is_unnamed = count == 1 and _UNNAMED.fullmatch(name)
@@ -87,20 +95,37 @@ def workbook_tables(path: Path) -> list[Table]:
     return tables
 
 
-def _cells_without_values(path: Path) -> Iterator[tuple[str, str]]:
-    """Yield the omissions for errors and for formulas never calculated, which are read as empty."""
+def _cells_without_values(path: Path) -> tuple[dict[str, _Errors], dict[str, str]]:
+    """Find the cells that calamine reads as empty: errors, and formulas never calculated.
+
+    Returns the errors of each sheet, and omissions for what cannot be recovered.
+    """
+    errors, omissions = {}, {}
     with suppress(zipfile.BadZipFile), zipfile.ZipFile(path) as archive:
-        names = archive.namelist()
-        book = archive.read("xl/workbook.xml") if "xl/workbook.xml" in names else b""
-        for sheet in map(archive.read, filter(_SHEET_FILE.fullmatch, names)):
-            if _ERROR_CELL.search(sheet):
-                yield f"{path.stem}:errors", "the workbook has errors such as #N/A or #DIV/0!"
+        files = archive.namelist()
+        book, links = (archive.read(name) if name in files else b"<none/>" for name in _BOOK_FILES)
+        # Expat limits the expansion of entities and fetches no external ones.
+        sheets, targets = fromstring(book), fromstring(links)  # noqa: S314
+        files_by_id = {link.get("Id"): link.get("Target", "") for link in targets}
+        names = {
+            Path(files_by_id[value]).name: sheet.get("name", "")
+            for sheet in sheets.iterfind(".//{*}sheet")
+            for key, value in sheet.items()
+            if key.endswith("}id") and value in files_by_id
+        }
+        for file in filter(_SHEET_FILE.fullmatch, files):
+            sheet, name = archive.read(file), names.get(Path(file).name)
+            if count := len(_ERROR_CELL.findall(sheet)):
+                errors[name or ""] = placed = _PLACED_ERROR.findall(sheet) if name else []
+                if len(placed) < count:
+                    omissions[f"{path.stem}:errors"] = "the workbook has errors such as #N/A"
             if b'fullCalcOnLoad="1"' in book and _UNCALCULATED.search(sheet):
-                yield f"{path.stem}:formulas", _OPEN_AND_SAVE
+                omissions[f"{path.stem}:formulas"] = _OPEN_AND_SAVE
+    return errors, omissions
 
 
-def _rows(book: Any, name: str) -> list[tuple[int, list[Any]]]:
-    """Return a sheet's non-empty rows with their numbers.
+def _rows(book: Any, name: str, errors: _Errors) -> list[tuple[int, list[Any]]]:
+    """Return a sheet's non-empty rows with their numbers. Errors are text, as in a CSV file.
 
     Vertically merged cells all get the value of the top cell, except in OpenDocument files.
     """
@@ -112,6 +137,9 @@ def _rows(book: Any, name: str) -> list[tuple[int, list[Any]]]:
     except python_calamine.MergedCellsNotSupported:
         sheet, merged = book.get_sheet_by_name(name, load_merged_cells=False), []
     cells = sheet.to_python(skip_empty_area=False)
+    for letters, number, text in errors:
+        column = reduce(lambda before, letter: before * 26 + letter - ord("@"), letters, 0)
+        cells[int(number) - 1][column - 1] = text.decode()
     for (top, left), (bottom, right) in merged:
         for row in cells[top + 1 : bottom + 1] if left == right else ():
             if left < len(row) and any(cell != "" for cell in row):

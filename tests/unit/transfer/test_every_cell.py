@@ -152,6 +152,7 @@ def test_every_cell_is_stored_or_nothing(
         "Staff, March 2024\n\nid,name,pay,land\n1,Ada,2,at\n2,Bob,3,ch\n",
         "# exported: 2024-01-01,12:00\nid,name,pay,land\n1,Ada,2,at\n2,Bob,3,ch\n",
         "Staff,,,\nid,name,pay,land\n1,Ada,2,at\n2,Bob,3,ch\nTotal,,5,\n",
+        "Person,,Job,\nid,name,pay,land\n1,Ada,2,at\n2,Bob,3,ch\n",
         "id,name,pay,land\n1,Ada,2,at\n\ufeffid,name,pay,land\n2,Bob,3,ch\n",
     ],
 )
@@ -274,11 +275,26 @@ def test_a_workbook_gets_its_partition(command: Command) -> None:
     assert command.nodes() == [{"name": "Ada", "year": 2024}]
 
 
-@pytest.mark.parametrize("cell", ["#DIV/0!", "#N/A", "=1+1"])
-@pytest.mark.parametrize("flags", ["", "--table later"])
-def test_a_cell_without_a_value_needs_a_word(command: Command, cell: str, flags: str) -> None:
+@pytest.mark.parametrize("flags", ["", "--null none"])
+def test_a_workbooks_errors_are_read_as_in_csv(command: Command, flags: str) -> None:
+    rows = [["id", *(f"c{n}" for n in range(26)), "word", "share"]]
+    rows += [[1, *[7] * 26, "#REF!", 0.5], [2, *[7] * 26, "oak", "#DIV/0!"]]
     book = openpyxl.Workbook()
-    for sheet, last in ((book.active, 1), (book.create_sheet("later"), cell)):
+    sheet = book.create_sheet("R&D")
+    for row in rows:
+        sheet.append(row)
+    book.save("a.xlsx")
+    written("b.csv", [[*map(str, row)] for row in rows])
+    command(f"--nodes A=a.xlsx --nodes B=b.csv --id id {flags}")
+    for label in "AB":
+        first, second = command.nodes(label)
+        assert (first["word"], second.get("share")) == ("#REF!", "#DIV/0!" if flags else None)
+
+
+@pytest.mark.parametrize("flags", ["", "--table later"])
+def test_a_cell_without_a_value_needs_a_word(command: Command, flags: str) -> None:
+    book = openpyxl.Workbook()
+    for sheet, last in ((book.active, 1), (book.create_sheet("later"), "=1+1")):
         for row in (["id", "share"], [1, 0.5], [2, last]):
             sheet.append(row)
     book.save("shares.xlsx")

@@ -202,17 +202,15 @@ def test_a_mapping_without_a_decimal_separator_does_not_guess_one(db):
     assert values(db) == [2000]
 
 
-@pytest.mark.parametrize(
-    ("table", "file"), [("data", "part-0"), (f"3_{'9f' * 16}_000000_000000",) * 2]
-)
-def test_old_and_new_mappings_tell_data_sets_of_one_name_apart(db, table, file):
+@pytest.mark.parametrize("file", ["part-0", f"3_{'9f' * 16}_000000_000000"])
+def test_mappings_tell_data_sets_of_one_name_apart(db, file):
     entries = []
     for label in "AB":
         Path(label, "data").mkdir(parents=True)
         pq.write_table(pa.table({"id": [label]}), path := f"{label}/data/{file}.parquet")
-        entry = {"table": table, "files": [path], "labels": [label], "columns": {"id": "string"}}
+        entry = {"table": "data", "files": [path], "labels": [label], "columns": {"id": "string"}}
         entries.append(entry)
-    Path("old.yaml").write_text(str({"tables": entries}))  # 0.6.0 named the parts
+    Path("old.yaml").write_text(str({"tables": entries}))
     db.import_files(mapping="old.yaml")
     assert values(db, "labels(n)[0] + n.id", "(n)") == ["AA", "BB"]
     db.import_files(nodes={"A": "A/data", "B": "B/data"}, save_mapping="new.yaml")

@@ -489,7 +489,7 @@ def test_extracted_nodes_and_inheriting_tables_are_followed(db, source):
         "INSERT INTO sales VALUES (1, 1, 'North'), (2, 1, 'North'), (3, 2, 'South')"
     )
     options = {"table": "sales", "extract": "shop_id"}
-    with db.follow(source.address, **options) as follower:
+    with db.follow(source.address, leave_out="sales.why", **options) as follower:
         source.run(
             "INSERT INTO refunds VALUES (4, 3, 'East', 'late'), (5, 3, 'East', 'lost');"
             "UPDATE sales SET shop_name = 'Nord' WHERE shop_id = 1"

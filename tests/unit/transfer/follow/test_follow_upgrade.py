@@ -1,4 +1,4 @@
-"""A graph that release 0.8.0 has followed goes on with this version, and loses nothing."""
+"""A graph that the last release has followed goes on with this version, and loses nothing."""
 
 import subprocess
 import sys
@@ -11,12 +11,12 @@ from tests.support.follow_workload import SHOP, dump, fresh_import, rows
 
 pytestmark = pytest.mark.slow
 
-RELEASE = "cc1a9225"
+RELEASE = "15070e68e"
 ROOT = Path(__file__).parents[4]
 FOLLOW = """
 import os, sys, rayft
 assert rayft.__file__.startswith(os.getcwd())
-with rayft.open(sys.argv[1]) as db, db.follow(sys.argv[2], skip_missing_nodes=True):
+with rayft.open(sys.argv[1]) as db, db.follow(sys.argv[2]):
     db.query("MATCH (n) WHERE NOT n:RayftImport SET n.mine = true")
     db.query("MATCH ()-[r]->() SET r.mine = true")
 """
