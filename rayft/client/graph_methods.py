@@ -77,8 +77,8 @@ class GraphMethods:
         Args:
             path: a file, or a folder for a graph as CSV or Parquet.
             query, parameters: a query that only reads, and its parameters.
-            format: "csv", "cypher", "graphml", "jsonl" or "parquet". By default it follows the
-                extension of ``path``, and a folder gets CSV.
+            format: "csv", "cypher", "graphml", "jsonl", "parquet" or "xlsx". By default it follows
+                the extension of ``path``, and a folder gets CSV.
             raw: in CSV, do not escape text that a spreadsheet would run as a formula.
             replace: replace a file, or the folder of an earlier export.
 

@@ -21,7 +21,7 @@ from rayft.transfer.worker_limits import limit_this_process
 
 
 class _DownloadRequest(msgspec.Struct):
-    format: Literal["csv", "json"]
+    format: Literal["csv", "json", "xlsx"]
     fields: list[str]
 
 
@@ -47,8 +47,8 @@ def _write(given: IO[bytes], path: Path) -> dict[str, Any]:
     try:
         request = msgspec.json.decode(given.readline(), type=_DownloadRequest)
         rows = _rows(given, len(request.fields))
-        if request.format == "csv":
-            write_rows(path, "csv", request.fields, rows, raw=False)
+        if request.format != "json":
+            write_rows(path, request.format, request.fields, rows, raw=False)
         else:
             lines = path.with_suffix(".jsonl")
             write_rows(lines, "jsonl", request.fields, rows, raw=False)

@@ -26,6 +26,7 @@ ENDINGS: Final = {
     ".cypherl": "cypher",
     ".parquet": "parquet",
     ".graphml": "graphml",
+    ".xlsx": "xlsx",
 }
 
 

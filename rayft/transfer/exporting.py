@@ -44,6 +44,8 @@ class ExportOptions:
                 f"{self.format or self.target.suffix.lower()} is not a known file extension or "
                 f"format. The extension, or the value of --format, must be one of {forms}"
             )
+        if self.query is None and self.form == "xlsx":
+            raise ValueError("a workbook holds the rows of a query, and not a graph; give a query")
         if str(self.target) == "-" and self.query is None and self.form in ("csv", "parquet"):
             raise ValueError(
                 f"a graph exported as {self.form} needs a folder; to write to standard output (-), "

@@ -1,12 +1,13 @@
-"""Writes the rows of a query to a file: CSV for spreadsheets, JSON Lines, or Parquet."""
+"""Writes the rows of a query to a file: CSV, JSON Lines, Parquet, or an Excel workbook."""
 
 import sys
 from collections.abc import Iterable, Sequence
 from functools import partial
 from itertools import chain
 from pathlib import Path
-from typing import IO, Any, Final
+from typing import IO, TYPE_CHECKING, Any, Final
 
+from rayft._lazy_modules import LazyModule
 from rayft.bolt.columns import WireColumn, column_batches
 from rayft.transfer.column_texts import (
     encode_json,
@@ -20,6 +21,11 @@ from rayft.transfer.entities import FileProblem
 from rayft.transfer.export_cells import plain_array, untyped_cells
 from rayft.transfer.tables.csv_rows import csv_lines, typed_csv_lines
 from rayft.transfer.tables.parquet_rows import write_parquet_rows
+
+if TYPE_CHECKING:
+    from rayft.transfer.tables import workbook_rows
+else:
+    workbook_rows = LazyModule("rayft.transfer.tables.workbook_rows")
 
 _BATCH_ROWS: Final = 2_000
 
@@ -42,8 +48,13 @@ def write_batches(
     """The same as ``write_rows``, for rows that come in batches of columns."""
     if form == "parquet" and str(path) != "-":
         return write_parquet_rows(path, columns, batches)
+    if form == "xlsx" and str(path) != "-":
+        return workbook_rows.write_workbook_rows(path, columns, batches)
     if form not in ("csv", "jsonl"):
-        raise FileProblem(f"rows of a query cannot be written as {form}: use csv, jsonl or parquet")
+        raise FileProblem(
+            f"rows of a query cannot be written as {form}: use csv or jsonl, or a file of parquet "
+            "or xlsx"
+        )
     write = partial(_write_csv, raw=raw) if form == "csv" else _write_json_lines
     if str(path) == "-":
         return write(sys.stdout, columns, batches)

@@ -95,7 +95,7 @@ export async function upload(database, files, request, { signal, onProgress }) {
   );
 }
 
-/** Has the server's exporter write typed rows as "csv" or "json". `transfer/download.py` reads them. */
+/** Has the server's exporter write typed rows in a format. `transfer/download.py` reads them. */
 export async function exported(format, fields, rows) {
   const body = new Blob([{ format, fields }, ...rows].map((line) => `${JSON.stringify(line)}\n`));
   const answer = await post("/export", { body });

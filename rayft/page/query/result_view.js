@@ -89,7 +89,7 @@ export async function resultView(result, milliseconds, signal) {
     }
     for (const file of files) file.disabled = false;
   };
-  const files = ["csv", "json"].map((format) =>
+  const files = ["csv", "json", "xlsx"].map((format) =>
     button(`↓ ${format.toUpperCase()}`, () => saveAs(format), {
       "aria-label": `Save as ${format.toUpperCase()}`,
       title: `Save all rows as ${format.toUpperCase()}`,

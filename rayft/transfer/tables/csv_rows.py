@@ -170,7 +170,7 @@ class _ColumnSurvey:
     def see(self, forms: Sequence[Any]) -> None:
         filled = [form for form in forms if form is not None]
         kinds = {_PLAIN_TYPES.get(kind) for kind in set(map(type, filled))}
-        types = set(map(_type, filled)) if None in kinds else set(filter(None, kinds))
+        types = set(map(form_type, filled)) if None in kinds else set(filter(None, kinds))
         self._types |= types
         if len(types) == 1 and not self._is_misleading:
             self._is_misleading = self._misleads(filled, min(types))
@@ -208,10 +208,10 @@ def _is_words(text: str) -> bool:
 def _forms(values: Sequence[Any]) -> Sequence[Any]:
     kinds = set(map(type, values))
     is_plain = kinds <= _PLAIN or (kinds == {float} and isfinite(sum(values)))
-    return values if is_plain else list(map(_form, values))
+    return values if is_plain else list(map(typed_form, values))
 
 
-def _form(value: Any) -> Any:
+def typed_form(value: Any) -> Any:
     """Convert a value to JSON that keeps its type. Nodes and their like become text."""
     if type(value) in _PLAIN or (type(value) is float and isfinite(value)):
         return value
@@ -236,7 +236,7 @@ def _has_entities(value: Any) -> bool:
     return type(value) is list and any(map(_has_entities, value))
 
 
-def _type(form: Any) -> str:
+def form_type(form: Any) -> str:
     if type(form) is dict and form.keys() == {TYPE_KEY, VALUE_KEY} and type(form[VALUE_KEY]) is str:
         return str(form[TYPE_KEY])
     return _PLAIN_TYPES.get(type(form), JSON)

@@ -16,6 +16,8 @@ from rayft.transfer.typed_text import TYPES
 
 # The column's cell in a row that has only nulls, which would otherwise be skipped as a blank line.
 EMPTY_ROW: Final = "empty"
+# In a workbook, this hidden sheet has a row with the name and the type of each column.
+TYPES_SHEET: Final = "rayft_types"
 _PREFIX: Final = "rayft_types {"
 
 

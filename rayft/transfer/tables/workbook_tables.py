@@ -16,8 +16,10 @@ from rayft.frames.text_cells import Quoted
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.tables.csv_blocks import TableBlock
 from rayft.transfer.tables.csv_layouts import above_header, header_place, titles_omission
+from rayft.transfer.tables.csv_types import TYPES_SHEET
 from rayft.transfer.tables.part_names import partition_of, table_name
 from rayft.transfer.tables.table import Table, blocks_of
+from rayft.transfer.typed_text import TYPES
 
 # The default names of sheets, in several languages.
 _UNNAMED: Final = re.compile(r"(sheet|tabelle|feuil|feuille|hoja|foglio|blad|planilha) ?\d*", re.I)
@@ -77,6 +79,7 @@ def workbook_tables(path: Path) -> list[Table]:
         raise FileProblem(
             f"{path} is not a workbook that can be read ({error}). If it is an archive, unpack it"
         ) from None
+    types = {str(row[0]): row[-1] for _, row in sheets.pop(TYPES_SHEET, ()) if row[-1] in TYPES}
     filled = {name: rows for name, rows in sheets.items() if rows}
     if not filled:
         raise FileProblem(f"{path} is empty: no sheet has cells")
@@ -86,6 +89,9 @@ def workbook_tables(path: Path) -> list[Table]:
         is_unnamed = count == 1 and _UNNAMED.fullmatch(name)
         table = _Sheet(table_name(path) if is_unnamed else name, f"{path}[{name}]", path, rows)
         table.part = name
+        if types and not tables:  # the sheet of a query's export
+            table.is_typed_in = False
+            table.exported_types = {key: types[key] for key in table.header if key in types}
         if name in hidden:
             table.notes.append(f"the sheet is hidden; --kind '{table.name}=skip' leaves it out")
         table.omissions |= lacking

@@ -1,0 +1,97 @@
+"""Writes a query's rows as one sheet of an Excel workbook, and keeps only one row in memory.
+
+A value that no number or date of a sheet can hold exactly becomes text: ISO 8601 for a time, and
+JSON for a list, a map or an entity. A cell of text is never a formula, whatever it begins with.
+A hidden sheet tells an import the type of each column that has only one.
+"""
+
+import tempfile
+from collections.abc import Iterable, Sequence
+from itertools import chain
+from math import isfinite
+from pathlib import Path
+from typing import Any, Final
+
+import xlsxwriter
+from neo4j.time import Date, DateTime, Time
+
+from rayft.bolt.columns import WireColumn
+from rayft.transfer.column_texts import encode_json
+from rayft.transfer.entities import FileProblem
+from rayft.transfer.tables.csv_rows import form_type, typed_form
+from rayft.transfer.tables.csv_types import TYPES_SHEET
+from rayft.transfer.typed_text import JSON, VALUE_KEY
+
+_DIGITS_MAX: Final = 15  # Excel rounds an integer with more
+_FIRST_MONTH: Final = (1900, 3)  # spreadsheets disagree about the days before it
+_FORMATS: Final = {Date: "yyyy-mm-dd", DateTime: "yyyy-mm-dd hh:mm:ss", Time: "hh:mm:ss"}
+_COLUMN_CHARS: Final = 20  # in a narrower column, a date and time shows as ###
+# The library's codes for a cell that it has not written whole.
+_REFUSALS: Final = {
+    -1: "a sheet holds at most 1,048,576 rows and 16,384 columns",
+    -2: "a cell holds at most 32,767 characters",
+}
+
+
+class _Exact(float):
+    """A float that is written with all its digits. The library would round it to 16."""
+
+    def __format__(self, _: str) -> str:
+        return repr(self)
+
+
+def write_workbook_rows(
+    path: Path, columns: Sequence[str], batches: Iterable[Sequence[WireColumn]]
+) -> int:
+    """Write all rows, and return their number. Raises ``FileProblem`` if they do not fit."""
+    rows = (row for batch in batches for row in zip(*[one.values() for one in batch], strict=True))
+    types: list[set[str]] = [set() for _ in columns]
+    with (
+        tempfile.TemporaryDirectory() as spool,
+        path.open("wb") as file,
+        xlsxwriter.Workbook(file, {"constant_memory": True, "tmpdir": spool}) as book,
+    ):
+        book.use_zip64()
+        sheet = book.add_worksheet()
+        sheet.set_column(0, max(len(columns) - 1, 0), _COLUMN_CHARS)
+        formats: dict[type, Any] = {
+            kind: book.add_format({"num_format": text}) for kind, text in _FORMATS.items()
+        }
+        formats[type(None)] = book.add_format()
+        for number, row in enumerate(chain([columns], rows)):
+            for place, value in enumerate(row):
+                if number and value is not None:
+                    types[place].add(form_type(typed_form(value)))
+                if code := _write(sheet, number, place, value, formats):
+                    raise FileProblem(
+                        f"row {number:,} of the column {columns[place]} does not fit: "
+                        f"{_REFUSALS[code]}. Export it as csv, jsonl or parquet"
+                    )
+        (hidden := book.add_worksheet(TYPES_SHEET)).hide()
+        for place, (name, found) in enumerate(zip(columns, types, strict=True)):
+            for column, text in enumerate((name, *found) if len(found) == 1 else ()):
+                hidden.write_string(place, column, text)
+    return number
+
+
+def _write(sheet: Any, row: int, column: int, value: Any, formats: dict[Any, Any]) -> Any:
+    kind = type(value)
+    if value is None:  # a format makes the cell exist, and so a row of nulls
+        return sheet.write_blank(row, column, None, formats[kind])
+    if kind is bool:
+        return sheet.write_boolean(row, column, value)
+    if (kind is int and abs(value) < 10**_DIGITS_MAX) or (kind is float and isfinite(value)):
+        return sheet.write_number(row, column, _Exact(value) if kind is float else value)
+    if kind in formats and _is_cell_time(value):
+        return sheet.write_datetime(row, column, value.to_native(), formats[kind])
+    text = typed_form(value)
+    if type(text) is not str:
+        is_scalar = type(text) is dict and form_type(text) != JSON
+        text = text[VALUE_KEY] if is_scalar else encode_json(text)
+    return sheet.write_string(row, column, text)
+
+
+def _is_cell_time(value: Any) -> bool:
+    """Whether a cell holds this date or time: it has no zone, and at most milliseconds."""
+    is_late = type(value) is Time or (value.year, value.month) >= _FIRST_MONTH
+    return is_late and (type(value) is Date or not (value.tzinfo or value.nanosecond % 10**6))
