@@ -27,6 +27,8 @@ _HEAVY_FUNCTIONS = frozenset(("keys", "properties", "range", "replace", "split")
 _LIGHT_NAMESPACES = frozenset(
     ("", "date", "datetime", "duration", "localdatetime", "localtime", "time")
 )
+# The endings of APOC's functions that compare two strings, and give a number or a boolean.
+_MEASURES = ("distance", "similarity", "fuzzymatch")
 
 
 def bulk_keys(plan: p.Plan) -> tuple[str, ...] | None:
@@ -46,6 +48,8 @@ def bulk_keys(plan: p.Plan) -> tuple[str, ...] | None:
 def _is_heavy(node: object) -> bool:
     if isinstance(node, s.FunctionCall):
         namespace = node.name.rpartition(".")[0]
+        if namespace == "apoc.text":
+            return not node.name.endswith(_MEASURES)
         return node.name in _HEAVY_FUNCTIONS or namespace not in _LIGHT_NAMESPACES
     if isinstance(node, p.RollUp):
         return node.mode == "collect"

@@ -1,18 +1,17 @@
-"""Evaluates function calls: vectorized if the function has such a form, and else row by row.
+"""Evaluates a function call in the first way that takes its arguments, and last row by row.
 
 A null argument gives a null result, unless the function handles nulls itself.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from itertools import chain, repeat
 from operator import is_
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
 from rayft._lazy_modules import LazyModule
-from rayft.graph.cypher.expressions.basic import has_nulls
-from rayft.graph.cypher.expressions.texts import for_each_text, in_case, is_coded
+from rayft.graph.cypher.expressions.texts import for_dictionaries, for_each_text, in_case, is_coded
 from rayft.graph.cypher.functions.definition import Function
 from rayft.graph.cypher.functions.plain_lists import PlainLists
 from rayft.graph.cypher.functions.strings import CASES
@@ -21,8 +20,11 @@ from rayft.graph.cypher.runtime.evaluation import (
     Compiled,
     Context,
     counted,
+    scatter,
     without_operands,
 )
+from rayft.graph.cypher.runtime.grouping import Grouper
+from rayft.graph.errors import CypherArgumentError, CypherTypeError
 from rayft.graph.values.arrow_texts import KERNEL_ROWS_MIN, ArrowTexts, is_for_kernels
 from rayft.graph.values.references import boxed, tighten
 from rayft.graph.values.temporal.vector import DAY, TemporalType, TemporalVector
@@ -34,19 +36,22 @@ if TYPE_CHECKING:
 else:
     kernels = LazyModule("rayft.graph.cypher.functions.kernels")
 
+# Rows with equal further arguments are computed together if such a group has this many on average.
+_GROUP_ROWS_MIN = 64  # drawn: 1..4
+_KEY_KINDS = (Kind.INT, Kind.STRING)
+
+# Takes the node, the arguments, the number of rows and the context. None passes to the next way.
+_Way = Callable[[Any, list[Vector], int, Context], Vector | None]
+
 
 class CallNode(Compiled):
     """Evaluates a call of a function."""
 
     function: Function
     arguments: Sequence[Compiled]
-    # Whether the function runs Python code for each row. It then pays to call the function only
-    # once for each distinct argument.
-    is_costly: bool = False
-    # The position of the only argument that is not constant. It is None if there is no single such
-    # argument, or if the result depends on more than the arguments.
-    varying: int | None = None
-    has_kernel: bool = False
+    # The position of the only argument that is not constant, if the result depends on nothing else.
+    varying: int = 0
+    ways: Sequence[_Way] = ()
 
     def __post_init__(self) -> None:
         function = self.function
@@ -55,67 +60,111 @@ class CallNode(Compiled):
         self._derive_from(self.arguments)
         if function.reads == "graph":
             self.parameters |= {GRAPH_PARAMETER}
-        self.is_costly = isinstance(function.vector, PlainLists | None)
         places = [place for place, each in enumerate(self.arguments) if not each.constant]
         is_pure = not function.volatile and function.reads != "graph"
-        self.varying = places[0] if is_pure and len(places) == 1 else None
-        self.has_kernel = bool(function.kernel) and places == [0]
+        has_one_column = is_pure and len(places) == 1
+        has_form = bool(function.kernel or function.vector)
+        self.varying = places[0] if places else 0
+        ways: list[tuple[object, _Way]] = [
+            (has_one_column and function.implementation in CASES, CallNode._as_view),
+            (has_one_column and function.kernel, CallNode._for_dictionary),
+            (places and function.kernel, CallNode._by_kernel),
+            (has_one_column, CallNode._once_for_each_text),
+            (has_one_column and self.is_costly, CallNode._once_for_each_value),
+            (function.vector, CallNode._by_vector),
+            (has_one_column and not self.is_costly, CallNode._once_for_each_value),
+            (is_pure and has_form and len(places) > 1, CallNode._by_groups),
+        ]
+        self.ways = [way for applies, way in ways if applies]
+
+    @property
+    def is_costly(self) -> bool:
+        """Whether the function runs Python code for each row of a short column."""
+        return isinstance(self.function.vector, PlainLists | None)
 
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
         lent = context.budget.lent_bytes
         vectors = [argument.operand(chunk, context) for argument in self.arguments]
         lent = context.budget.lent_bytes - lent
-        place = self.varying
-        if (found := self._by_kernel(vectors, context)) is not None:
-            results = found
-        elif place is not None and is_coded(texts := vectors[place]):
-            results = self._of_texts(texts, vectors, context)
-        else:
-            results = self._results(vectors, chunk.length, context)
+        results = self._results(self.ways, vectors, chunk.length, context)
         return without_operands(results, lent, context)
 
-    def _by_kernel(self, vectors: list[Vector], context: Context) -> Vector | None:
-        if not self.has_kernel or len(column := vectors[0]) < KERNEL_ROWS_MIN:
-            return None
-        if isinstance(column, TextVector):
-            # Few strings are computed once each, and a change of their case is a lazy view.
-            if self.varying == 0 and not is_for_kernels(column):
-                return None
-            case = CASES.get(self.function.implementation)
-            if case is not None and (converted := in_case(column, case)) is not None:
-                return converted
-        if self.function.nulls and has_nulls(column):
-            return None
-        return kernels.called(self.function.kernel, context, vectors)
+    def _results(
+        self, ways: Sequence[_Way], vectors: list[Vector], length: int, context: Context
+    ) -> Vector:
+        for way in ways:
+            if (found := way(self, vectors, length, context)) is not None:
+                return found
+        return self._row_by_row(vectors, length, context)
 
-    def _of_texts(self, texts: TextVector, vectors: list[Vector], context: Context) -> Vector:
-        """Call the function on dictionary-encoded strings. The other arguments are constants."""
-        case = CASES.get(self.function.implementation)
-        if case is not None and (converted := in_case(texts, case)) is not None:
-            return converted
+    def _with(self, vectors: list[Vector], values: Vector) -> list[Vector]:
+        """The arguments, with other values for the one that varies."""
+        return [values if at == self.varying else v.slice(0, 1) for at, v in enumerate(vectors)]
 
+    def _as_view(self, vectors: list[Vector], length: int, context: Context) -> Vector | None:
+        case = CASES[self.function.implementation]
+        return in_case(texts, case) if is_coded(texts := vectors[0]) else None
+
+    def _for_dictionary(self, vectors: list[Vector], _: int, context: Context) -> Vector | None:
+        def computed(texts: Vector) -> Vector | None:
+            found = self._by_kernel(self._with(vectors, texts), len(texts), context)
+            return TextList().add(found) if found and found.kind is Kind.STRING else found
+
+        column = vectors[self.varying]
+        found = is_for_kernels(column) and for_dictionaries(self, [column], computed, context)
+        return found[0] if found else None
+
+    def _by_kernel(self, vectors: list[Vector], length: int, context: Context) -> Vector | None:
+        if length < KERNEL_ROWS_MIN:
+            return None
+        given = zip(vectors, self.arguments, strict=True)
+        vectors = [each.slice(0, 1) if node.constant else each for each, node in given]
+        columns = [each for each in vectors if len(each) > 1]
+        if len(columns) == 1 and type(columns[0]) is TextVector and not is_for_kernels(columns[0]):
+            return None  # its few strings are computed once each
+        function = self.function
+        return kernels.called(function.kernel, context, vectors, handles_nulls=function.nulls)
+
+    def _once_for_each_text(self, vectors: list[Vector], _: int, context: Context) -> Vector | None:
         def called(some: Vector) -> Vector:
-            arguments = [some if each is texts else each.slice(0, 1) for each in vectors]
-            return self._results(arguments, len(some), context)
+            later = self.ways[self.ways.index(CallNode._once_for_each_text) + 1 :]
+            return self._results(later, self._with(vectors, some), len(some), context)
 
-        return for_each_text(self, texts, called, context)
+        texts = vectors[self.varying]
+        return for_each_text(self, texts, called, context) if is_coded(texts) else None
 
-    def _results(self, vectors: list[Vector], length: int, context: Context) -> Vector:
-        form = self.function.vector
-        if self.is_costly and (found := self._once_for_each_value(vectors, context)) is not None:
-            return found
-        if form is not None and (found := form(context, vectors, length)) is not None:
-            return found
-        found = None if self.is_costly else self._once_for_each_value(vectors, context)
-        return self._row_by_row(vectors, length, context) if found is None else found
-
-    def _once_for_each_value(self, vectors: list[Vector], context: Context) -> Vector | None:
-        if self.varying is None or not (repeated := _repeated(varying := vectors[self.varying])):
+    def _once_for_each_value(
+        self, vectors: list[Vector], length: int, context: Context
+    ) -> Vector | None:
+        if not (repeated := _repeated(vectors[self.varying])):
             return None
         values, places = repeated
-        arguments = [values if each is varying else each.slice(0, 1) for each in vectors]
-        results = self._row_by_row(arguments, len(values), context)
+        results = self._row_by_row(self._with(vectors, values), len(values), context)
         return (TextList().add(results) if results.kind is Kind.STRING else results).take(places)
+
+    def _by_vector(self, vectors: list[Vector], length: int, context: Context) -> Vector | None:
+        form = self.function.vector
+        return None if form is None else form(context, vectors, length)
+
+    def _by_groups(self, vectors: list[Vector], length: int, context: Context) -> Vector | None:
+        """Use a form that needs constants for each group of rows with equal further arguments."""
+        main = next((at for at, each in enumerate(vectors) if each.kind not in _KEY_KINDS), 0)
+        column = vectors[main]
+        keys = [each for at, each in enumerate(vectors) if at != main and len(each) > 1]
+        if len(column) < KERNEL_ROWS_MIN or not all(each.kind in _KEY_KINDS for each in keys):
+            return None
+        groups, count = Grouper(len(keys), keeps_keys=False).assign(keys, length)
+        if count * _GROUP_ROWS_MIN > length:
+            return None
+        pieces = []
+        for rows in np.split(groups.argsort(kind="stable"), np.bincount(groups).cumsum()[:-1]):
+            some = [each.take(rows[:1]) if len(each) > 1 else each for each in vectors]
+            some[main] = column.take(rows)
+            try:
+                pieces.append((rows, self._results(self.ways[:-1], some, len(rows), context)))
+            except CypherTypeError, CypherArgumentError:
+                return None  # the first row that fails may be in another group
+        return scatter(pieces, length)
 
     def _row_by_row(self, vectors: list[Vector], length: int, context: Context) -> Vector:
         function = self.function

@@ -19,6 +19,7 @@ from rayft._lazy_modules import LazyModule
 from rayft.graph.cypher.expressions.arithmetic import both_valid
 from rayft.graph.cypher.expressions.basic import repeat
 from rayft.graph.cypher.expressions.texts import (
+    for_dictionaries,
     for_each_text,
     is_coded,
     searched,
@@ -33,7 +34,12 @@ from rayft.graph.cypher.runtime.evaluation import (
     paced,
 )
 from rayft.graph.storage.cells.heap_texts import TEXT_TESTS
-from rayft.graph.values.arrow_texts import ArrowTexts, is_for_kernels, where_present
+from rayft.graph.values.arrow_texts import (
+    KERNEL_ROWS_MIN,
+    ArrowTexts,
+    is_for_kernels,
+    where_present,
+)
 from rayft.graph.values.lazy_driver import driver
 from rayft.graph.values.nested.base import NESTED_ROWS_MIN, NestedVector
 from rayft.graph.values.nested.list_operations import COPIED_ELEMENTS_MAX, typed_lists
@@ -126,6 +132,14 @@ class CompareNode(BinaryNode):
             return self._of_texts(operator, left, right, context)
         if is_coded(right) and self.left.constant:
             return self._of_texts(MIRRORED_OPERATORS[operator], right, left, context)
+        if (
+            is_coded(left)
+            and is_coded(right)
+            and chunk.length >= KERNEL_ROWS_MIN
+            and not (operator in ("=", "<>") and _have_one_dictionary(left, right))
+        ):
+            ranks = for_dictionaries(self, [left, right], kernels.text_ranks, context)
+            left, right = ranks or (left, right)
         return compare_vectors(operator, left, right, chunk.length, context)
 
     def _of_texts(
@@ -287,7 +301,9 @@ class StringPredicateNode(BinaryNode):
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
         subject = self.left.operand(chunk, context)
         pattern = self.right.operand(chunk, context)
-        is_long = self.right.constant and type(subject) is ArrowTexts and is_for_kernels(subject)
+        is_long = len(pattern) >= KERNEL_ROWS_MIN or (
+            self.right.constant and type(subject) is ArrowTexts and is_for_kernels(subject)
+        )
         if is_long and (
             found := kernels.called(self.operator.lower(), context, [subject, pattern])
         ):

@@ -24,7 +24,7 @@ class RegexNode(BinaryNode):
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
         texts, patterns = self.left.operand(chunk, context), self.right.operand(chunk, context)
         is_long = self.right.constant and is_for_kernels(texts)
-        if is_long and (found := kernels.called("matches", context, [texts, patterns])):
+        if is_long and (found := kernels.called("matches", context, [texts, patterns.slice(0, 1)])):
             return found
         if not is_coded(texts) or not self.right.constant:
             return self._matched(texts, patterns, chunk.length, context)

@@ -7,13 +7,16 @@ Equality and IN compare codes, and substring tests search the stored bytes
 (``storage/cells/heap_texts.py``).
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from itertools import accumulate
 from typing import TypeGuard
 
 import numpy as np
 
 from rayft.graph.cypher.runtime.evaluation import LARGE_VALUE, Compiled, Context
 from rayft.graph.storage.cells.heap_texts import HeapTexts, TextSearch
+from rayft.graph.values.arrow_texts import KERNEL_BYTES_MAX, text_array, to_vector
 from rayft.graph.values.temporal.vector import TemporalVector
 from rayft.graph.values.text_vector import (
     CODED_ROWS_MIN,
@@ -33,11 +36,15 @@ _KEPT_CHARS_MAX = 1 << 20  # drawn: 0..64
 # ``_KEPT_BYTES`` is the typical size of one operation's cache. ``_HELD_BYTES_MAX`` limits all
 # caches and code tables of a run. A code table is an array with one entry for each dictionary code.
 _KEPT_BYTES, _HELD_BYTES_MAX = 2 << 20, 128 << 20
+_CODE_BYTES = 128  # the typical size of one result
 # The maximum number of entries in a code table, per row of the chunk.
 _PLACES_PER_ROW = 4_096
 # An operation builds no code table until it has seen this many rows, unless the rows far
 # outnumber the column's distinct strings.
 _FIRST_ROWS = 4_096  # drawn: 0..16
+# A kernel takes whole dictionaries of up to this size, once it has seen so many rows for each code.
+_WHOLE_CODES_MAX = 1 << 18  # drawn: 0..64
+_ROWS_PER_CODE = 2  # drawn: 0..2
 
 
 def is_coded(vector: Vector) -> TypeGuard[TextVector]:
@@ -120,6 +127,51 @@ def for_each_text(
             return _once_each(vector, operation)
         kept = context.cache[node, _Results] = _Results(vector.dictionary)
     return kept.of(vector, operation)
+
+
+def for_dictionaries(
+    node: Compiled,
+    vectors: Sequence[Vector],
+    kernel: Callable[[Vector], Vector | None],
+    context: Context,
+) -> list[Vector] | None:
+    """Apply a kernel once to all strings of some dictionaries, and look up each vector's results.
+
+    Returns None unless the rows so far outnumber those strings, as the pairs of a join do.
+    """
+    coded = [vector for vector in vectors if is_coded(vector)]
+    if len(coded) < len(vectors) or context.may_hold_entities(node.parameters):
+        return None
+    sizes = {vector.dictionary: vector.dictionary.code_count - 1 for vector in coded}
+    known, rows, table = context.cache.get((node, for_dictionaries), (None, 0, None))
+    if known != list(sizes.items()):
+        rows = 0
+        table = None
+    rows += sum(map(len, coded))
+    count = sum(sizes.values())
+    if table is None and rows >= _ROWS_PER_CODE * count and 0 < count <= _WHOLE_CODES_MAX:
+        texts = _may_hold(node, coded[0], _CODE_BYTES * count, context) and _all_texts(sizes)
+        table = (texts and kernel(texts)) or False
+    context.cache[node, for_dictionaries] = list(sizes.items()), rows, table
+    if not table:
+        return None
+    starts = dict(zip(sizes, accumulate(sizes.values(), initial=-1), strict=False))
+    found = [table.take(vector.codes + starts[vector.dictionary]) for vector in coded]
+    return [
+        each if vector.codes.all() else each.with_nulls(vector.codes != 0)
+        for each, vector in zip(found, coded, strict=True)
+    ]
+
+
+def _all_texts(sizes: dict[Dictionary, int]) -> Vector | None:
+    """The strings of dictionaries; None if they are large, or if a heap has other values, too."""
+    if any(isinstance(one, HeapTexts) and one.heap.size_bytes > KERNEL_BYTES_MAX for one in sizes):
+        return None
+    with suppress(TypeError):
+        arrays = [text_array(TextVector(np.arange(size) + 1, one)) for one, size in sizes.items()]
+        parts = [part for array in arrays if array and (part := to_vector(array))]
+        return Vector.concat(parts) if len(parts) == len(sizes) else None
+    return None
 
 
 def _is_small(node: Compiled, vector: TextVector, context: Context) -> bool:

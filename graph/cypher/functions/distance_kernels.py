@@ -1,71 +1,147 @@
-"""Kernels for the distances between a column of strings and one string (see ``kernels.py``)."""
+"""Kernels for the distances between two columns of strings (see ``kernels.py``)."""
 
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
+import numpy.typing as npt
+from pyarrow import compute
 
 from rayft._lazy_modules import LazyModule
 from rayft.graph.cypher.runtime.evaluation import Context
-from rayft.graph.values.arrow_texts import is_ascii, text_array, text_buffers, to_numpy
-from rayft.graph.values.vector import Kind, Vector
+from rayft.graph.values.arrays import pieces
+from rayft.graph.values.arrow_texts import (
+    TEXT_BYTES_MAX,
+    byte_lengths,
+    is_ascii,
+    text_array,
+    text_bytes,
+    to_numpy,
+)
+from rayft.graph.values.vector import IntArray, Kind, Vector
 
 if TYPE_CHECKING:
     import rapidfuzz
 else:
     rapidfuzz = LazyModule("rapidfuzz")
 
-# The positions of a string up to this length are the bits of one integer.
-_CHARS_MAX = 62
+Array = npt.NDArray[Any]
+
+# This many pairs of letters are compared between two checks of the deadline.
+_COMPARED_MAX = 1 << 22  # drawn: 1..256
+# Jaro-Winkler takes one position of many strings in each step, which pays for this many letters.
+_LETTERS_PER_STEP_MIN = 40  # drawn: 0..2
 
 
-def _is_short(other: Any) -> bool:
-    return type(other) is str and other.isascii() and 0 < len(other) <= _CHARS_MAX
+class _Texts(NamedTuple):
+    """Strings whose characters are single units of UTF-16, which APOC counts."""
+
+    column: Vector
+    lengths: IntArray
+    letters: Array  # those of all strings, and then enough zeros to read any string as the longest
+
+    @staticmethod
+    def of(column: Vector) -> _Texts | None:
+        # From the byte 0xF0 on, a character is two units.
+        if (array := text_array(column)) is None or (data := text_bytes(array)).max(
+            initial=0
+        ) > 0xEF:
+            return None
+        if (lengths := byte_lengths(array)).max() > TEXT_BYTES_MAX:
+            return None
+        if not is_ascii(array):
+            lengths = to_numpy(compute.utf8_length(array))
+            data = np.frombuffer(data.tobytes().decode().encode("utf-16-le"), "<u2")
+        return _Texts(column, lengths, np.pad(data, (0, TEXT_BYTES_MAX + 1)))
 
 
-def levenshtein(context: Context, column: Vector, other: Any) -> Vector | None:
-    texts = text_array(column) if _is_short(other) else None
-    # From this byte on, a character is two units of UTF-16, which APOC counts.
-    if texts is None or text_buffers(texts)[1].max(initial=0) >= 0xF0:
-        return None
+def of_pairs(measure: Callable[..., Array | None], kind: Kind) -> Callable[..., Vector | None]:
+    def kernel(context: Context, *columns: Vector) -> Vector | None:
+        first, second = map(_Texts.of, columns)
+        found = None if first is None or second is None else measure(context, first, second)
+        return None if found is None else Vector(kind, found)
+
+    return kernel
+
+
+def levenshtein(context: Context, first: _Texts, second: _Texts) -> Array:
+    found = np.empty(len(first.lengths), np.int64)
     scorer = rapidfuzz.distance.Levenshtein.distance
-    found = rapidfuzz.process.cdist([other], to_numpy(texts), scorer=scorer, dtype=np.int64)
-    return Vector(Kind.INT, found[0])
-
-
-def jaro_winkler(context: Context, column: Vector, other: Any) -> Vector | None:
-    """Match the first letters of all rows, then the second, and so on.
-
-    The matched positions of ``other`` are bits. The matches do not depend on which string leads.
-    """
-    texts = text_array(column) if _is_short(other) else None
-    if texts is None or not is_ascii(texts):
-        return None
-    offsets, data = text_buffers(texts)
-    lengths = np.diff(offsets)
-    if not 0 < lengths.max() <= _CHARS_MAX:
-        return None
-    positions = np.zeros(128, np.int64)  # for each letter, where ``other`` has it
-    np.add.at(positions, list(other.encode()), 1 << np.arange(len(other)))
-    reach = np.maximum(np.maximum(lengths, len(other)) // 2 - 1, 0)
-    window = (2 << reach) - 1
-    taken, count, swapped, prefix = np.zeros((4, len(lengths)), np.int64)
-    steps = []
-    for at in range(lengths.max()):
+    for rows in pieces(first.lengths * second.lengths // 16, _COMPARED_MAX):  # many in one step
         context.deadline_check()
-        letters = data.take(offsets[:-1] + at, mode="clip")
-        alike = positions.take(letters) * (at < lengths)
-        free = alike & window & ~taken
-        taken |= free & -free
-        window = window << 1 | (at < reach)
-        steps.append((letters, free != 0))
-        if at < 4:
-            prefix += (prefix == at) & (alike >> at)
-    for letters, is_matched in steps:
-        first = taken & -taken
-        count += is_matched
-        swapped += is_matched & (positions.take(letters) & first == 0)
-        taken ^= first * is_matched
+        some = [side.column.data[rows].tolist() for side in (first, second)]
+        found[rows] = rapidfuzz.process.cpdist(*some, scorer=scorer, dtype=np.int64)
+    return found
+
+
+def similarity(context: Context, first: _Texts, second: _Texts) -> Array:
+    longer = np.maximum(np.maximum(first.lengths, second.lengths), 1)
+    return np.divide(longer - levenshtein(context, first, second), longer)
+
+
+def fuzzy(context: Context, first: _Texts, second: _Texts) -> Array:
+    return np.less_equal(levenshtein(context, first, second), np.digitize(first.lengths, [3, 5]))
+
+
+def hamming(context: Context, first: _Texts, second: _Texts) -> Array | None:
+    if (first.lengths != second.lengths).any():
+        return None
+    ends = first.lengths.cumsum()
+    return np.diff(np.append(0, np.cumsum(first.letters != second.letters))[ends], prepend=0)
+
+
+def jaro_winkler(context: Context, first: _Texts, second: _Texts) -> Array | None:
+    """Compute the pairs of each width together, since they look equally far for a match."""
+    widths = np.maximum(first.lengths, second.lengths) | 1
+    used = np.flatnonzero(np.bincount(widths))
+    if used.sum() * _LETTERS_PER_STEP_MIN > widths.sum():
+        return None
+    sides = [(side, side.lengths.cumsum() - side.lengths) for side in (first, second)]
+    count, swapped, prefix = counts = np.zeros((3, len(widths)))
+    for width in used.tolist():
+        alike = np.flatnonzero(widths == width)
+        for piece in pieces(widths[alike] ** 2, _COMPARED_MAX):
+            context.deadline_check()
+            rows = alike[piece]
+            matrices = [_matrices(side, starts, rows, width) for side, starts in sides]
+            counts[:, rows] = _matches(*matrices[0], *matrices[1])
     with np.errstate(invalid="ignore"):
-        jaro = (count / lengths + count / len(other) + (count - swapped / 2) / count) / 3
-    similarity = np.where(jaro < 0.7, jaro, jaro + 0.1 * prefix * (1 - jaro))
-    return Vector(Kind.FLOAT, np.where(count > 0, 1 - similarity, 1.0))
+        jaro = (count / first.lengths + count / second.lengths + (count - swapped / 2) / count) / 3
+    boosted = np.where(jaro < 0.7, jaro, jaro + 0.1 * prefix * (1 - jaro))
+    return np.where(count > 0, 1 - boosted, first.lengths + second.lengths > 0)
+
+
+def _matrices(texts: _Texts, starts: IntArray, rows: IntArray, width: int) -> tuple[Array, Array]:
+    """The letters of some strings, one row for each position, and which of those cells exist."""
+    kind = texts.letters.dtype
+    count = len(texts.letters) - width + 1
+    spans = np.ndarray(count, f"V{width * kind.itemsize}", texts.letters, 0, kind.itemsize)
+    letters = spans[starts[rows]].view(kind).reshape(-1, width).T.copy()
+    return letters, np.arange(width, dtype=np.int16)[:, None] < texts.lengths[rows].astype(np.int16)
+
+
+def _matches(ours: Array, is_ours: Array, theirs: Array, is_theirs: Array) -> list[Array]:
+    """Count the matches, those that are out of order, and the letters of the common prefix.
+
+    Their positions have descending weights, so that a maximum finds the first one of a window.
+    """
+    width = len(ours)
+    reach = max(width // 2 - 1, 0)
+    windows = [slice(max(at - reach, 0), at + reach + 1) for at in range(width)]
+    weights = np.arange(width, 0, -1, dtype=np.min_scalar_type(width))[:, None] * is_theirs
+    free = weights.copy()
+    is_matched = np.empty_like(is_ours)
+    candidates = []  # for each of our positions, which letters of its window are equal
+    for at, window in enumerate(windows):
+        candidates.append((theirs[window] == ours[at]).view(np.uint8))  # a view saves a cast
+        first = (candidates[at] * free[window]).max(axis=0) * is_ours[at]
+        free[window] *= (free[window] != first).view(np.uint8)
+        is_matched[at] = first
+    taken = weights - free
+    in_order = np.empty_like(is_ours)
+    for at, window in enumerate(windows):  # the nth matches of both are within reach, too
+        first = taken[window].max(axis=0) * is_matched[at]
+        in_order[at] = (candidates[at] * taken[window]).max(axis=0) == first
+        taken[window] *= (taken[window] != first).view(np.uint8)
+    same = np.logical_and.accumulate((ours[:4] == theirs[:4]) & is_ours[:4] & is_theirs[:4])
+    return [each.sum(axis=0, dtype=np.int16) for each in (is_matched, is_matched & ~in_order, same)]

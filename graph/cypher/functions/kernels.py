@@ -1,9 +1,10 @@
 """Kernels of Arrow and NumPy that compute a function for a whole column.
 
 A function names its kernel by ``kernel=``. The kernel gets the context, the first argument as a
-column without nulls, and the other arguments as constants that are not null. It answers only for
-inputs on which it is known to equal the function's plain definition. For any other input, and for
-one that would raise an error, it returns None, and the plain definition decides.
+column without nulls, and the other arguments as constants that are not null. One of ``OF_COLUMNS``
+gets all arguments as columns of strings. A kernel answers only for inputs on which it is known to
+equal the function's plain definition. For any other input, and for one that would raise an error,
+it returns None, and the plain definition decides.
 """
 
 import hashlib
@@ -15,10 +16,12 @@ import numpy as np
 import pyarrow as pa
 from pyarrow import compute
 
+from rayft.graph.cypher.expressions.basic import has_nulls, repeat
 from rayft.graph.cypher.functions import distance_kernels, list_kernels, temporal_kernels
 from rayft.graph.cypher.functions.strings import BLANKS
 from rayft.graph.cypher.runtime.evaluation import Context, counted_lists
 from rayft.graph.cypher.runtime.value_arithmetic import float_text
+from rayft.graph.storage.cells.heap_texts import HeapTexts
 from rayft.graph.values import arrow_texts
 from rayft.graph.values.arrays import pieces
 from rayft.graph.values.arrow_texts import (
@@ -41,6 +44,7 @@ from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.references import boxed
 from rayft.graph.values.regex_subset import in_re2
 from rayft.graph.values.temporal.vector import TemporalType
+from rayft.graph.values.text_vector import TextVector
 from rayft.graph.values.vector import Kind, Vector
 
 Kernel = Callable[..., Vector | None]
@@ -62,8 +66,19 @@ _COMPARISONS = {
 }
 
 
-def called(name: str, context: Context, arguments: Sequence[Vector]) -> Vector | None:
-    """Run a kernel. All arguments but the first are constants."""
+def called(
+    name: str, context: Context, arguments: Sequence[Vector], *, handles_nulls: bool = False
+) -> Vector | None:
+    """Run a kernel. With ``handles_nulls``, a null argument need not give null."""
+    if handles_nulls and name not in _DISTANCES and any(map(has_nulls, arguments)):
+        return None
+    if name in _DISTANCES or any(len(each) > 1 for each in arguments[1:]):
+        kinds = [each.kind for each in arguments]
+        if name not in OF_COLUMNS or kinds != [Kind.STRING] * (3 if name == "replace" else 2):
+            return None
+        context.deadline_check()
+        columns = [repeat(each, max(map(len, arguments))) for each in arguments]
+        return where_present(columns, partial(OF_COLUMNS[name], context))
     constants = [boxed(each.slice(0, 1))[0] for each in arguments[1:]]
     if not all(map(_is_plain, constants)):
         return None
@@ -90,6 +105,27 @@ def _of_texts(operation: Callable[..., Array | None], *types: type) -> Kernel:
         return _result(operation(texts, *constants), context)
 
     return kernel
+
+
+def _mapped(method: Callable[..., Any], kind: Kind, context: Context, *columns: Vector) -> Any:
+    """Apply a method of ``str`` to the rows of columns of short strings, in a loop of C."""
+    texts = [column.data.tolist() for column in columns]
+    if not all(map(_are_short, columns, texts)):
+        return None
+    results = map(method, *texts)
+    if kind is not Kind.STRING:
+        return Vector.of(kind, np.fromiter(results, np.int64, len(columns[0])))
+    size = (max(map(len, texts[0])) + 1) * (max(map(len, texts[-1])) + 1)  # it may grow so much
+    if size > TEXT_BYTES_MAX:
+        return None
+    context.budget.expect(size * len(columns[0]))
+    return Vector.objects(list(results), kind)
+
+
+def _are_short(column: Vector, texts: list[str]) -> bool:
+    if isinstance(column, TextVector) and isinstance(stored := column.dictionary, HeapTexts):
+        return not stored.heap.has_large
+    return max(map(len, texts)) <= TEXT_BYTES_MAX
 
 
 def _result(array: Array | None, context: Context) -> Vector | None:
@@ -336,14 +372,27 @@ _OF_TEXTS: dict[str, Kernel] = {
     "parse_datetime": partial(temporal_kernels.parsed, TemporalType.ZONED_DATETIME),
     "parse_localdatetime": partial(temporal_kernels.parsed, TemporalType.LOCAL_DATETIME),
 }
+_DISTANCES: dict[str, Kernel] = {
+    "levenshtein": distance_kernels.of_pairs(distance_kernels.levenshtein, Kind.INT),
+    "similarity": distance_kernels.of_pairs(distance_kernels.similarity, Kind.FLOAT),
+    "fuzzy": distance_kernels.of_pairs(distance_kernels.fuzzy, Kind.BOOL),
+    "hamming": distance_kernels.of_pairs(distance_kernels.hamming, Kind.INT),
+    "jaro_winkler": distance_kernels.of_pairs(distance_kernels.jaro_winkler, Kind.FLOAT),
+}
+OF_COLUMNS: dict[str, Kernel] = {
+    **_DISTANCES,
+    "starts_with": partial(_mapped, str.startswith, Kind.BOOL),
+    "ends_with": partial(_mapped, str.endswith, Kind.BOOL),
+    "contains": partial(_mapped, str.__contains__, Kind.BOOL),
+    "index_of": partial(_mapped, str.find, Kind.INT),
+    "replace": partial(_mapped, str.replace, Kind.STRING),
+}
 KERNELS: dict[str, Kernel] = {
     **_OF_TEXTS,
     "to_string": _to_string,
     "split": _split,
     "matches": _matches,
     "regex_replace": _regex_replace,
-    "levenshtein": distance_kernels.levenshtein,
-    "jaro_winkler": distance_kernels.jaro_winkler,
     **{name: partial(_digests, name) for name in ("md5", "sha1", "sha256", "sha384", "sha512")},
     **{name: _of_floats(name) for name in ("ln", "log10", "exp", "sin", "cos", "tan")},
     "format_temporal": temporal_kernels.formatted,

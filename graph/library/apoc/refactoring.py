@@ -151,7 +151,8 @@ def merge_nodes(call: Call, nodes: Sequence[Any] | None, config: Map | None) -> 
     root = call.changes.root_at(chosen)
     first = NodeRef(chosen[0])
     if others := list(filter(root.has_node, chosen[1:])):
-        held = dict(root.node_properties(first.id))
+        # By default, the values of the first node are overwritten, and need not be read.
+        held = {} if options.properties is None else dict(root.node_properties(first.id))
         changed: dict[str, Any] = {}
         for other in others:
             call.budget.check()

@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from functools import lru_cache
 from itertools import chain
+from math import inf
 from operator import add
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote_plus, unquote_plus
@@ -24,7 +25,7 @@ from rayft.graph.cypher.functions.demands import (
 )
 from rayft.graph.cypher.runtime.evaluation import Context, counted
 from rayft.graph.cypher.syntax.literals import cypher_name
-from rayft.graph.errors import LimitError
+from rayft.graph.errors import LimitError, too_large
 from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.apoc.support.formatting import formatted
 from rayft.graph.library.apoc.support.values import check_chars, properties_from, text_of
@@ -34,14 +35,20 @@ from rayft.graph.values.vector import IntArray
 
 if TYPE_CHECKING:
     from rapidfuzz import distance
+
+    from rayft.graph.library.apoc.support import metaphone_codes
 else:
     distance = LazyModule("rapidfuzz.distance")
+    metaphone_codes = LazyModule("rayft.graph.library.apoc.support.metaphone_codes")
 
 TEXTS = Namespace()
 # The limit on the product of two strings' lengths, which is the cost of their edit distance.
 _STEPS_MAX = 100_000_000
 # The same limit for Jaro-Winkler, whose steps are cheaper.
 _JARO_STEPS_MAX = 10_000_000_000
+# The limit on each string that is compared, so that one call takes a fraction of a second.
+_COMPARED_CHARS_MAX = 1_000_000
+_SOUNDED_CHARS_MAX = 10_000  # the same for Double Metaphone
 _NOT_IN_SLUG = regex.compile(r"[^\p{L}0-9_]+")
 _WORD = regex.compile(r"[\p{L}0-9]+")
 _CAPITALS = regex.compile(r"[\p{Lu}0-9_]+")
@@ -439,6 +446,14 @@ def hex_char_at(text: str, index: int | None) -> str | None:
 # ----------------------------------------------------------------------------- similarity
 
 
+def _check_compared(first: str, second: str, steps_max: float = inf) -> None:
+    if max(len(first), len(second)) > _COMPARED_CHARS_MAX or len(first) * len(second) > steps_max:
+        raise LimitError(
+            f"Strings of {len(first):,} and {len(second):,} characters are too long to be compared "
+            "letter by letter. Compare their beginnings, which left() gives."
+        )
+
+
 def _units(text: str) -> str:
     """Spell a text in UTF-16 code units, which are what APOC's distances count."""
     if text.isascii():
@@ -453,8 +468,6 @@ def _surrogates(character: re.Match[str]) -> str:
 
 def _levenshtein(first: str, second: str) -> int:
     """The Levenshtein distance: the fewest insertions, deletions and substitutions."""
-    if len(first) * len(second) > _STEPS_MAX:
-        raise LimitError("The strings are too long to be compared letter by letter.")
     return distance.Levenshtein.distance(first, second)
 
 
@@ -481,8 +494,6 @@ def _jaro_winkler(first: str, second: str) -> float:
     """
     if first == second:
         return 0.0
-    if len(first) * len(second) > _JARO_STEPS_MAX:
-        raise LimitError("The strings are too long to be compared letter by letter.")
     shorter, longer = (second, first) if len(first) > len(second) else (first, second)
     reach = max(len(longer) // 2 - 1, 0)
     searched: dict[str, int] = {}  # for each letter, where the search for its next match begins
@@ -520,11 +531,14 @@ for _name, _result, _text, _compare in (
 ):
 
     def _both(first: str, second: str | None, compare: Any = _compare) -> Any:
-        return None if second is None else compare(_units(first), _units(second))
+        if second is None:
+            return None
+        limits = {_hamming: inf, _jaro_winkler: _JARO_STEPS_MAX}
+        _check_compared(first, second, limits.get(compare, _STEPS_MAX))
+        return compare(_units(first), _units(second))
 
     _signature = f"apoc.text.{_name}(text1 :: STRING, text2 :: STRING) :: {_result}"
-    _kernel = {_levenshtein: "levenshtein", _jaro_winkler: "jaro_winkler"}.get(_compare, "")
-    TEXTS.function(_signature, _text, kernel=_kernel)(_both)
+    TEXTS.function(_signature, _text, kernel=_compare.__name__.removeprefix("_"))(_both)
 
 
 @TEXTS.function(
@@ -549,6 +563,7 @@ def _pairs(text: str) -> Counter[str]:
 def sorensen_dice(first: str, second: str | None, language: str | None) -> float | None:
     if second is None or language is None:
         return None
+    _check_compared(first, second)
     a, b = _pairs(first), _pairs(second)
     both = a.total() + b.total()
     return 2 * (a & b).total() / both if both else 0.0
@@ -574,6 +589,20 @@ def _soundex(word: str) -> str:
 @TEXTS.function("apoc.text.phonetic(text :: STRING) :: STRING", "The Soundex codes of the words.")
 def phonetic(text: str) -> str:
     return "".join(map(_soundex, re.split(r"\W+", text)))
+
+
+@TEXTS.function(
+    "apoc.text.doubleMetaphone(value :: STRING) :: STRING",
+    "The Double Metaphone codes of the words, for up to 10,000 characters.",
+)
+def double_metaphone(text: str) -> str:
+    if len(text) > _SOUNDED_CHARS_MAX:
+        raise too_large(f"Double Metaphone takes at most {_SOUNDED_CHARS_MAX:,} characters.")
+    if max(text, default="") <= " ":
+        return text
+    words = _split(text, _pattern(r"\W+"), 0, lambda: None)
+    # APOC writes null for the empty word before a leading sign. Its stored keys must still match.
+    return "".join([metaphone_codes.primary_code(word) if word else "null" for word in words])
 
 
 @TEXTS.procedure(

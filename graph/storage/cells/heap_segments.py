@@ -24,6 +24,8 @@ _SEGMENT_VALUES = 32_768  # drawn: 2..64
 _CACHED_PER_READ = 16  # drawn: 1_000..1
 # One read adds at most this many segments to the cache, so that it takes only milliseconds.
 _CACHED_AT_ONCE = 8  # drawn: 1..4
+# Numbers in no order are taken from their cached range, if it has at most so many for each.
+_SPANNED_PER_READ = 4  # drawn: 0..8
 # A segment for which there was no room is tried again after this many scans.
 _SCANS_PER_ATTEMPT = 8
 
@@ -75,6 +77,14 @@ def heap_column(heap: Heap, numbers: IntArray, form: Form) -> Any:
     if not isinstance(values, StoredValues) or numbers.min() >= stored:
         return form.read(heap, numbers)
     cache = _CACHES.get(values) or _CACHES.setdefault(values, _Segments())
+    low = int(numbers.min())
+    high = int(numbers.max()) + 1
+    if high - low <= _SPANNED_PER_READ * len(numbers) and (numbers[1:] < numbers[:-1]).any():
+        firsts = range(low - (low - 1) % _SEGMENT_VALUES, high, _SEGMENT_VALUES)
+        if all(cache.columns.get((form, first), (0, None))[1] is not None for first in firsts):
+            spanned = heap_column(heap, np.arange(low, high), form)
+            if spanned is not None:
+                return spanned.take(numbers - low)
     groups, order = _by_segment(numbers, stored)
     added = 0
     for first, some in groups:

@@ -54,6 +54,7 @@ WITH_SERVERS = {
     "idle",
     "load",
     "mapped_files",
+    "matching",
     "mesh",
     "moves",
     "opened",

@@ -286,9 +286,9 @@ def test_every_kind_of_expression_is_tried():
 def test_an_escape_is_noticed(careless, message, monkeypatch, operators_only):
     careful = CallNode._results
 
-    def results(self, vectors, length, context):
+    def results(self, ways, vectors, length, context):
         if self.function.name != "isEmpty":
-            return careful(self, vectors, length, context)
+            return careful(self, ways, vectors, length, context)
         return Vector.objects([careless(row) for row in range(length)])
 
     assert not list(escapes("isEmpty(a)", LINES_MAX))

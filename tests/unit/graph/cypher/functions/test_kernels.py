@@ -12,8 +12,8 @@ from types import SimpleNamespace
 import pytest
 from neo4j.time import Date, DateTime
 
-from rayft.graph.cypher.expressions import calls, texts
-from rayft.graph.cypher.functions import aggregates, kernels, list_kernels
+from rayft.graph.cypher.expressions import calls, comparison, texts
+from rayft.graph.cypher.functions import aggregates, distance_kernels, kernels, list_kernels
 from rayft.graph.cypher.functions.registry import find_function, known_names
 from rayft.graph.cypher.operators import sort, sort_keys
 from rayft.graph.cypher.runtime import evaluation
@@ -127,6 +127,13 @@ DRAWS = {
     "broken_lists": lists(text("a\ud83c")),
     "unlike_lists": one_of(lists(small), lists(real), lists(text("ab")), lists(among([True]))),
     **{f"numeral{at}": among(["1", odd]) for at, odd in enumerate(ODD_NUMERALS)},
+    "even": lambda rng: "".join(rng.choices("abé", k=2)),
+    "marks": among(["a", "b", ","]),
+    "odd_parts": among(["a", "", "\U0001f333", "("]),
+    "counts": among([1, 2, 3]),
+    "odd_counts": among([0, 2, -1, 2**40]),
+    "formats": among(FORMATS[:3]),
+    "units": among(["year", "month", "day"]),
 }
 COLUMNS = [name + end for name in DRAWS for end in ("", "_or_null")]
 
@@ -152,7 +159,7 @@ def graph(is_stored, is_updated=False):
 
 @pytest.fixture(autouse=True)
 def _few_rows_are_a_column(monkeypatch):
-    for module in (arrow_texts, calls, heap_texts, tagged_cells, temporal_cells):
+    for module in (arrow_texts, calls, comparison, heap_texts, tagged_cells, temporal_cells):
         monkeypatch.setattr(module, "KERNEL_ROWS_MIN", 4)
     for module in (texts, calls, aggregates, sort_keys):
         monkeypatch.setattr(module, "CODED_ROWS_MIN", 4)
@@ -163,6 +170,9 @@ def _few_rows_are_a_column(monkeypatch):
     monkeypatch.setattr(list_tables, "_SLICED_LISTS_MIN", 2)
     monkeypatch.setattr(vector_fields, "_TABLED_ROWS_MIN", 4)
     monkeypatch.setattr(kernels, "_MATCHED_BYTES", 50)
+    monkeypatch.setattr(distance_kernels, "_COMPARED_MAX", 2_000)
+    monkeypatch.setattr(distance_kernels, "_LETTERS_PER_STEP_MIN", 0)
+    monkeypatch.setattr(calls, "_GROUP_ROWS_MIN", 4)
     monkeypatch.setattr(texts, "_FIRST_ROWS", 0)
     monkeypatch.setattr(sort, "_TOP_ROWS_HELD", 0)
     monkeypatch.setattr(temporal_cells, "_VALUES_MIN", 4)
@@ -172,13 +182,14 @@ def _few_rows_are_a_column(monkeypatch):
 
 @pytest.fixture
 def answered(monkeypatch):
-    """Counts the columns that each kernel has computed."""
+    """Counts the results of each kernel, also by how many of its arguments were columns."""
     counts = Counter()
     called = kernels.called
 
-    def counting(name, *arguments):
-        found = called(name, *arguments)
+    def counting(name, context, arguments, **options):
+        found = called(name, context, arguments, **options)
         counts[name] += found is not None
+        counts[name, sum(len(each) > 1 for each in arguments)] += found is not None
         return found
 
     monkeypatch.setattr(kernels, "called", counting)
@@ -215,7 +226,10 @@ def constant(rng, kernel, place):
 
 
 def test_each_kernel_belongs_to_a_function_or_an_operator():
-    assert {f.kernel for f in functions_with_kernels()} | {"matches"} == set(kernels.KERNELS)
+    assert {f.kernel for f in functions_with_kernels()} | {"matches"} == {
+        *kernels.KERNELS,
+        *kernels.OF_COLUMNS,
+    }
 
 
 @pytest.mark.parametrize("function", functions_with_kernels(), ids=lambda function: function.name)
@@ -242,7 +256,64 @@ def test_a_kernel_equals_its_function(function, answered):
         for _ in range(40):
             column = rng.choice(fitting.get(function.kernel, ["ascii", "wide", "awkward"]))
             check(column + rng.choice(["", "_or_null"]))
+    if function.kernel == "hamming":
+        compare(rng, f"RETURN {function.name}(n.even, 'ab')")
     assert answered[function.kernel]
+
+
+def usual_columns(function):
+    """The names of columns that suit each argument of a function."""
+    kernel = function.kernel
+    if kernel == "hamming":
+        return ["even", "even"]
+    first = {"join": "text_lists", "format_temporal": "moments"}.get(kernel, "ascii")
+    if kernel in ("substring", "left", "right"):
+        return [first, *["counts"] * (function.max_args - 1)]
+    if kernel.endswith("pad"):
+        return [first, "counts", "marks"]
+    if kernel == "format_temporal":
+        return [first, "formats"]
+    return [first, *["marks"] * max(function.min_args - 1, 1)]
+
+
+@pytest.mark.parametrize(
+    "function",
+    [
+        function
+        for function in functions_with_kernels()
+        if function.max_args > 1 and not function.kernel.startswith(("parse_", "trim"))
+    ],
+    ids=lambda function: function.name,
+)
+def test_a_kernel_takes_columns_in_all_arguments(function, answered):
+    rng = Random(function.name)
+    usual = usual_columns(function)
+    compare(rng, f"RETURN {function.name}(n.{', n.'.join(usual)})")
+    assert answered[function.kernel, len(usual) if function.kernel in kernels.OF_COLUMNS else 1]
+    for _ in range(25):
+        others = [*TEXTS, "odd_parts", "odd_counts", "real"]
+        names = [rng.choice([name, rng.choice(others)]) for name in usual]
+        given = [f"n.{name}{rng.choice(['', '_or_null'])}" for name in names]
+        given[0] = rng.choice([given[0], given[0], given[0], "'ab'"])
+        compare(rng, f"RETURN {function.name}({', '.join(given)})")
+
+
+@pytest.mark.parametrize("operator", ["STARTS WITH", "ENDS WITH", "CONTAINS"])
+def test_a_string_predicate_takes_two_columns(operator, answered):
+    rng = Random(operator)
+    for name in TEXTS:
+        for part in ("marks", "odd_parts_or_null", name):
+            compare(rng, f"RETURN n.{name}_or_null {operator} n.{part}, 'a' {operator} n.{part}")
+    assert answered[operator.lower().replace(" ", "_"), 2]
+
+
+@pytest.mark.parametrize(
+    "call", ["round(n.real, n.counts)", "date.truncate(n.units, n.dates_or_null)"]
+)
+def test_a_vector_form_takes_its_constants_from_columns(call, monkeypatch):
+    compare(Random(1), f"RETURN {call}")
+    monkeypatch.setattr(calls.CallNode, "_row_by_row", None)
+    assert len(graph(False).fork(ROWS).run(f"MATCH (n:N) RETURN {call}")) == ROWS
 
 
 RESULTS = [
@@ -280,11 +351,16 @@ def test_operators_and_clauses_take_columns_in_buffers(result):
 
 TEXTS = ["ascii", "wide", "awkward", "broken", "long", "mixed"]
 MOMENTS = ["dates", "moments", "zoned", "times"]
+PAIRS = "WITH collect(n) AS ns UNWIND range(0, 159) AS i WITH ns[i % 40] AS n, ns[i * 7 % 39] AS m "
 # A function that may decline, the columns for it, and results that use it.
 SHORTCUTS = [
     (kernels, "among_texts", TEXTS, "RETURN left(n.{a}, 1) IN ['a', '', 'é', 1]"),
     (kernels, "among_texts", TEXTS, "RETURN left(n.{a}, 1) IN ['a', null], left(n.{a}, 1) IN []"),
     (kernels, "text_ranks", TEXTS, "RETURN id(n) ORDER BY n.{a}, left(n.{b}, 1) DESC"),
+    (comparison, "for_dictionaries", TEXTS, PAIRS + "RETURN n.{a} < m.{b}, n.{a} <> m.{b}"),
+    (comparison, "for_dictionaries", TEXTS, PAIRS + "RETURN toLower(n.{a}) >= toUpper(m.{b})"),
+    (calls, "for_dictionaries", TEXTS, PAIRS + "RETURN left(n.{a}, 2), size(m.{b})"),
+    (temporal_cells, "_cached_cells", MOMENTS, PAIRS + "RETURN n.{a} < m.{b}, m.{b}"),
     (kernels, "text_order", TEXTS, "RETURN id(n) ORDER BY left(n.{a}, 1), n.{b} DESC LIMIT 3"),
     (kernels, "text_order", TEXTS, "RETURN id(n) ORDER BY n.{a} DESC, n.small SKIP 2 LIMIT 4"),
     (heap_texts, "tested", TEXTS, "RETURN toLower(n.{a}) CONTAINS 'ж', toUpper(n.{b}) = 'É'"),
@@ -467,15 +543,37 @@ def test_a_translated_pattern_matches_as_in_java():
     assert translated > 300
 
 
-def test_jaro_winkler_of_strings_up_to_the_longest():
+@pytest.mark.parametrize(("letters", "longest"), [("abc", 9), ("abcdé中", 40), ("ab\0", 300)])
+def test_jaro_winkler_of_pairs(letters, longest):
     rng = Random(3)
     context = SimpleNamespace(deadline_check=lambda: None)
-    for _ in range(30):
-        other, *given = ["".join(rng.choices("abcd", k=rng.randint(1, 62))) for _ in range(100)]
-        given += [other, other[:3] + "x", "", "x"]
-        arguments = [Vector.from_values(given), Vector.constant(other, 1)]
-        found = kernels.called("jaro_winkler", context, arguments).to_list()
-        assert found == [_jaro_winkler(each, other) for each in given]
+    pairs = [
+        ["".join(rng.choices(letters, k=rng.randint(0, longest))) for _ in range(2)]
+        for _ in range(12_000 // longest)
+    ]
+    pairs += [["", ""], ["a", "a"], ["a", ""], *[[first, first] for first, _ in pairs[:9]]]
+    columns = list(map(Vector.from_values, zip(*pairs, strict=True)))
+    found = kernels.called("jaro_winkler", context, columns).to_list()
+    assert found == [_jaro_winkler(*pair) for pair in pairs]
+
+
+@pytest.mark.parametrize(
+    ("name", "sizes"),
+    [
+        ("levenshteinDistance", (10_001, 10_000)),
+        ("levenshteinSimilarity", (1_000_001, 1)),
+        ("fuzzyMatch", (10_001, 10_000)),
+        ("jaroWinklerDistance", (100_001, 100_000)),
+        ("hammingDistance", (1_000_001, 1_000_001)),
+        ("sorensenDiceSimilarity", (1, 1_000_001)),
+    ],
+)
+def test_a_distance_refuses_oversize_texts_before_it_reads_them(name, sizes, monkeypatch):
+    for reader in ("_units", "_pairs"):
+        monkeypatch.setattr(f"rayft.graph.library.apoc.texts.{reader}", None)
+    first, second = ("\U0001f333" * size for size in sizes)
+    with pytest.raises(GraphError, match="too long to be compared"):
+        Graph().run(f"RETURN apoc.text.{name}($a, $b)", a=first, b=second)
 
 
 def test_a_kernel_checks_the_deadline_between_pieces_and_asks_the_budget():
