@@ -13,9 +13,9 @@ from pathlib import Path
 from typing import Any, Final
 
 import xlsxwriter
-from neo4j.time import Date, DateTime, Time
 
 from rayft.bolt.columns import WireColumn
+from rayft.graph.values.lazy_driver import driver
 from rayft.transfer.column_texts import encode_json
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.tables.csv_rows import form_type, typed_form
@@ -24,7 +24,11 @@ from rayft.transfer.typed_text import JSON, VALUE_KEY
 
 _DIGITS_MAX: Final = 15  # Excel rounds an integer with more
 _FIRST_MONTH: Final = (1900, 3)  # spreadsheets disagree about the days before it
-_FORMATS: Final = {Date: "yyyy-mm-dd", DateTime: "yyyy-mm-dd hh:mm:ss", Time: "hh:mm:ss"}
+_FORMATS: Final = {
+    driver.Date: "yyyy-mm-dd",
+    driver.DateTime: "yyyy-mm-dd hh:mm:ss",
+    driver.Time: "hh:mm:ss",
+}
 _COLUMN_CHARS: Final = 20  # in a narrower column, a date and time shows as ###
 # The library's codes for a cell that it has not written whole.
 _REFUSALS: Final = {
@@ -93,5 +97,7 @@ def _write(sheet: Any, row: int, column: int, value: Any, formats: dict[Any, Any
 
 def _is_cell_time(value: Any) -> bool:
     """Whether a cell holds this date or time: it has no zone, and at most milliseconds."""
-    is_late = type(value) is Time or (value.year, value.month) >= _FIRST_MONTH
-    return is_late and (type(value) is Date or not (value.tzinfo or value.nanosecond % 10**6))
+    is_late = type(value) is driver.Time or (value.year, value.month) >= _FIRST_MONTH
+    return is_late and (
+        type(value) is driver.Date or not (value.tzinfo or value.nanosecond % 10**6)
+    )

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+import openpyxl
 import pytest
 
 import rayft
@@ -114,7 +115,12 @@ def test_saved_files_are_the_exporter_s(page: Any, db: rayft.Database, tmp_path:
     assert saved(page, "CSV") == (tmp_path / "rows.csv").read_bytes().decode()
 
     db.export(tmp_path / "rows.jsonl", query=ALL_TYPES)
+    with page.expect_download() as waiting:
+        press(page, "Save as XLSX")
+    with Path(waiting.value.path()).open("rb") as file:
+        cells = list(openpyxl.load_workbook(file).active.values)
     rows = json.loads(saved(page, "JSON"))
+    assert len(cells) == len(rows) + 1 and list(cells[0]) == list(rows[0])
     exported = map(json.loads, (tmp_path / "rows.jsonl").read_text().splitlines())
     assert repr(rows) == repr(list(exported))
     assert repr([rows[0]["float"], rows[0]["large"]]) == "[1.0, 9007199254740993]"

@@ -8,6 +8,7 @@ import pytest
 import xlsxwriter.worksheet
 
 import rayft
+from rayft.cli.transfer.export_command import export
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.row_files import write_rows
 
@@ -46,7 +47,7 @@ def db():
 def test_cells_have_the_types_of_their_values_and_no_formula(db, tmp_path):
     path = tmp_path / "rows.xlsx"
     columns = ", ".join(f"{value} AS `={at}`" for at, value in enumerate(CELLS))
-    assert db.export(path, f"RETURN {columns}") == {"rows": 1}
+    assert export([str(path), "--query", f"RETURN {columns}", "-a", db.serve()]) == 0
     header, row = openpyxl.load_workbook(path).active.values
     assert header[:2] == ("=0", "=1")
     assert dict(zip(CELLS, row, strict=True)) == CELLS
