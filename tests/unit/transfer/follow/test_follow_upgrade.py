@@ -14,7 +14,10 @@ pytestmark = pytest.mark.slow
 RELEASE = "15070e68e"
 ROOT = Path(__file__).parents[4]
 FOLLOW = """
-import os, sys, rayft
+import os, sys, unittest.mock
+# That release imports xopen to read files, and this one no longer depends on it.
+sys.modules["xopen"] = unittest.mock.Mock()
+import rayft
 assert rayft.__file__.startswith(os.getcwd())
 with rayft.open(sys.argv[1]) as db, db.follow(sys.argv[2]):
     db.query("MATCH (n) WHERE NOT n:RayftImport SET n.mine = true")
