@@ -4,7 +4,8 @@
 
 The pairs are the people of each town, 780,000 by default. The figures are CPU seconds of this
 process with ``rayft.open``, the best of three runs. The counts must be equal, except that APOC's
-Jaro-Winkler distance counts half transpositions, and DuckDB's does not. Needs duckdb.
+Jaro-Winkler distance counts half transpositions, and that DuckDB's nearest to Dice's similarity is
+Jaccard's of single letters. Needs duckdb.
 """
 
 import argparse
@@ -37,6 +38,10 @@ CONDITIONS = {
     "similarity": (
         "apoc.text.levenshteinSimilarity(a.plain, b.plain) > 0.51",
         "1 - levenshtein(a.plain, b.plain) / greatest(len(a.plain), len(b.plain)) > 0.51",
+    ),
+    "dice": (
+        "apoc.text.sorensenDiceSimilarity(a.plain, b.plain) > 0.6",
+        "jaccard(a.plain, b.plain) > 0.8",
     ),
     "hamming": (
         "apoc.text.hammingDistance(a.phone, b.phone) < 4",
@@ -105,7 +110,7 @@ def best(work: Callable[[], Any]) -> tuple[float, Any]:
 
 
 def show(name: str, ours: tuple[float, Any], theirs: tuple[float, Any]) -> None:
-    if ours[1] != theirs[1] and not name.startswith("jaro_winkler"):
+    if ours[1] != theirs[1] and not name.startswith(("jaro_winkler", "dice")):
         raise SystemExit(f"{name}: Rayft says {ours[1]}, and its peer {theirs[1]}")
     print(f"{name:22}{ours[0]:8.3f} {theirs[0]:8.3f} {ours[0] / theirs[0]:8.1f}", flush=True)
 

@@ -268,26 +268,13 @@ def _strings(operator: str, left: Vector, right: Vector, length: int) -> Vector:
         found := where_present([left, right], partial(kernels.compared_texts, operator))
     ):
         return found
-    if is_equality:
-        # On object arrays NumPy compares with Python's own operator, in C.
-        data: Array = python(left.data, right.data)
-        present = not_null(left, right, length)
-        return Vector(Kind.BOOL, data if len(data) == length else np.repeat(data, length), present)
-    a, b = left.data.tolist(), right.data.tolist()
-    if len(b) == 1 and length != 1:
-        constant = b[0]
-        if constant is None:
-            return Vector.nulls(Kind.BOOL, length)
-        if len(a) == length and None not in a:
-            return Vector(Kind.BOOL, python(left.data, right.data))
-        return bool_vector(
-            [None if x is None else python(x, constant) for x in (a if len(a) > 1 else a * length)]
-        )
-    if len(a) == 1 and length != 1:
-        a = a * length
-    return bool_vector(
-        [None if x is None or y is None else python(x, y) for x, y in zip(a, b, strict=True)]
-    )
+    present = not_null(left, right, length)
+    sides = left.data, right.data
+    if present is not None and not is_equality:  # null has no order
+        sides = np.where(present, left.data, ""), np.where(present, right.data, "")
+    # On object arrays NumPy compares with Python's own operator, in C.
+    data: Array = python(*sides)
+    return Vector(Kind.BOOL, data if len(data) == length else np.repeat(data, length), present)
 
 
 STRING_TESTS = {operator: test for operator, test in TEXT_TESTS.items() if operator != "="}

@@ -13,6 +13,7 @@ from rayft.graph.values.arrays import pieces
 from rayft.graph.values.arrow_texts import (
     TEXT_BYTES_MAX,
     byte_lengths,
+    in_case,
     is_ascii,
     text_array,
     text_bytes,
@@ -29,8 +30,9 @@ Array = npt.NDArray[Any]
 
 # This many pairs of letters are compared between two checks of the deadline.
 _COMPARED_MAX = 1 << 22  # drawn: 1..256
-# Jaro-Winkler takes one position of many strings in each step, which pays for this many letters.
+# A step takes one position of many strings, which pays for this many letters.
 _LETTERS_PER_STEP_MIN = 40  # drawn: 0..2
+_IN_WORD = ~np.strings.isspace(np.arange(1 << 16, dtype=np.uint32).view("U1"))
 
 
 class _Texts(NamedTuple):
@@ -41,11 +43,11 @@ class _Texts(NamedTuple):
     letters: Array  # those of all strings, and then enough zeros to read any string as the longest
 
     @staticmethod
-    def of(column: Vector) -> _Texts | None:
+    def of(column: Vector, is_lowered: bool) -> _Texts | None:
+        array = text_array(column)
+        array = array and in_case(array, str.lower) if is_lowered else array
         # From the byte 0xF0 on, a character is two units.
-        if (array := text_array(column)) is None or (data := text_bytes(array)).max(
-            initial=0
-        ) > 0xEF:
+        if array is None or (data := text_bytes(array)).max(initial=0) > 0xEF:
             return None
         if (lengths := byte_lengths(array)).max() > TEXT_BYTES_MAX:
             return None
@@ -57,7 +59,7 @@ class _Texts(NamedTuple):
 
 def of_pairs(measure: Callable[..., Array | None], kind: Kind) -> Callable[..., Vector | None]:
     def kernel(context: Context, *columns: Vector) -> Vector | None:
-        first, second = map(_Texts.of, columns)
+        first, second = [_Texts.of(column, measure is dice) for column in columns]
         found = None if first is None or second is None else measure(context, first, second)
         return None if found is None else Vector(kind, found)
 
@@ -90,21 +92,54 @@ def hamming(context: Context, first: _Texts, second: _Texts) -> Array | None:
     return np.diff(np.append(0, np.cumsum(first.letters != second.letters))[ends], prepend=0)
 
 
-def jaro_winkler(context: Context, first: _Texts, second: _Texts) -> Array | None:
-    """Compute the pairs of each width together, since they look equally far for a match."""
+def _by_width(
+    context: Context, count: Callable[..., list[Array]], first: _Texts, second: _Texts
+) -> Array | None:
+    """Apply ``count`` to the matrices of the pairs of each width. It marks three kinds of cells."""
     widths = np.maximum(first.lengths, second.lengths) | 1
     used = np.flatnonzero(np.bincount(widths))
     if used.sum() * _LETTERS_PER_STEP_MIN > widths.sum():
         return None
     sides = [(side, side.lengths.cumsum() - side.lengths) for side in (first, second)]
-    count, swapped, prefix = counts = np.zeros((3, len(widths)))
+    counts = np.zeros((3, len(widths)))
     for width in used.tolist():
         alike = np.flatnonzero(widths == width)
         for piece in pieces(widths[alike] ** 2, _COMPARED_MAX):
             context.deadline_check()
             rows = alike[piece]
-            matrices = [_matrices(side, starts, rows, width) for side, starts in sides]
-            counts[:, rows] = _matches(*matrices[0], *matrices[1])
+            ours, theirs = [_matrices(side, starts, rows, width) for side, starts in sides]
+            counts[:, rows] = [each.sum(axis=0, dtype=np.int16) for each in count(*ours, *theirs)]
+    return counts
+
+
+def dice(context: Context, first: _Texts, second: _Texts) -> Array | None:
+    if (counts := _by_width(context, _shared_bigrams, first, second)) is None:
+        return None
+    return np.divide(2 * counts[0], np.maximum(counts[1] + counts[2], 1))
+
+
+def _shared_bigrams(ours: Array, is_ours: Array, theirs: Array, is_theirs: Array) -> list[Array]:
+    """Mark our bigrams that have a match of their own, and all bigrams within the words of both."""
+    is_ours = _bigram_starts(ours, is_ours)
+    is_theirs = _bigram_starts(theirs, is_theirs)
+    is_shared = np.empty_like(is_ours)
+    kind = np.min_scalar_type(len(ours))
+    for at in range(len(is_ours)):  # the nth occurrence of a bigram needs n equal ones
+        own = (ours[:at] == ours[at]) & (ours[1 : at + 1] == ours[at + 1])
+        other = (theirs[:-1] == ours[at]) & (theirs[1:] == ours[at + 1]) & is_theirs
+        is_shared[at] = own.view(np.uint8).sum(0, kind) < other.view(np.uint8).sum(0, kind)
+    return [is_shared & is_ours, is_ours, is_theirs]
+
+
+def _bigram_starts(letters: Array, exists: Array) -> Array:
+    in_word = exists & _IN_WORD.take(letters)
+    return np.logical_and(in_word[:-1], in_word[1:])
+
+
+def jaro_winkler(context: Context, first: _Texts, second: _Texts) -> Array | None:
+    if (counts := _by_width(context, _matches, first, second)) is None:
+        return None
+    count, swapped, prefix = counts
     with np.errstate(invalid="ignore"):
         jaro = (count / first.lengths + count / second.lengths + (count - swapped / 2) / count) / 3
     boosted = np.where(jaro < 0.7, jaro, jaro + 0.1 * prefix * (1 - jaro))
@@ -121,7 +156,7 @@ def _matrices(texts: _Texts, starts: IntArray, rows: IntArray, width: int) -> tu
 
 
 def _matches(ours: Array, is_ours: Array, theirs: Array, is_theirs: Array) -> list[Array]:
-    """Count the matches, those that are out of order, and the letters of the common prefix.
+    """Mark the matches, those that are out of order, and the letters of the common prefix.
 
     Their positions have descending weights, so that a maximum finds the first one of a window.
     """
@@ -144,4 +179,4 @@ def _matches(ours: Array, is_ours: Array, theirs: Array, is_theirs: Array) -> li
         in_order[at] = (candidates[at] * taken[window]).max(axis=0) == first
         taken[window] *= (taken[window] != first).view(np.uint8)
     same = np.logical_and.accumulate((ours[:4] == theirs[:4]) & is_ours[:4] & is_theirs[:4])
-    return [each.sum(axis=0, dtype=np.int16) for each in (is_matched, is_matched & ~in_order, same)]
+    return [is_matched, is_matched & ~in_order, same]

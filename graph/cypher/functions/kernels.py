@@ -377,6 +377,7 @@ _DISTANCES: dict[str, Kernel] = {
     "similarity": distance_kernels.of_pairs(distance_kernels.similarity, Kind.FLOAT),
     "fuzzy": distance_kernels.of_pairs(distance_kernels.fuzzy, Kind.BOOL),
     "hamming": distance_kernels.of_pairs(distance_kernels.hamming, Kind.INT),
+    "dice": distance_kernels.of_pairs(distance_kernels.dice, Kind.FLOAT),
     "jaro_winkler": distance_kernels.of_pairs(distance_kernels.jaro_winkler, Kind.FLOAT),
 }
 OF_COLUMNS: dict[str, Kernel] = {

@@ -559,6 +559,7 @@ def _pairs(text: str) -> Counter[str]:
     "apoc.text.sorensenDiceSimilarity(text1 :: STRING, text2 :: STRING, "
     "languageTag = 'en' :: STRING) :: FLOAT",
     "How many pairs of letters two strings share, from 0 to 1.",
+    kernel="dice",
 )
 def sorensen_dice(first: str, second: str | None, language: str | None) -> float | None:
     if second is None or language is None:

@@ -174,8 +174,9 @@ class ProcedureWrites:
         rows = self._pending
         self._pending = [[]]
         self._count = 0
-        for table in (self._accesses, self._touched_nodes, self._touched_relationships):
-            table.clear()
+        self._accesses.clear()
+        self._touched_nodes.clear()
+        self._touched_relationships.clear()
         self.log = AccessLog(stored_root(self._writer.root))
         try:
             self._apply(chain.from_iterable(rows), checks_unique)

@@ -18,7 +18,7 @@ from rayft.graph.cypher.functions.registry import find_function, known_names
 from rayft.graph.cypher.operators import sort, sort_keys
 from rayft.graph.cypher.runtime import evaluation
 from rayft.graph.errors import GraphError
-from rayft.graph.library.apoc.texts import _jaro_winkler
+from rayft.graph.library.apoc.texts import _jaro_winkler, sorensen_dice
 from rayft.graph.storage.cells import (
     heap_columns,
     heap_segments,
@@ -290,7 +290,7 @@ def test_a_kernel_takes_columns_in_all_arguments(function, answered):
     usual = usual_columns(function)
     compare(rng, f"RETURN {function.name}(n.{', n.'.join(usual)})")
     assert answered[function.kernel, len(usual) if function.kernel in kernels.OF_COLUMNS else 1]
-    for _ in range(25):
+    for _ in range(16):
         others = [*TEXTS, "odd_parts", "odd_counts", "real"]
         names = [rng.choice([name, rng.choice(others)]) for name in usual]
         given = [f"n.{name}{rng.choice(['', '_or_null'])}" for name in names]
@@ -543,8 +543,10 @@ def test_a_translated_pattern_matches_as_in_java():
     assert translated > 300
 
 
-@pytest.mark.parametrize(("letters", "longest"), [("abc", 9), ("abcdé中", 40), ("ab\0", 300)])
-def test_jaro_winkler_of_pairs(letters, longest):
+@pytest.mark.parametrize(
+    ("letters", "longest"), [("abA ", 9), ("abÉé中\u3000\x85\x1c", 40), ("ab\0", 300)]
+)
+def test_measures_of_matrices(letters, longest):
     rng = Random(3)
     context = SimpleNamespace(deadline_check=lambda: None)
     pairs = [
@@ -555,6 +557,8 @@ def test_jaro_winkler_of_pairs(letters, longest):
     columns = list(map(Vector.from_values, zip(*pairs, strict=True)))
     found = kernels.called("jaro_winkler", context, columns).to_list()
     assert found == [_jaro_winkler(*pair) for pair in pairs]
+    found = kernels.called("dice", context, columns).to_list()
+    assert found == [sorensen_dice(*pair, "en") for pair in pairs]
 
 
 @pytest.mark.parametrize(

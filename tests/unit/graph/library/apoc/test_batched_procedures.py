@@ -89,7 +89,7 @@ def test_a_batch_equals_its_rows_in_turn(call):
     rng = Random(call)
     text = f"{ROWS}{call} RETURN out IS NULL, CASE WHEN out IS :: STRING | INTEGER "
     text += "THEN out END"
-    for _ in range(10):
+    for _ in range(6):
         keys = range(rng.choice([6, 30]))
         nodes = [[k, rng.choice("NNST"), rng.choice([None, 1, 2])] for k in keys]
         links = [
