@@ -79,7 +79,10 @@ def _read(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
     read = root.node_property if of_nodes else root.relationship_property
     for key in {PART, ROWS}.intersection(keys) if root.restrictions else ():
         _check_visible(call, ids[alive], key, of_nodes)
-    columns = (read(ids, key) for key in keys)
+    # Every load asks for these two keys, which most graphs lack. Typed nulls cost next to nothing.
+    unused = {key for key in (PART, ROWS) if key not in stored_root(root).key_names.ids}
+    nulls = Vector.nulls(Kind.BOOL, len(ids))
+    columns = (nulls if key in unused else read(ids, key) for key in keys)
     if not alive.all():  # deleted or hidden entities get nulls
         places = alive.cumsum() * alive
         columns = (_after_null(read(ids[alive], key)).take(places) for key in keys)
