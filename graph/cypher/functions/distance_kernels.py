@@ -108,7 +108,8 @@ def _by_width(
             context.deadline_check()
             rows = alike[piece]
             ours, theirs = [_matrices(side, starts, rows, width) for side, starts in sides]
-            counts[:, rows] = [each.sum(axis=0, dtype=np.int16) for each in count(*ours, *theirs)]
+            for total, cells in zip(counts, count(*ours, *theirs), strict=True):
+                total[rows] = cells.view(np.uint8).sum(0, np.min_scalar_type(width))
     return counts
 
 
@@ -158,12 +159,14 @@ def _matrices(texts: _Texts, starts: IntArray, rows: IntArray, width: int) -> tu
 def _matches(ours: Array, is_ours: Array, theirs: Array, is_theirs: Array) -> list[Array]:
     """Mark the matches, those that are out of order, and the letters of the common prefix.
 
-    Their positions have descending weights, so that a maximum finds the first one of a window.
+    Their positions have descending even weights, so that a maximum finds the first one of a window.
     """
     width = len(ours)
     reach = max(width // 2 - 1, 0)
     windows = [slice(max(at - reach, 0), at + reach + 1) for at in range(width)]
-    weights = np.arange(width, 0, -1, dtype=np.min_scalar_type(width))[:, None] * is_theirs
+    weights = (
+        np.arange(2 * width, 0, -2, dtype=np.min_scalar_type(2 * width + 1))[:, None] * is_theirs
+    )
     free = weights.copy()
     is_matched = np.empty_like(is_ours)
     candidates = []  # for each of our positions, which letters of its window are equal
@@ -174,9 +177,13 @@ def _matches(ours: Array, is_ours: Array, theirs: Array, is_theirs: Array) -> li
         is_matched[at] = first
     taken = weights - free
     in_order = np.empty_like(is_ours)
+    last = np.zeros_like(taken[0])  # the weight of their last match that has been compared
     for at, window in enumerate(windows):  # the nth matches of both are within reach, too
-        first = taken[window].max(axis=0) * is_matched[at]
-        in_order[at] = (candidates[at] * taken[window]).max(axis=0) == first
-        taken[window] *= (taken[window] != first).view(np.uint8)
-    same = np.logical_and.accumulate((ours[:4] == theirs[:4]) & is_ours[:4] & is_theirs[:4])
+        # The subtraction wraps around, so that their next match becomes the greatest.
+        step = ((taken[window] - last) | candidates[at]).max(axis=0) * is_matched[at]
+        in_order[at] = is_equal = step & 1
+        last += step - is_equal
+    same = (ours[:4] == theirs[:4]) & is_ours[:4] & is_theirs[:4]
+    for at in range(1, len(same)):
+        same[at] &= same[at - 1]
     return [is_matched, is_matched & ~in_order, same]
