@@ -131,11 +131,6 @@ def _read(
                 schema.problems += graph.read(progress)
     except FileProblem as problem:
         raise FileProblem(f"{str(problem).rstrip('.')}. Nothing was imported.") from None
-    except OSError as error:
-        raise FileProblem(
-            f"the graph cannot be kept in a temporary file: {error}. Name a directory with room "
-            "in the variable TMPDIR. Nothing was imported."
-        ) from None
     return graph, schema
 
 

@@ -10,12 +10,10 @@ extension values, in the engine's own encoding.
 """
 
 import hashlib
-import struct
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from dataclasses import dataclass, field
-from tempfile import TemporaryFile
 from typing import Any, Final
 
 import neo4j
@@ -30,9 +28,9 @@ from rayft.transfer.databases.bolt_source import BoltSource, one_state, read_alo
 from rayft.transfer.driver_values import own_value, with_local_times
 from rayft.transfer.entities import NodeRow, Origin, RelationshipRow
 from rayft.transfer.entity_batches import Batch, batches_of
+from rayft.transfer.sources.spool_file import SpoolFile
 
 _BLOCK_BYTES: Final = 2 * 2**20
-_SIZE: Final = struct.Struct("<Q")
 _PLAIN: Final = frozenset((bool, int, float, str))
 # The limit on omitted properties that are reported individually. Property names may be generated
 # from data, so there can be very many.
@@ -93,7 +91,7 @@ def count_graph(run: Callable[[str], Iterable[Any]], after_id: int | None = None
 
 
 class SourceGraph(ExitStack):
-    """Another database's graph, copied to temporary files by ``read``, as an ``ImportInput``.
+    """Another database's graph, copied to a temporary file by ``read``, as an ``ImportInput``.
 
     Attributes:
         counts: the numbers of nodes and relationships that the database reported.
@@ -105,7 +103,8 @@ class SourceGraph(ExitStack):
         self._nested = nested  # whether the target stores maps and nested lists
         self._source = source
         self._database = database
-        self._files = {entity: self.enter_context(TemporaryFile()) for entity in _PATTERNS}  # noqa: SIM115
+        self._spool = self.enter_context(closing(SpoolFile()))
+        self._places: dict[str, list[range]] = {entity: [] for entity in _PATTERNS}
         self._read = EntityCounts()
         # Maps a description of each omitted property to (occurrences, id of the first entity).
         self._left_out: dict[str, tuple[int, int]] = {}
@@ -115,7 +114,7 @@ class SourceGraph(ExitStack):
     def read(self, progress: Callable[[int], None]) -> list[str]:
         """Read the whole graph in one transaction, and return the problems found.
 
-        Raises what the source raises, and ``OSError`` if the temporary directory is full.
+        Raises what the source raises, and ``FileProblem`` if the temporary directory is full.
         """
         with one_state(self._source, self._database) as transaction:
             for entity, query in (("node", _NODES), ("relationship", _RELATIONSHIPS)):
@@ -209,15 +208,11 @@ class SourceGraph(ExitStack):
     def _write_block(self, entity: str, rows: list[bytes]) -> None:
         data = _encode(rows)
         self.digest.update(data)
-        packed = zstandard.compress(data, 1)
-        self._files[entity].write(_SIZE.pack(len(packed)) + packed)
+        self._places[entity].append(self._spool.add(zstandard.compress(data, 1)))
 
     def _blocks(self, entity: str) -> Iterator[Iterator[Any]]:
-        file = self._files[entity]
-        file.seek(0)
-        while head := file.read(_SIZE.size):
-            data = zstandard.decompress(file.read(*_SIZE.unpack(head)))
-            yield map(_decode_row, _decode_block(data))
+        for data in map(self._spool.get, self._places[entity]):
+            yield map(_decode_row, _decode_block(zstandard.decompress(data)))
 
 
 def _extension(value: Any, nested: bool) -> msgpack.Ext:

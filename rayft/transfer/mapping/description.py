@@ -1,6 +1,8 @@
 """Describes a table's mapping for the user, with a preview of its first rows."""
 
 from collections.abc import Iterator
+from copy import copy
+from itertools import islice
 from typing import Final
 
 from rayft.graph.cypher.syntax.literals import shown
@@ -8,6 +10,7 @@ from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.model import Reference
 
 _ROWS_SHOWN: Final = 2
+_ROWS_READ: Final = 100  # some may be bad
 _LINE_CHARS: Final = 160
 
 
@@ -33,12 +36,13 @@ def describe(mapped: MappedTable, *, shows_values: bool = True) -> Iterator[str]
     yield "  " + ", ".join(f"{column.name}: {column.type}" for column in columns)
     if not shows_values:
         return
-    for batch in mapped.relationships() if mapping.ends else mapped.nodes():
+    first = copy(mapped)
+    first.rows_max = _ROWS_READ
+    for batch in islice(first.relationships() if mapping.ends else first.nodes(), 1):
         values = {n: v.slice(0, _ROWS_SHOWN).to_list() for n, v in batch.properties.items()}
         for row in range(min(len(batch), _ROWS_SHOWN)):
             text = shown({n: cells[row] for n, cells in values.items() if cells[row] is not None})
             yield f"    {text[:_LINE_CHARS]}{'...' * (len(text) > _LINE_CHARS)}"
-        break
 
 
 def _nodes(reference: Reference) -> str:

@@ -51,6 +51,8 @@ class MappedTable:
         FileProblem: the mapping does not fit the table.
     """
 
+    rows_max = 0  # for a preview, the most rows that are converted of each block
+
     def __init__(self, table: Table, mapping: TableMapping, *, append: bool = False) -> None:
         mapping.validate(table.origin, table.header)
         table.read_as = {name: column.type for name, column in mapping.columns.items()}
@@ -231,6 +233,8 @@ class MappedTable:
         members = {name: _member_column(mapping.column(name)) for name in lists}
         mapping = replace(mapping, columns={**mapping.columns, **members})
         blocks = without_footers(self.table) if mapping.skip_footer else self.table.blocks()
+        if self.rows_max:
+            blocks = (take_records(b, np.arange(len(b.lines)) < self.rows_max) for b in blocks)
         # The blocks decide the order of a foreign key's rows, which a resumed import needs.
         for block in blocks if filled and mapping.references else joined_blocks(blocks):
             for name in lists:

@@ -69,6 +69,7 @@ WITH_SERVERS = {
     "source_import",
     "streaming",
     "tables",
+    "text_keys",
     "witness",
 }
 # The first needs its full size to find rows for each user, and the second starts processes.

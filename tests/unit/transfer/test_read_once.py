@@ -23,10 +23,12 @@ from rayft.transfer.entities import NodeRow, Origin, Skipped
 from rayft.transfer.entity_batches import batches_of
 from rayft.transfer.importer import Importer
 from rayft.transfer.keyed_rows import KeyedRows
+from rayft.transfer.mapping.description import describe
 from rayft.transfer.sources import spool_file
 from rayft.transfer.sources.spool_file import SpoolFile
 from rayft.transfer.tables import csv_blocks, joined_blocks
 from rayft.transfer.tables.csv_blocks import TableBlock
+from rayft.transfer.tables.csv_columns import ImportColumn
 from tests.unit.transfer.graph_stand_in import Crash, Graph, sources_in
 
 VALUES = [
@@ -142,6 +144,17 @@ def test_files_are_parsed_and_keys_are_checked_once(db, spools, tmp_path, monkey
     assert sorted(pairs) == ["AnnBob", "BobAnn"]
     assert calls == ["_regular_block"] * 2 + ["_names"] * 3
     assert [file.closed for file in spools] == [True]
+
+
+def test_a_preview_converts_only_the_first_rows(tmp_path, monkeypatch) -> None:
+    (path := tmp_path / "a.csv").write_text("\n".join(["id,n", *(f"{n},1" for n in range(500))]))
+    (table,) = sources_in([path])
+    sizes = []
+    vector = ImportColumn.vector
+    monkeypatch.setattr(ImportColumn, "vector", lambda *a: sizes.append(len(a[1])) or vector(*a))
+    assert list(describe(table))[-1].strip() == "{id: 1, n: 1}"
+    assert max(sizes) == 100
+    assert sum(map(len, table.nodes())) == 500
 
 
 def test_a_full_temporary_disk_stops_an_import_before_it_writes(db, tmp_path, monkeypatch) -> None:
