@@ -28,6 +28,7 @@ from rayft.transfer.text_hashes import text_hashes
 # The placeholder for the id of a node that does not exist, or was rejected.
 NOWHERE: Final = -1
 _FIRST_SIZE: Final = 1 << 16
+_SMALL_SIZE: Final = 1 << 20  # below it, memory matters less than moving all ids again
 _MEMORY_PARTS: Final = 16  # the table may take the available memory divided by this
 _FACTORS: Final = np.array([secrets.randbits(64) | 1 for _ in range(2)], np.uint64)
 _NUMBER: Final = 0  # the second half of an integer's fingerprint
@@ -93,33 +94,38 @@ class IdTable:
 
     def _enter(self, names: npt.NDArray[np.int64]) -> tuple[IntArray, BoolArray]:
         """Insert fingerprints. Returns the slot of each one, and a mask of those that are new."""
-        rows, mask = self._rows, len(self._rows) - 1
-        places = _places(names, len(self._rows))
+        rows = self._rows
+        numbers = rows[:, 2]
+        places = _places(names, len(rows))
         fresh = np.zeros(len(names), np.bool_)
         left = np.arange(len(names))
         while len(left):
-            free = left[rows[places[left], 2] == _FREE]
+            slots = places.take(left)
             # If several keys compete for a slot, the first one wins, because it is written last.
-            rows[places[free[::-1]], 2] = free[::-1] + 1
-            won = free[rows[places[free], 2] == free + 1]
-            rows[places[won], :2] = names[won]
-            fresh[won] = True
-            left = left[~_equal(rows.take(places[left], axis=0), names[left])]
-            places[left] = (places[left] + 1) & mask
+            free = np.flatnonzero(numbers[slots] == _FREE)[::-1]
+            numbers[slots[free]] = free + 1
+            won = free[numbers[slots[free]] == free + 1]
+            for half in range(2):
+                rows[:, half][slots[won]] = names[:, half][won]
+            fresh[left[won]] = True
+            more = np.flatnonzero(~_equal(rows.take(slots, axis=0), names))
+            left = left.take(more)
+            names = names.take(more, axis=0)
+            places[left] = (slots.take(more) + 1) & (len(rows) - 1)
         return places, fresh
 
     def _make_room(self, count: int) -> None:
         """Grow the table so that a third of it stays free after ``count`` more ids."""
         size = len(self._rows)
         while 3 * (self._count + count) > 2 * size:
-            size *= 2
+            size *= 4 if size < _SMALL_SIZE else 2
         if size == len(self._rows):
             return
         old = self._rows
         self._rows = _zeros(size, 3)
         for start in range(0, len(old), _FIRST_SIZE):
             some: Any = old[start : start + _FIRST_SIZE]
-            some = some[some[:, 2] != _FREE]
+            some = some.compress(some[:, 2] != _FREE, axis=0)
             places, _ = self._enter(some[:, :2])
             self._rows[places, 2] = some[:, 2]
 

@@ -29,7 +29,7 @@ from rayft.graph.values.arrow_texts import text_buffers
 from rayft.graph.values.driver_types import Date, DateTime, Time, WideDate
 from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.spreadsheets import unguarded
-from rayft.graph.values.temporal.vector import TemporalType, TemporalVector
+from rayft.graph.values.temporal.vector import TemporalType, TemporalVector, as_cells
 from rayft.graph.values.temporal.vector_parse import parsed_bytes
 from rayft.graph.values.vector import Kind, Vector
 from rayft.transfer.entities import FileProblem
@@ -146,6 +146,8 @@ class ImportColumn:
         # Parse each distinct value once, because values repeat and most types are slow to parse.
         texts, places = cells.distinct()
         vector, wrong = _vector_of([self._attempt(text, nested) for text in texts])
+        if self.type in ("date", "localdatetime"):  # so that they are encoded at once
+            vector = as_cells(vector) or vector
         rows = np.flatnonzero(np.isin(places, list(wrong))).tolist()
         return vector.take(places), {row: wrong[places.item(row)] for row in rows}
 
