@@ -298,15 +298,13 @@ class Coordination:
         """Warnings about settings that are legal but probably unintended."""
         found = []
         size = len(self.founders)
-        if self.gaps:
-            # The Raft log defines the membership, so the number of entries here means nothing.
-            pass
-        elif size == 1:
+        # With gaps, the Raft log defines the membership, so the number of entries means nothing.
+        if size == 1 and not self.gaps:
             found.append(
                 "a cluster of one server has no redundancy: it is unavailable whenever that "
                 "server stops"
             )
-        elif size % 2 == 0:
+        elif size % 2 == 0 and not self.gaps:
             found.append(
                 f"a cluster of {size} servers survives {(size - 1) // 2} failures, no more than "
                 f"one of {size - 1} would: use an odd number of servers"

@@ -88,7 +88,6 @@ BOLT_FLAGS = (
         parse=_processes,
         metavar="N",
         default="auto",
-        show_default=True,
         help="Number of processes that serve one server's Bolt port. With auto, there is one per "
         "four cores, and the first one serves all HTTP and TLS. With a number, every process "
         "serves all protocols, and the limits below apply to each process.",
@@ -99,7 +98,6 @@ BOLT_FLAGS = (
         parse=number(CONNECTIONS_MAX),
         metavar="N",
         default=str(limits.CONNECTIONS_MAX),
-        show_default=True,
         help="Maximum number of connections to one server's Bolt port.",
     ),
     Flag(
@@ -108,7 +106,6 @@ BOLT_FLAGS = (
         parse=number(CONNECTIONS_MAX),
         metavar="N",
         default=str(limits.CONNECTIONS_PER_ADDRESS_MAX),
-        show_default=True,
         help="Maximum number of these connections from one address.",
     ),
     Flag(
@@ -117,7 +114,6 @@ BOLT_FLAGS = (
         parse=number(SECONDS_MAX, unit=1.0),
         metavar="SECONDS",
         default=str(int(limits.IDLE_SECONDS_MAX)),
-        show_default=True,
         help="Disconnect a client that has sent nothing, or has not read its results, for this"
         " long.",
     ),
@@ -127,7 +123,6 @@ BOLT_FLAGS = (
         parse=number(SECONDS_MAX),
         metavar="SECONDS",
         default=str(limits.ROUTING_TABLE_SECONDS),
-        show_default=True,
         help="How long drivers (neo4j://) keep the list of servers before they ask for a new one.",
     ),
     Flag(

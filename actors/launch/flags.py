@@ -20,7 +20,7 @@ class Flag:
         name: the flag, with its dashes.
         setting: the field of the settings that receives the value; by default the flag's name.
         parse: converts and checks the text; by default the value is taken as it is.
-        option: the arguments of ``click.option``, such as ``help`` and ``default``.
+        option: the arguments of ``click.option``, such as ``help``. A ``default`` is shown.
     """
 
     def __init__(
@@ -30,7 +30,7 @@ class Flag:
         self.key = name.lstrip("-").replace("-", "_")  # click passes the value by this name
         self.setting = setting or self.key
         self.parse = parse
-        self._option = option
+        self._option = {"show_default": "default" in option, **option}
 
     def __call__[CommandT: Callable[..., Any]](self, command: CommandT) -> CommandT:
         return click.option(self.name, **self._option)(command)

@@ -173,12 +173,10 @@ class LaunchOptions:
         if self.join and self.server_id is None:
             remedy = "add --server_id with an id that was never used in that cluster"
             refuse_flag("--join", "--join needs the id of the server that is to join", remedy)
-        if self.replace_if_empty and self.server_id is None:
+        if (self.replace_if_empty or self.cluster_name) and self.server_id is None:
+            flag = "--replace_if_empty" if self.replace_if_empty else "--cluster_name"
             remedy = "give it to the command of each host, with --server_id, or leave it out"
-            refuse_flag("--replace_if_empty", "this flag is for one host of a cluster", remedy)
-        if self.cluster_name and self.server_id is None:
-            remedy = "give it to the command of each host, with --server_id, or leave it out"
-            refuse_flag("--cluster_name", "this flag is for one host of a cluster", remedy)
+            refuse_flag(flag, "this flag is for one host of a cluster", remedy)
         file = "--coordination_config_file"
         if self.coordination_config_file is None and self.server_id is not None:
             remedy = f"add {file}, or leave --server_id out to start three servers on this machine"
@@ -369,7 +367,6 @@ _LAUNCH_FLAGS = (
         parse=_integer,
         metavar="PORT",
         default="7687",
-        show_default=True,
         help="Port for Bolt clients. Several servers on one machine use this port and the next "
         "ones.",
     ),
@@ -380,7 +377,6 @@ _LAUNCH_FLAGS = (
         default="rayft_data",
         envvar="RAYFT_DURABILITY_DIRECTORY",
         show_envvar=True,
-        show_default=True,
         help="Data directory. Server N writes to DIRECTORY/server_N. Created if it does not exist.",
     ),
     Flag(
@@ -407,7 +403,6 @@ _LAUNCH_FLAGS = (
         "--bolt_address",
         metavar="ADDRESS",
         default="127.0.0.1",
-        show_default=True,
         help="Address on which Bolt clients are served. Any other than a loopback address needs "
         "--auth_enabled.",
     ),
@@ -429,7 +424,6 @@ _LAUNCH_FLAGS = (
         "--transport",
         metavar="sockets|ray",
         default="sockets",
-        show_default=True,
         help="Transport for the messages between servers and gateways. With ray, each message and "
         "each timer tick is a Ray actor call, which takes more CPU time.",
     ),
@@ -467,7 +461,6 @@ _LAUNCH_FLAGS = (
         "--log_format",
         metavar="text|json",
         default="text",
-        show_default=True,
         help="Format of the standard output. With json, each line is an object, and the servers' "
         "warnings, tracebacks and audit log appear there, too.",
     ),

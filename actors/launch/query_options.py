@@ -69,7 +69,6 @@ QUERY_FLAGS = (
         parse=number(SECONDS_MAX),
         metavar="SECONDS",
         default=str(int(limits.QUERY_SECONDS_MAX)),
-        show_default=True,
         help="Maximum duration of a transaction. Clients may ask for less.",
     ),
     Flag(
@@ -78,6 +77,7 @@ QUERY_FLAGS = (
         parse=_memory_limit,
         metavar="MIB",
         default="0",
+        show_default=False,
         help="Maximum memory of each server, in MiB. Near this limit, writes that add data are "
         "refused, and the largest queries are stopped. By default, the servers of a machine share "
         "the memory of their cgroup or host.",
@@ -104,7 +104,6 @@ QUERY_FLAGS = (
         parse=_readers,
         metavar="COUNT",
         default="auto",
-        show_default=True,
         help="Number of reader processes per server, which run read queries on additional cores. "
         "With auto, it depends on the machine's cores and the load; on two cores there are none.",
     ),
@@ -114,14 +113,12 @@ QUERY_FLAGS = (
         parse=_milliseconds_as_seconds,
         metavar="MILLISECONDS",
         default=str(int(DEFAULT_QUERIES.slow_seconds * 1000)),
-        show_default=True,
         help="Queries that take at least this long are written to log/query.log. 0: all queries.",
     ),
     Flag(
         "--read_level",
         type=click.Choice(READ_LEVELS),
         default=READ_LEVELS[0],
-        show_default=True,
         help="Default consistency level of read transactions. They see all acknowledged writes "
         "(linearizable), at least what their session has seen (bookmark), or their server's "
         "possibly stale data (local).",
@@ -130,7 +127,6 @@ QUERY_FLAGS = (
         "--isolation_level",
         type=click.Choice(ISOLATION_LEVELS),
         default=ISOLATION_LEVELS[0],
-        show_default=True,
         help="Default isolation level of explicit transactions. With snapshot, transactions "
         "conflict only if they write the same data. With serializable, a transaction that writes "
         "also fails if a concurrent commit has changed a result that it has read.",
@@ -139,7 +135,6 @@ QUERY_FLAGS = (
         "--edition",
         type=click.Choice(EDITIONS),
         default=EDITIONS[0],
-        show_default=True,
         help="The edition of Neo4j that dbms.components() reports. All features work with both, "
         "but some libraries, such as cognee, create databases only if it is enterprise.",
     ),
@@ -147,7 +142,6 @@ QUERY_FLAGS = (
         "--neo4j_version",
         type=click.Choice(NEO4J_VERSIONS),
         default=NEO4J_VERSION,
-        show_default=True,
         help="The version of Neo4j that clients are told. Rayft works the same with each, but "
         "libraries choose their statements by it: neo4j-graphrag sends SEARCH from 2026.01 on.",
     ),
@@ -157,7 +151,6 @@ QUERY_FLAGS = (
         parse=number(DATABASES_MAX),
         metavar="COUNT",
         default=str(limits.DATABASES_MAX),
-        show_default=True,
         help="CREATE DATABASE is refused when the cluster has this many databases.",
     ),
     Flag(
@@ -170,7 +163,6 @@ QUERY_FLAGS = (
         "--dialect",
         type=click.Choice(DIALECTS, case_sensitive=False),
         default=DEFAULT_QUERIES.dialect,
-        show_default=True,
         help="Default Cypher dialect, for databases without the option dialect. It applies where "
         "Neo4j and Memgraph differ, as in timestamp(). Use the same setting on all hosts.",
     ),
@@ -180,7 +172,6 @@ QUERY_FLAGS = (
         parse=number(SECONDS_MAX, lowest=0),
         metavar="SECONDS",
         default=str(int(limits.READ_STALENESS_SECONDS_MAX)),
-        show_default=True,
         help="Maximum staleness of reads at the level 'bookmark'. A server that has not been up to "
         "date for this long does not answer them. 0: no limit.",
     ),
@@ -203,6 +194,7 @@ QUERY_FLAGS = (
         parse=_import_hosts,
         metavar="HOSTS",
         default="",
+        show_default=False,
         help="The only hosts from which LOAD CSV may read https:// addresses, separated by commas, "
         "such as data.neo4j.com,files.internal:8443.",
     ),
@@ -212,7 +204,6 @@ QUERY_FLAGS = (
         parse=number(MEBIBYTES_MAX, unit=MIB),
         metavar="MIB",
         default=str(DEFAULT_QUERIES.download_bytes_max >> 20),
-        show_default=True,
         help="Maximum size of a file that LOAD CSV reads from one of the --import_hosts, in MiB.",
     ),
 )

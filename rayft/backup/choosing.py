@@ -262,9 +262,8 @@ def _plans(
 ) -> list[RestorePlan]:
     """The plans that restore a group to a point, or without one to its newest backup."""
     if point is None:
-        return [
-            _plan_without_log(location, (_with_group(location, names, group) or names)[-1], group)
-        ]
+        newest = (_with_group(location, names, group) or names)[-1]
+        return [_plan_without_log(location, newest, group)]
     if plans := plan_restore(chains_of(log_heads(location).readable.items()), names, point):
         return plans
     raise BackupRefused("a file of the archived log was deleted meanwhile. Run the command again")

@@ -84,12 +84,9 @@ def no_temporary_file(error: Exception) -> BackupRefused:
     )
 
 
-def inspect_backup(path: Path, name: str = "") -> BackupHead:
-    """Verify a backup file's checksums, and return its header.
-
-    Raises ``BackupRefused``. The message uses ``name``, if given, instead of the path.
-    """
-    with opened_backup(path, name) as reader:
+def inspect_backup(path: Path) -> BackupHead:
+    """Verify a backup file's checksums, and return its header. Raises ``BackupRefused``."""
+    with opened_backup(path, str(path)) as reader:
         return _inspected(reader)
 
 

@@ -41,11 +41,8 @@ class Heads[Head]:
 
 def backup_heads(location: Location) -> Heads[BackupHead]:
     """Read the headers of a location's backups. Raises ``BackupRefused`` if listing fails."""
-
-    def read(name: str) -> BackupHead:
-        return read_backup_head(_reader(location, name))
-
-    return _read_heads(location, location.names(), read)
+    names = location.names()
+    return _read_heads(location, names, lambda name: read_backup_head(_reader(location, name)))
 
 
 def backup_outlines(location: Location) -> Heads[BackupContents]:

@@ -109,10 +109,8 @@ class RemoteFolder:
         try:
             return list(files.ls(path, detail=True))
         except FileNotFoundError as error:
-            if (
-                getattr(error.__cause__, "response", {}).get("Error", {}).get("Code")
-                == "NoSuchBucket"
-            ):
+            response = getattr(error.__cause__, "response", {})
+            if response.get("Error", {}).get("Code") == "NoSuchBucket":
                 raise
             return []  # the folder is created when its first file is written
 

@@ -93,9 +93,7 @@ def setting_statements(present: DatabaseRecord, wanted: DatabaseRecord) -> Itera
     if wanted.dialect in DIALECTS and wanted.dialect != present.dialect:
         yield f"ALTER DATABASE $name SET OPTION dialect '{wanted.dialect}'"
     # Change capture is only ever switched on here, because a consumer may depend on it.
-    if present.capture == change_log.OFF and wanted.capture in set(change_log.MODES) - {
-        change_log.OFF
-    }:
+    if present.capture == change_log.OFF != wanted.capture and wanted.capture in change_log.MODES:
         yield f"ALTER DATABASE $name SET OPTION txLogEnrichment '{wanted.capture}'"
     if wanted.read_only != present.read_only:
         yield f"ALTER DATABASE $name SET ACCESS READ {'ONLY' if wanted.read_only else 'WRITE'}"

@@ -49,11 +49,7 @@ def chosen_state(
             "backup's file. `rayft backup --verify` lists the moments"
         )
     remedy = "Say which one to restore with --cluster ID, or name a file"
-    names = (
-        [name]
-        if name
-        else choosing.backups_of_one_cluster(location, options.cluster or None, remedy)
-    )
+    names = [name] if name else choosing.backups_of_one_cluster(location, options.cluster, remedy)
     if group and until.indexes and group not in until.indexes and until.moment is None:
         raise BackupRefused(f"--until has no bookmark of group {group}. Give one, or a moment")
     if group and options.only:

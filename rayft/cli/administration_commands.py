@@ -20,6 +20,7 @@ from rayft.actors.base.config import SERVER_ID_MAX
 from rayft.actors.base.host_report import HostReports, host_reports
 from rayft.actors.database.databases.catalog import FIRST_GROUP, GROUP_MAX
 from rayft.actors.database.statements.administration import SERVER_COLUMNS
+from rayft.actors.launch.flags import flags
 from rayft.backup.remote_directory import system_of
 from rayft.bolt import status as codes
 from rayft.cli.cluster_status import (
@@ -95,6 +96,7 @@ _timeout = click.option(
     show_default=True,
     help="Timeout of --wait.",
 )
+_new_server_options = flags(_witness, _wait, _timeout, _in_group, address_option)
 
 
 @click.command(cls=Subcommand)
@@ -281,9 +283,7 @@ def _print_status(
             click.echo(f"  server {server_id}: {reason}")
         click.echo("Once the cause is gone, rayft restart --rolling unites the hosts.")
     if whole["problems"]:
-        click.echo("\nNeeds attention:")
-        for problem in whole["problems"]:
-            click.echo(f"  {problem}")
+        click.echo("\n  ".join(["\nNeeds attention:", *whole["problems"]]))
         if not all(job["healthy"] for job in jobs or ()):
             click.echo(FORGET_HINT)
 
@@ -292,11 +292,7 @@ def _print_status(
 @click.argument("server_id", type=_ID)
 @click.argument("place", metavar="HOST:RPC_PORT", type=HostPort())
 @click.option("--learner", is_flag=True, help="Add it as a read replica, which never votes.")
-@_witness
-@_wait
-@_timeout
-@_in_group
-@address_option
+@_new_server_options
 def add_server(
     server_id: int,
     place: str,
@@ -311,7 +307,7 @@ def add_server(
     if learner and witness:
         raise click.UsageError("A server is either a learner or a witness.")
     with _asking(address, group) as db:
-        _change(db, c.AddServer(server_id, place, learner, witness))
+        click.echo(db.add_server(server_id, place, learner=learner, witness=witness))
         if wait:
             _wait_for(db, server_id, 0, timeout)
 
@@ -320,11 +316,7 @@ def add_server(
 @click.argument("old_id", type=_ID)
 @click.argument("server_id", type=_ID)
 @click.argument("place", metavar="HOST:RPC_PORT", type=HostPort())
-@_witness
-@_wait
-@_timeout
-@_in_group
-@address_option
+@_new_server_options
 def replace_server(
     old_id: int,
     server_id: int,
@@ -337,12 +329,12 @@ def replace_server(
 ) -> None:
     """Replace server OLD_ID, which may be dead, by a new one, which must run with --join."""
     with _asking(address, group) as db:
-        _change(db, c.ReplaceServer(old_id, server_id, place, witness))
+        click.echo(db.replace_server(old_id, server_id, place, witness=witness))
         if wait:
             _wait_for(db, server_id, old_id, timeout)
 
 
-def _about_one(name: str, statement: Callable[[int], c.ServerAction], help_text: str) -> Subcommand:
+def _about_one(name: str, change: Callable[[Database, int], str], help_text: str) -> Subcommand:
     """Make a subcommand that sends one statement about one server, and prints the answer."""
 
     @click.command(name, cls=Subcommand, help=help_text)
@@ -351,17 +343,17 @@ def _about_one(name: str, statement: Callable[[int], c.ServerAction], help_text:
     @address_option
     def _command(server_id: int, group: int, address: str) -> None:
         with _asking(address, group) as db:
-            _change(db, statement(server_id))
+            click.echo(change(db, server_id))
 
     return _command
 
 
 remove_server = _about_one(
-    "remove-server", c.RemoveServer, "Remove a server permanently. Its id is never reused."
+    "remove-server", Database.remove_server, "Remove a server permanently. Its id is never reused."
 )
-promote_server = _about_one("promote-server", c.PromoteServer, "Let a learner vote.")
+promote_server = _about_one("promote-server", Database.promote_server, "Let a learner vote.")
 demote_server = _about_one(
-    "demote-server", c.DemoteServer, "Make a voting server a learner, which does not vote."
+    "demote-server", Database.demote_server, "Make a voting server a learner, which does not vote."
 )
 
 
@@ -372,7 +364,7 @@ demote_server = _about_one(
 def transfer_leadership(server_id: int | None, group: int, address: str) -> None:
     """Make SERVER_ID the leader, or by default the most up-to-date follower."""
     with _asking(address, group) as db:
-        _change(db, c.TransferTo(server_id or 0))
+        click.echo(db.transfer_leadership(server_id or 0))
 
 
 @click.command(cls=Subcommand)
@@ -485,11 +477,6 @@ def _ask(db: Database, statement: c.ServerAction | str) -> list[list[Any]]:
 def _named_rows(db: Database, statement: str) -> list[dict[str, Any]]:
     with failures():
         return db.query(statement).data()
-
-
-def _change(db: Database, statement: c.ServerAction) -> None:
-    ((result,),) = _ask(db, statement)
-    click.echo(result)
 
 
 def _rows(db: Database) -> list[dict[str, Any]]:

@@ -277,10 +277,8 @@ class BoltConnection:
     def close(self) -> None:
         """Send GOODBYE if the connection still works, and close it."""
         if not self.lost and self.process == os.getpid():
-            try:
+            with suppress(OSError):
                 self._socket.sendall(_GOODBYE)
-            except OSError:
-                pass
         self.abort()
 
     def hang_up(self) -> None:
@@ -314,11 +312,9 @@ class BoltConnection:
     def abort(self) -> None:
         """Close the socket at once, which wakes a thread that is reading from it."""
         self.lost = True
-        try:
-            if self.process == os.getpid():  # after a fork, the parent still uses the connection
+        if self.process == os.getpid():  # after a fork, the parent still uses the connection
+            with suppress(OSError):
                 self._socket.shutdown(socket.SHUT_RDWR)
-        except OSError:
-            pass
         self._socket.close()
 
     @property

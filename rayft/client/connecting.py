@@ -260,11 +260,8 @@ def _pool_of(
             place = sharing.SharedPlace(root, settings, "", idle_seconds, bool(read_only))
             return sharing.SharedPool.open(place)
     elif shared or read_only:
-        raise _wrong(
-            "background" if idle_seconds else "shared" if shared else "read_only",
-            "this argument needs a directory",
-            "pass one as the first argument",
-        )
+        argument = "background" if idle_seconds else "shared" if shared else "read_only"
+        raise _wrong(argument, "this argument needs a directory", "pass one as the first argument")
     return opened.OpenedPool(
         root, settings, in_process.OpenMode.READ_ONLY if read_only else in_process.OpenMode.ALONE
     )
@@ -298,23 +295,16 @@ def _path(argument: str, given: str | os.PathLike[str]) -> Path:
             argument, f"{text!r} is not a directory", "name one, or leave the argument out"
         )
     if "://" in text:
-        raise _wrong(
-            argument,
-            "expected a directory, but got a network address",
-            "use rayft.connect for servers",
-        )
+        message = "expected a directory, but got a network address"
+        raise _wrong(argument, message, "use rayft.connect for servers")
     return Path(text).expanduser().resolve()
 
 
 def _amount(argument: str, value: object) -> float:
-    if (
-        isinstance(value, bool)
-        or not isinstance(value, int | float)
-        or not 0 < value <= _AMOUNT_MAX
-    ):
-        remedy = f"give a positive number of at most {_AMOUNT_MAX:,}"
-        raise _wrong(argument, f"{value!r} is not a number in the allowed range", remedy)
-    return float(value)
+    if isinstance(value, int | float) and not isinstance(value, bool) and 0 < value <= _AMOUNT_MAX:
+        return float(value)
+    remedy = f"give a positive number of at most {_AMOUNT_MAX:,}"
+    raise _wrong(argument, f"{value!r} is not a number in the allowed range", remedy)
 
 
 def _wrong(argument: str, message: str, remedy: str) -> ConfigurationError:

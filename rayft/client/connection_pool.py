@@ -210,10 +210,7 @@ class ConnectionPool:
             reasons.append(str(error))
             found = []
         found = list(dict.fromkeys((*self._wanted, *found, *self._learnt)))
-        if self._last in found:
-            found.remove(self._last)
-            found.insert(0, self._last)
-        return found
+        return sorted(found, key=lambda endpoint: endpoint != self._last)
 
     def _met(self, connection: BoltConnection) -> None:
         """Remember a new connection's endpoint.

@@ -18,6 +18,7 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
@@ -55,7 +56,6 @@ class Place(Protocol):
 
     def endpoints(self) -> Sequence[Endpoint]:
         """The database's gateways, as far as they are known now. Some may be down."""
-        ...
 
 
 @dataclass(frozen=True)
@@ -113,10 +113,8 @@ class AnyOf:
     def endpoints(self) -> Sequence[Endpoint]:
         found: list[Endpoint] = []
         for place in self.places:
-            try:
+            with suppress(ConnectionError):
                 found += place.endpoints()
-            except ConnectionError:
-                continue
         return found
 
 
@@ -245,19 +243,14 @@ class _GatewaySearch:
                     alive[database] = port_of(path), connection
                     break
         usual = [database for database, (port, _) in alive.items() if port == DEFAULT_PORT]
-        if len(alive) > 1 and not usual:
-            for _, connection in alive.values():
-                connection.close()
-            ports = ", ".join(
-                f"bolt://127.0.0.1:{port}" for port in sorted(p for p, _ in alive.values())
-            )
-            raise NotReachable(f"Several databases run on this host: name one of {ports}")
-        if alive:
-            chosen = usual[0] if usual else next(iter(alive))
-            for database, (_, connection) in alive.items():
-                if database != chosen:
-                    connection.close()
+        chosen = next(iter(alive if len(alive) == 1 else usual), None)
+        for database in alive.keys() - {chosen}:
+            alive[database][1].close()
+        if chosen is not None:
             return HostPlace(chosen, self._local_token), alive[chosen][1]
+        if ports := sorted(port for port, _ in alive.values()):
+            addresses = ", ".join(f"bolt://127.0.0.1:{port}" for port in ports)
+            raise NotReachable(f"Several databases run on this host: name one of {addresses}")
         self.note(f"this user runs no database on this host (looked in {private_directory()})")
         endpoint = Endpoint("127.0.0.1", DEFAULT_PORT, self._token)
         connection = self._try(endpoint)
@@ -291,10 +284,8 @@ class _GatewaySearch:
                 self.note(f"{endpoint}: {error}")
                 return None
             raise refused(error, endpoint) from None
-        except NotBolt as error:
-            self.note(f"{endpoint}: {error}")
         except ConnectionLost as error:
-            if not quiet:
+            if not quiet or isinstance(error, NotBolt):
                 self.note(f"{endpoint}: {error}")
         return None
 

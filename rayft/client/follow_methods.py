@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Any, cast
 from rayft._lazy_modules import LazyModule
 from rayft.client.asynchronous import Aside
 from rayft.client.awaitable_methods import awaitable
-from rayft.client.query_runner import QueryRunner
 from rayft.transfer.follow.status import FollowStatus
 from rayft.transfer.refresh.summary import REMOVED_FRACTION_MAX
 
@@ -83,7 +82,6 @@ class FollowMethods:
     """The mixin of ``Database`` with ``follow``, ``unfollow`` and ``wait_for_lsn``."""
 
     _aside: Aside
-    _runner: QueryRunner
 
     def follow(
         self,

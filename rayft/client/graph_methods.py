@@ -8,7 +8,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
 from rayft._lazy_modules import LazyModule
-from rayft.client.asynchronous import Aside
 from rayft.client.awaitable_methods import awaitable
 from rayft.client.handle_result import Result
 from rayft.client.program_output import ProgramOutput
@@ -29,7 +28,6 @@ else:
 class GraphMethods:
     """The mixin of ``Database`` for reading the schema, exporting, and running scripts."""
 
-    _aside: Aside
     _runner: QueryRunner
 
     def schema(self) -> Schema:

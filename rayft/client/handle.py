@@ -993,13 +993,9 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
 
         Returns None if refused: only clients that connected without a password get a secret.
         """
+        home = (self._origin or self).use(None)
         try:
-            row = (
-                (self._origin or self)
-                .use(None)
-                .query("CALL rayft.handle.access()", read=True)
-                .single()
-            )
+            row = home.query("CALL rayft.handle.access()", read=True).single()
         except QueryError:
             return None
         return secret_endpoint(*row)

@@ -221,11 +221,8 @@ class OpenedPool(DirectoryPool):
         place = "a temporary directory" if database.temporary else str(database.root)
         if self.read_only:
             place += ", read-only"
-        return (
-            f"{place}, served at {_address(database.gateway.port)}"
-            if database.gateway.port
-            else place
-        )
+        port = database.gateway.port
+        return f"{place}, served at {_address(port)}" if port else place
 
     def serve(self, port: int, password: str) -> str:
         self.check_open()

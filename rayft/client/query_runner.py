@@ -81,10 +81,8 @@ _TURNED_AWAY = (codes.DATABASE_UNAVAILABLE, codes.NO_THREADS_AVAILABLE)
 _LEVELS = (False, True, *READ_LEVELS)
 _ISOLATION_KEY = "rayft.isolation"
 _STALENESS_KEY = "rayft.max_staleness_ms"
-_SNAPSHOT_KEY, _PART_KEY = (
-    "rayft.snapshot",
-    "rayft.part",
-)  # see actors/database/gateway/session/options.py
+_SNAPSHOT_KEY = "rayft.snapshot"  # see actors/database/gateway/session/options.py
+_PART_KEY = "rayft.part"
 
 
 class QueryOptions(NamedTuple):

@@ -7,9 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Literal, cast
 
 from rayft._lazy_modules import LazyModule
-from rayft.client.asynchronous import Aside
 from rayft.client.awaitable_methods import awaitable
-from rayft.client.query_runner import QueryRunner
 from rayft.transfer.refresh.summary import REMOVED_FRACTION_MAX, RefreshSummary
 
 if TYPE_CHECKING:
@@ -29,9 +27,6 @@ End = tuple[str, str | Sequence[str] | Mapping[str, str]]
 
 class RefreshMethods:
     """The mixin of ``Database`` with the ``refresh_*`` methods."""
-
-    _aside: Aside
-    _runner: QueryRunner
 
     def refresh_nodes(
         self,

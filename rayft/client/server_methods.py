@@ -5,7 +5,6 @@ from __future__ import annotations
 import ast
 from typing import Any
 
-from rayft.client.asynchronous import Aside
 from rayft.client.awaitable_methods import awaitable
 from rayft.client.handle_result import Record, Result
 from rayft.client.query_runner import QueryOptions, QueryRunner
@@ -15,7 +14,6 @@ from rayft.graph.cypher.syntax import commands as c
 class ServerMethods:
     """The mixin of ``Database`` for inspecting and changing the cluster's servers."""
 
-    _aside: Aside
     _runner: QueryRunner
 
     def _ask(self, statement: str, *, read: bool = False) -> Result:

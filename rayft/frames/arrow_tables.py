@@ -38,12 +38,11 @@ from rayft.graph.values import NumberVector
 from rayft.graph.values.driver_types import Date, DateTime, Duration, Time
 from rayft.graph.values.element_ids import element_id_prefix
 from rayft.graph.values.nested.entities import NODE_FIELDS
-from rayft.graph.values.temporal.values import epoch_nanos
+from rayft.graph.values.temporal.values import UNIX_EPOCH_ORDINAL, epoch_nanos
 
 Values = Sequence[Any]
 
 _TEXT, _WHOLE, _REAL = pa.string(), pa.int64(), pa.float64()
-_EPOCH_DAY = 719_163
 
 
 class ArrowColumns:
@@ -290,9 +289,7 @@ def _struct_array(column: WireColumn, kind: Any) -> Any:
     if column.kind is ColumnKind.MAP:
         return _struct_of_pieces(_map_pieces(column), kind, column.count)
     pieces = _entity_pieces(column)
-    if [field.name for field in kind] != list(pieces):
-        return None
-    if not pa.types.is_struct(kind.field("properties").type):
+    if kind.names != list(pieces) or not pa.types.is_struct(kind.field("properties").type):
         return None
     return _struct_of_pieces(pieces, kind, column.count)
 
@@ -319,7 +316,7 @@ def _array(values: Values, kind: Any) -> Any:
     if pa.types.is_string(kind):
         values = [value if value is None else _text(value) for value in values]
     elif pa.types.is_date(kind):
-        values = [v.to_ordinal() - _EPOCH_DAY if type(v) is Date else v for v in values]
+        values = [v.to_ordinal() - UNIX_EPOCH_ORDINAL if type(v) is Date else v for v in values]
     elif pa.types.is_timestamp(kind):
         values = [
             None if value is None else epoch_nanos(value) // NANOS[kind.unit] for value in values

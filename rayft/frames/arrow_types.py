@@ -29,6 +29,7 @@ distant or have zones of their own. So a column gets the same type however its r
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import reduce
 from itertools import chain
+from operator import attrgetter
 from typing import Any
 
 import pyarrow as pa
@@ -67,12 +68,7 @@ _SCALARS: dict[type, Any] = {
 # The Arrow types of a VECTOR's coordinates, in the order of ``COORDINATE_TYPES``.
 _COORDINATES = (pa.int8(), pa.int16(), pa.int32(), pa.int64(), pa.float32(), pa.float64())
 _FIELDS: dict[type, dict[str, Callable[[Any], Any]]] = {
-    Duration: {
-        "months": lambda value: value.months,
-        "days": lambda value: value.days,
-        "seconds": lambda value: value.seconds,
-        "nanoseconds": lambda value: value.nanoseconds,
-    },
+    Duration: {name: attrgetter(name) for name in ("months", "days", "seconds", "nanoseconds")},
     Point: {
         "srid": lambda value: value.srid,
         "x": lambda value: float(value[0]),
@@ -86,12 +82,8 @@ _FIELDS: dict[type, dict[str, Callable[[Any], Any]]] = {
         "properties": lambda value: value.properties,
     },
     Relationship: {
-        "id": lambda value: value.id,
-        "element_id": lambda value: value.element_id,
-        "type": lambda value: value.type,
-        "start": lambda value: value.start,
-        "end": lambda value: value.end,
-        "properties": lambda value: value.properties,
+        name: attrgetter(name)
+        for name in ("id", "element_id", "type", "start", "end", "properties")
     },
     Path: {
         "nodes": lambda value: list(value.nodes),

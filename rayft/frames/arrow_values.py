@@ -67,22 +67,22 @@ def array_values(array: Any, leaf_values: Callable[[Any], list[Any]] | None = No
         names, fields = [field.name for field in kind], [*map(values, array.flatten())]
         rows = zip(array.is_valid().to_pylist(), *fields, strict=True)
         return [dict(zip(names, row, strict=True)) if valid else None for valid, *row in rows]
-    return leaf_values(array) if leaf_values else _leaf_values(arrow, array)
+    return leaf_values(array) if leaf_values else _leaf_values(array)
 
 
-def _leaf_values(arrow: Any, array: Any) -> list[Any]:
+def _leaf_values(array: Any) -> list[Any]:
     types, kind = arrow.types, array.type
     if types.is_float16(kind):
         return array_values(array.cast(arrow.float64()))
     if types.is_decimal(kind):
         return _each(decimal_value, array.to_pylist())
     if types.is_temporal(kind):
-        return _temporal_values(arrow, array)
+        return _temporal_values(array)
     is_number = types.is_integer(kind) or types.is_floating(kind)
     return list(array.to_numpy().tolist() if is_number and not array.null_count else array.tolist())
 
 
-def _temporal_values(arrow: Any, array: Any) -> list[Any]:
+def _temporal_values(array: Any) -> list[Any]:
     types, kind = arrow.types, array.type
     if types.is_interval(kind):
         return _each(
@@ -120,11 +120,8 @@ def decimal_value(number: Decimal) -> int | float | Decimal:
     if number.as_tuple().exponent == 0:
         return int(number)
     rounded = float(number)
-    is_kept = not number.is_finite() or number in (
-        Decimal(repr(rounded)),
-        Decimal.from_float(rounded),
-    )
-    return rounded if is_kept else number
+    readings = Decimal(repr(rounded)), Decimal.from_float(rounded)
+    return rounded if not number.is_finite() or number in readings else number
 
 
 def _of_nanos(convert: Callable[[int], Any], counts: Counts, unit: str) -> list[Any]:

@@ -137,7 +137,7 @@ def _moment(count: int, unit: str) -> driver.Date | driver.DateTime:
     moment = _EPOCH + native.timedelta(seconds=seconds)
     if unit == "D":
         return driver.Date.from_native(moment.date())
-    return _with_nanoseconds(driver.DateTime.from_native(moment), rest)
+    return driver.DateTime.from_native(moment).replace(nanosecond=rest)
 
 
 def _of_pandas(value: Any) -> Any:
@@ -152,7 +152,3 @@ def _of_pandas(value: Any) -> Any:
         return cell_value(value)
     cells = zip(value, value.isna(), strict=True)  # the value is a Series, an Index or an array
     return [None if is_missing else plain(cell_value(cell)) for cell, is_missing in cells]
-
-
-def _with_nanoseconds(moment: driver.DateTime, nanoseconds: int) -> driver.DateTime:
-    return moment.replace(nanosecond=nanoseconds)

@@ -34,7 +34,6 @@ from rayft.actors.database.storage.catalog_file import stored_catalog
 from rayft.actors.database.storage.data_directory import DataDirectory, lock_holder
 from rayft.actors.launch.in_process.direct_reads import DirectReads
 from rayft.actors.launch.in_process.directory_sharing import (
-    ConnectionOptions,
     DirectorySharing,
     ServedElsewhere,
     announcement,
@@ -277,7 +276,7 @@ class InProcessDatabase:
         use_own_log(own_log)
         cleanup.callback(own_log.close)
         server_cleanup = cleanup.enter_context(ExitStack())
-        self.gateway = InProcessGateway(self.queries, ConnectionOptions.of(self.settings))
+        self.gateway = InProcessGateway(self.queries)
         self._has_gateway = True
         cleanup.callback(self.gateway.stop)
         if are_logins_required(path):

@@ -74,15 +74,13 @@ _NO_OPTIONS = ConnectionOptions()
 class InProcessGateway:
     """A gateway with an event loop in a thread of its own. It is also its server's ``ServerLinks``.
 
-    Any thread may call the public methods. ``older_guests`` are the options of the handles of
-    releases that send none, which expect the serving program's timeout.
+    Any thread may call the public methods.
     """
 
-    def __init__(self, queries: QuerySettings, older_guests: ConnectionOptions) -> None:
+    def __init__(self, queries: QuerySettings) -> None:
         self.port = 0  # the TCP port for Bolt and HTTP; 0 while none is open
         raise_limit(descriptors_needed(DEFAULT_BOLT.connections_max))
         self.port_options = _NO_OPTIONS
-        self._older_guests = older_guests
         self._key = secrets.randbits(63) | 1
         self._loop: asyncio.AbstractEventLoop = uvloop.new_event_loop()
         self._loop.set_exception_handler(_log_failure)
@@ -303,7 +301,7 @@ class InProcessGateway:
 
     async def _options_of(self, guest: socket.socket) -> ConnectionOptions:
         if not await self._takes_byte(guest, OPTIONS):
-            return self._older_guests
+            return _NO_OPTIONS
         length = int.from_bytes(await self._receive(guest, OPTIONS_LENGTH_BYTES))
         return msgspec.json.decode(await self._receive(guest, length), type=ConnectionOptions)
 

@@ -105,9 +105,7 @@ def mcp(
     with _handle(address, database, writes=writes) as db:
         grants = Grants(allow_files, allow_functions)
         tools = AgentTools(db, branch, AnswerLimits(max_rows, max_bytes), timeout, grants)
-        warning = ""
-        if is_directory:
-            warning = _warning_if_empty(tools, address, is_created=is_created)
+        warning = _warning_if_empty(tools, address, is_created=is_created) if is_directory else ""
         if warning:
             click.echo(warning, err=True)
         mcp_server(tools, writes=writes, warning=warning).run()

@@ -63,9 +63,7 @@ def converse(session: ShellSession) -> None:
 
 
 def _run(session: ShellSession, text: str) -> None:
-    text = _with_colon(text)
-    reader = ScriptReader()
-    for statement in (*reader.feed(text), *reader.finish()):
+    for statement in split_script([_with_colon(text)]):
         try:
             session.run(statement)
         except (Failed, CommandOutcomeUnknown) as error:

@@ -227,9 +227,7 @@ class ShellSession:
         found = read_changes(self.db.use(f"{parent}@{name}"), parent, name.lower())
         if self.format in ("csv", "json"):
             print("\n".join(map(visible, found.summary())), file=sys.stderr)
-            lines = FORMATS[self.format](COLUMNS, found.rows(repeats=True), 0)
-            for line in lines:
-                self.echo(line)
+            self._print(COLUMNS, found.rows(repeats=True))
             print("\n".join(map(visible, found.remarks())), file=sys.stderr)
             return
         width = self.width() or _CHANGES_WIDTH

@@ -143,14 +143,11 @@ def _print_status(job: FollowJob, outcome: Future[None]) -> None:
     shown = None
     while not outcome.done():
         status = job.progress.status()
-        if (
-            status.state,
-            status.transactions,
-            status.set_aside,
-        ) != shown or status.lag_seconds > _STATUS_SECONDS:
-            if status.state not in ("stopped", "waiting"):
-                click.echo(str(status))
-            shown = status.state, status.transactions, status.set_aside
+        gist = status.state, status.transactions, status.set_aside
+        is_news = gist != shown or status.lag_seconds > _STATUS_SECONDS
+        if is_news and status.state not in ("stopped", "waiting"):
+            click.echo(str(status))
+        shown = gist
         wait([outcome], _STATUS_SECONDS)
 
 

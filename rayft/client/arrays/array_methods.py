@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Any, cast
 
 from rayft._lazy_modules import LazyModule
 from rayft.client.arrays.selection import Names, Selection
-from rayft.client.asynchronous import Aside
 from rayft.client.awaitable_methods import awaitable
 from rayft.client.query_runner import QueryRunner
 from rayft.frames.subgraphs import Features, Subgraph
@@ -24,7 +23,6 @@ else:
 class ArrayMethods:
     """The mixin of ``Database`` with the methods that return arrays."""
 
-    _aside: Aside
     _runner: QueryRunner
 
     def subgraph(
