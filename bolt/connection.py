@@ -65,14 +65,7 @@ from rayft.bolt.messages import (
     request_tag,
 )
 from rayft.bolt.records import encode_message
-from rayft.bolt.states import (
-    IGNORING,
-    INTERRUPTIBLE,
-    ROWS_BY_TAG,
-    States,
-    StateTransition,
-    initial,
-)
+from rayft.bolt.states import IGNORING, INTERRUPTIBLE, ROWS_BY_TAG, States, StateTransition, initial
 from rayft.bolt.versions import COLUMNS_PATCH, PREFERENCE, PROTOCOLS, Dialect, Protocol
 from rayft.graph import gql
 

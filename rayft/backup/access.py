@@ -12,10 +12,7 @@ from rayft.actors.database.auth.passwords import blank_hashes
 from rayft.actors.database.auth.restored_access import AccessReport, AccessRequest
 from rayft.actors.database.auth.saved_access import decode_access, denials_on, encode_access
 from rayft.actors.database.auth.users import Users
-from rayft.actors.database.databases.directory import (
-    DatabaseDirectory,
-    DatabaseRecord,
-)
+from rayft.actors.database.databases.directory import DatabaseDirectory, DatabaseRecord
 from rayft.actors.database.storage.backup_file import BackupContents
 from rayft.backup.files import BackupRefused
 from rayft.backup.remote_directory import in_system, listed, read_directory

@@ -14,22 +14,11 @@ from rayft.actors.base.limits import READ_STALENESS_SECONDS_MAX
 from rayft.actors.database.databases.catalog import FIRST_GROUP
 from rayft.actors.database.storage.backup_file import read_outline
 from rayft.backup.file_names import made_at
-from rayft.backup.files import (
-    BackupRefused,
-    damage_refused,
-    opened_backup,
-    temporary_file,
-)
+from rayft.backup.files import BackupRefused, damage_refused, opened_backup, temporary_file
 from rayft.backup.group_logs import of_group, with_log_of
 from rayft.backup.joining import GroupBackup, GroupMissing, join
 from rayft.backup.latest import latest_point
-from rayft.backup.listing import (
-    backup_heads,
-    backup_outlines,
-    clusters_of,
-    log_heads,
-    outline_of,
-)
+from rayft.backup.listing import backup_heads, backup_outlines, clusters_of, log_heads, outline_of
 from rayft.backup.locations import Location
 from rayft.backup.log_points import Until, point_at_moment, point_of_bookmark
 from rayft.backup.order import with_unreadable

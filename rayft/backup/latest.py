@@ -15,13 +15,7 @@ from rayft.backup.files import BackupRefused
 from rayft.backup.listing import Heads, backup_outlines, log_heads
 from rayft.backup.locations import Location
 from rayft.backup.log_points import point_at_index
-from rayft.backup.point_in_time import (
-    Chain,
-    LogPoint,
-    chains_of,
-    milliseconds_of,
-    moment_text,
-)
+from rayft.backup.point_in_time import Chain, LogPoint, chains_of, milliseconds_of, moment_text
 from rayft.backup.restoring import RestoreOptions
 
 _SKEW = timedelta(milliseconds=SKEW_MS)

@@ -17,10 +17,7 @@ from typing import TYPE_CHECKING
 
 from msgspec import structs
 
-from rayft.actors.database.databases.directory import (
-    DatabaseDirectory,
-    DatabaseRecord,
-)
+from rayft.actors.database.databases.directory import DatabaseDirectory, DatabaseRecord
 from rayft.actors.database.storage.backup_file import BackupHead
 from rayft.actors.database.storage.backup_manifest import graph_records
 from rayft.backup.choosing import last_state_of_group
@@ -29,12 +26,7 @@ from rayft.backup.listing import backup_outlines
 from rayft.backup.locations import Location
 from rayft.backup.log_points import Until
 from rayft.backup.point_in_time import moment_text
-from rayft.backup.remote_directory import (
-    in_system,
-    listed,
-    read_directory,
-    setting_statements,
-)
+from rayft.backup.remote_directory import in_system, listed, read_directory, setting_statements
 from rayft.backup.restoring import PartlyRestored
 from rayft.backup.saved import SavedBackup
 from rayft.backup.upload import Uploader

@@ -15,11 +15,7 @@ from msgspec import structs
 
 from rayft.actors.base import formats
 from rayft.actors.database.auth.saved_access import decode_access, encode_access
-from rayft.actors.database.databases.directory import (
-    FIRST,
-    DatabaseRecord,
-    DirectoryChange,
-)
+from rayft.actors.database.databases.directory import FIRST, DatabaseRecord, DirectoryChange
 from rayft.actors.database.moves.protocol import MoveStage
 from rayft.actors.database.state_machine.log_commands import Command, MoveAdvanced
 from rayft.actors.database.state_machine.replica import Replica

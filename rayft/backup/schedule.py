@@ -23,18 +23,11 @@ from rayft.backup.files import BackupRefused
 from rayft.backup.group_logs import with_log_of
 from rayft.backup.job_progress import JobProgress
 from rayft.backup.leases import Lease
-from rayft.backup.listing import (
-    backup_outlines,
-    log_heads,
-)
+from rayft.backup.listing import backup_outlines, log_heads
 from rayft.backup.locations import Location
 from rayft.backup.log_archive import INTERVAL_SECONDS, LogArchiver
 from rayft.backup.pruning import prune
-from rayft.backup.retention import (
-    RetentionPolicy,
-    decide_retention,
-    expired_group_logs,
-)
+from rayft.backup.retention import RetentionPolicy, decide_retention, expired_group_logs
 
 # The delay before a failed backup is retried, unless the next one is due earlier.
 RETRY = timedelta(minutes=5)

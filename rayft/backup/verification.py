@@ -14,13 +14,7 @@ from rayft.actors.base.timeline import steps_in
 from rayft.backup.files import BackupRefused
 from rayft.backup.locations import Location
 from rayft.backup.log_points import readings_of
-from rayft.backup.point_in_time import (
-    Chain,
-    ReplayStopped,
-    moment_at,
-    moment_text,
-    replay,
-)
+from rayft.backup.point_in_time import Chain, ReplayStopped, moment_at, moment_text, replay
 from rayft.backup.saved import opened_saved
 from rayft.backup.scratch import Scratch
 

@@ -22,9 +22,7 @@ from rayft.actors.base.errors import RayftError
 from rayft.actors.database.databases.catalog import FIRST_GROUP, GROUP_MAX
 from rayft.actors.database.databases.directory import SYSTEM_DATABASE
 from rayft.backup import choosing
-from rayft.backup.files import (
-    BackupRefused,
-)
+from rayft.backup.files import BackupRefused
 from rayft.backup.group_logs import ClusterArchiver, with_log_of
 from rayft.backup.listing import backup_outlines, log_heads
 from rayft.backup.locations import Location, location_of, resolve
@@ -38,15 +36,10 @@ from rayft.backup.making import (
     into_file,
     note_omissions,
 )
-from rayft.backup.point_in_time import (
-    chains_of,
-)
+from rayft.backup.point_in_time import chains_of
 from rayft.backup.remote_directory import further_groups, system_of
 from rayft.backup.restore_source import chosen_state, newest, restore_state
-from rayft.backup.restoring import (
-    PartlyRestored,
-    RestoreOptions,
-)
+from rayft.backup.restoring import PartlyRestored, RestoreOptions
 from rayft.backup.saved import opened_saved
 from rayft.backup.schedule import BackupMetrics
 from rayft.backup.scratch import Scratch

@@ -9,11 +9,7 @@ import json
 import click
 
 from rayft.actors.database.databases.directory import SYSTEM_DATABASE
-from rayft.cli.command_client import (
-    connected,
-    directory_as_address,
-    server_option,
-)
+from rayft.cli.command_client import connected, directory_as_address, server_option
 from rayft.cli.job_table import FORGET_HINT, job_lines
 from rayft.cli.subcommand import NOT_DONE_STATUS, Subcommand
 from rayft.client.cluster_address import holds_database

@@ -27,13 +27,7 @@ from rayft.actors.database.rpc import ray_registry
 from rayft.actors.database.rpc.local_sockets import found_sockets, port_of, private_directory
 from rayft.bolt import status as codes
 from rayft.client.bearer_tokens import RenewedToken
-from rayft.client.bolt_connection import (
-    BoltConnection,
-    ConnectionLost,
-    Endpoint,
-    NotBolt,
-    Refused,
-)
+from rayft.client.bolt_connection import BoltConnection, ConnectionLost, Endpoint, NotBolt, Refused
 from rayft.client.cluster_address import (
     ADDRESS_VARIABLE,
     DEFAULT_PORT,

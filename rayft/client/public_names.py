@@ -13,12 +13,7 @@ from rayft.client.branch import Review
 from rayft.client.bulk.import_summary import FileImportSummary, ImportSummary
 from rayft.client.bulk.write_summary import WriteSummary
 from rayft.client.connecting import connect, open
-from rayft.client.errors import (
-    MergeConflictError,
-    NotReachable,
-    QueryError,
-    ResultError,
-)
+from rayft.client.errors import MergeConflictError, NotReachable, QueryError, ResultError
 from rayft.client.follow_methods import Follower
 from rayft.client.handle import Branch, Database, Sampler, Transaction
 from rayft.client.handle_result import Record, Result

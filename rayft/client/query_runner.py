@@ -42,12 +42,7 @@ from rayft.actors.database.statements.classification import (
 )
 from rayft.bolt import status as codes
 from rayft.client.asynchronous import Aside
-from rayft.client.bolt_connection import (
-    BoltConnection,
-    ConnectionLost,
-    Refused,
-    Unresponsive,
-)
+from rayft.client.bolt_connection import BoltConnection, ConnectionLost, Refused, Unresponsive
 from rayft.client.cancellation import attach, check_not_given_up, detach
 from rayft.client.connection_pool import ConnectionPool
 from rayft.client.enclosing import Begun, Enclosing, Place, Registry, Scope, refusal

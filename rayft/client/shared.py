@@ -42,12 +42,7 @@ from rayft.actors.launch.in_process.directory_sharing import (
     prepare,
 )
 from rayft.actors.launch.in_process.stored_settings import STORED
-from rayft.client.bolt_connection import (
-    BoltConnection,
-    ConnectionLost,
-    Endpoint,
-    Unresponsive,
-)
+from rayft.client.bolt_connection import BoltConnection, ConnectionLost, Endpoint, Unresponsive
 from rayft.client.cancellation import check_not_given_up
 from rayft.client.discovery import Place
 from rayft.client.errors import NotReachable

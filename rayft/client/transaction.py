@@ -15,12 +15,7 @@ from rayft.client.enclosing import Enclosing, Note, generator_at
 from rayft.client.feedback import with_feedback
 from rayft.client.handle_result import Result
 from rayft.client.interruption import ROLLED_BACK
-from rayft.client.query_runner import (
-    NOT_OPEN,
-    QueryOptions,
-    QueryRunner,
-    TransactionSession,
-)
+from rayft.client.query_runner import NOT_OPEN, QueryOptions, QueryRunner, TransactionSession
 
 
 class Transaction:

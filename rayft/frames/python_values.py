@@ -18,13 +18,7 @@ from typing import Any
 
 import numpy as np
 
-from rayft.frames.frame import (
-    Frame,
-    cell_value,
-    fields_as_map,
-    is_frame,
-    series_values,
-)
+from rayft.frames.frame import Frame, cell_value, fields_as_map, is_frame, series_values
 from rayft.graph.values.lazy_driver import driver
 from rayft.graph.values.temporal.from_python import (
     PYTHON_TEMPORALS,

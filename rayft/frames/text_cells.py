@@ -14,19 +14,8 @@ from typing import Any, Final
 import numpy as np
 
 from rayft.frames.extras import arrow, compute
-from rayft.frames.typed_cells import (
-    TypedCells,
-    arrow_bits,
-    list_sizes,
-    text_list,
-    text_vector,
-)
-from rayft.graph.values.arrow_texts import (
-    ArrowTexts,
-    Bytes,
-    from_buffers,
-    text_buffers,
-)
+from rayft.frames.typed_cells import TypedCells, arrow_bits, list_sizes, text_list, text_vector
+from rayft.graph.values.arrow_texts import ArrowTexts, Bytes, from_buffers, text_buffers
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
 # The characters that ``str.strip`` removes.

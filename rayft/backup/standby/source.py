@@ -13,11 +13,7 @@ from msgspec import UNSET, UnsetType, json
 
 from rayft.actors.database.databases.standby_reports import Reports, StandbyReport
 from rayft.backup.remote_directory import in_system, listed, read_directory
-from rayft.backup.standby.database import (
-    NotFollowing,
-    Standby,
-    cluster_id,
-)
+from rayft.backup.standby.database import NotFollowing, Standby, cluster_id
 from rayft.bolt import status as codes
 from rayft.client.errors import QueryError
 

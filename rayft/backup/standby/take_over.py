@@ -20,11 +20,7 @@ from rayft.backup.remote_directory import read_directory
 from rayft.backup.standby.database import NotFollowing, Standby
 from rayft.backup.standby.denials import Denials
 from rayft.backup.standby.source import exchange_reports, standbys_of
-from rayft.backup.standby.users_and_functions import (
-    FollowChoice,
-    StandbyParts,
-    copied_names,
-)
+from rayft.backup.standby.users_and_functions import FollowChoice, StandbyParts, copied_names
 from rayft.client.errors import QueryError
 
 if TYPE_CHECKING:

@@ -25,9 +25,7 @@ from rayft.transfer.databases.automation import other_databases
 from rayft.transfer.databases.bolt_source import one_state, other_product, reading
 from rayft.transfer.databases.source_schema import Query
 from rayft.transfer.entities import FileProblem
-from rayft.transfer.export_files import (
-    ENDINGS,
-)
+from rayft.transfer.export_files import ENDINGS
 from rayft.transfer.exporting import ExportOptions, export_database, export_graph
 
 

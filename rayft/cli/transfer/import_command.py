@@ -13,12 +13,7 @@ from typing import Any
 
 import click
 
-from rayft.cli.command_client import (
-    Failed,
-    connected,
-    database_option,
-    directory_as_address,
-)
+from rayft.cli.command_client import Failed, connected, database_option, directory_as_address
 from rayft.cli.subcommand import NOT_DONE_STATUS, Subcommand
 from rayft.cli.terminal import Terminal
 from rayft.cli.transfer.import_source import FileOrAddress, source_options, source_password

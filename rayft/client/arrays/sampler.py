@@ -13,10 +13,7 @@ from typing import TYPE_CHECKING, Any, Literal, Self
 import numpy as np
 
 from rayft.bolt import status as codes
-from rayft.client.arrays.neighbor_loader import (
-    NeighborLoader,
-    seed_nodes,
-)
+from rayft.client.arrays.neighbor_loader import NeighborLoader, seed_nodes
 from rayft.client.arrays.selection import Pages, Selection, joined_ids
 from rayft.client.awaitable_methods import awaitable
 from rayft.client.branch import BranchMethods

@@ -12,12 +12,7 @@ import numpy as np
 
 from rayft.bolt import status as codes
 from rayft.client.errors import QueryError
-from rayft.client.query_runner import (
-    RECONNECT_SECONDS_MAX,
-    QueryOptions,
-    QueryRunner,
-    retry_pauses,
-)
+from rayft.client.query_runner import RECONNECT_SECONDS_MAX, QueryOptions, QueryRunner, retry_pauses
 from rayft.frames.subgraphs import Features, Subgraph, defaults_of, filled_feature
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.values.feature_arrays import Array

@@ -16,11 +16,7 @@ from rayft.transfer.entities import FileProblem
 from rayft.transfer.follow.job import FollowJob
 from rayft.transfer.follow.pgoutput import lsn_number
 from rayft.transfer.follow.position import StoredPosition
-from rayft.transfer.follow.slots import (
-    LogMarker,
-    unfollow,
-    wait_for_position,
-)
+from rayft.transfer.follow.slots import LogMarker, unfollow, wait_for_position
 from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.refresh.run import RefreshOptions
 

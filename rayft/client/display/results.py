@@ -13,13 +13,7 @@ from typing import Any, Final
 
 from rayft.client.display.notebook import NO_FORMULAS
 from rayft.client.display.picture import graph_picture
-from rayft.client.display.summaries import (
-    changes,
-    note_html,
-    note_line,
-    notes,
-    plan_text,
-)
+from rayft.client.display.summaries import changes, note_html, note_line, notes, plan_text
 from rayft.client.display.tables import Row, table_lines
 from rayft.client.display.warned import is_below_cell
 from rayft.frames.networkx_graphs import entities_in
