@@ -55,7 +55,8 @@ async function revertInBranch(range, shown, winner) {
       throw new Error(
         "Nothing was done: the conflicts are no longer those shown. Press Refresh, and look at them again.",
       );
-    await revert(range, IN_BRANCH, winner);
+    if (!(await revert(range, IN_BRANCH, winner)))
+      throw new Error("Nothing was done: these commits were already undone.");
   } catch (error) {
     await ask("DROP BRANCH $branch FROM $name", range, ON_SYSTEM);
     throw error;

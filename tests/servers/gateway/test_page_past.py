@@ -147,6 +147,11 @@ def test_a_revert_shows_its_work_its_outcome_and_its_mark(page, db):
     page.get_by_label(load, exact=True).click()
     press(page, "Revert", "Revert")
     assert "Nothing has changed" in outcome(page)
+    page.get_by_label(load, exact=True).click()
+    press(page, "Review in a branch", "Create")
+    page.get_by_role("dialog").get_by_text("were already undone").wait_for()
+    page.get_by_role("dialog").get_by_role("button", name="Cancel").click()
+    assert db.query("SHOW BRANCHES").all() == []
 
     db.query("REVERT DATABASE neo4j BETWEEN $a AND $b", a=load, b=revert)
     page.get_by_role("button", name="Refresh").click()

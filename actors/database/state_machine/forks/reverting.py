@@ -293,10 +293,7 @@ class Reverting:
     @any_thread
     def _prepare(self, task: _Task, planned: BranchMerge) -> PreparedMerge:
         first, last = (state.start.log_index for state in (task.before, task.after))
-        is_direct = task.target is task.database
-        if is_direct and not (
-            planned.write_sets or is_undone(task.past.window, first, last, planned.check)
-        ):
+        if not (planned.write_sets or is_undone(task.past.window, first, last, planned.check)):
             # The range has changed no value. The past must still record that it no longer counts.
             planned.confirmed = Assignments()
         request = task.context.request
@@ -314,13 +311,13 @@ class Reverting:
         context.name_operation("revert", before=before, after=after)
         with hidden_as_forbidden():
             write = write_of(context, prepared, task.restrictions)
-            if target is not task.database:
-                encoded = self._writer.commit_alone(target, write)
-                self._propose_in_branch(task, (before, after), encoded)
-            elif write.parts or write.confirmed is not None:
+            if not write.parts and write.confirmed is None:
+                self._answer(context, "unchanged")
+            elif target is task.database:
                 self._writer.propose_alone(target, write)
             else:
-                self._answer(context, "unchanged")
+                encoded = self._writer.commit_alone(target, write)
+                self._propose_in_branch(task, (before, after), encoded)
 
     def _propose_in_branch(self, task: _Task, ends: tuple[str, str], encoded: list[bytes]) -> None:
         context = task.context

@@ -163,6 +163,13 @@ def test_one_branch_takes_several_reverts(bench):
     assert (code(bench.merge()), bench.one(PLACES), bench.x()) == ("", [0, "a"], 1)
 
 
+def test_the_review_of_a_reverted_range_says_that_nothing_is_left(bench):
+    span = bench.span(SET_X % 2)
+    bench.undo(span, "direct")
+    bench.branch()
+    assert b"unchanged" in bench.revert(span, branch="trial").body
+
+
 def test_a_leftover_branch_restores_nothing_twice(bench):
     bench.do("one", PAIRS)
     span = bench.span(UNLINK)
@@ -360,6 +367,16 @@ def test_only_what_the_last_release_cannot_apply_waits_for_the_upgrade(bench):
     assert (code(bench.revert(setting)), bench.x()) == ("", 1)
     bench.do("one", "MERGE ({name: 'e'})")
     assert CONFIRMED_PREFIX not in bench.log[-1].data
+
+
+@pytest.mark.parametrize("kind", ["journal", "cells"])
+def test_a_match_outlasts_its_leader(bench, monkeypatch, kind):
+    span = bench.span("CREATE (:Tag)")
+    monkeypatch.setattr(past, "WORK_MAX", RECORDS[kind][0])
+    bench.do("one", "MERGE (:Tag)")
+    for change_leader in (lambda: bench.lead(2), bench.restart):
+        change_leader()
+        assert bench.conflicts(span) == ["usedLater"]
 
 
 def test_only_a_past_puts_a_match_into_the_log(bench):
