@@ -34,6 +34,7 @@ class PreparedMerge(Struct):
     keys: list[ConflictKeys]  # the conflict keys of each write set
     restoration: Restoration | None = None
     confirmed: Assignments | None = None
+    is_revert: bool = False
     merged: Root | None = None
     encoded: tuple[bytes, ...] = ()  # the encoded write sets, if ``merged`` is given
 

@@ -154,6 +154,7 @@ class ServerDatabase:
     proposed: ProposedGraph | None = None  # the newest proposal's graph, until it is committed
     undo_count = 0  # how often the leader has undone proposals that wrote to this database
     blind_version = 0  # the last version with a blind write, which leaves no conflict keys
+    reverted_version = 0  # the last version that a revert has written
     exchanged_version = 0  # the last version in which a restore or a reset has replaced the graph
     ids: IdAllocator | None = None  # only on a leader; shared by a parent and its branches
     parent: ServerDatabase | None = None  # set only for a branch

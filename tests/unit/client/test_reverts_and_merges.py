@@ -135,6 +135,41 @@ def test_a_match_that_is_rolled_back_or_reverted_does_not_count(db):
     assert conflicts(db, span) == []
 
 
+@pytest.mark.parametrize("isolation", ["snapshot", "serializable"])
+@pytest.mark.parametrize("way", ["", " IN BRANCH undo"])
+@pytest.mark.parametrize(
+    "statements", [[TAG], [TAG, "MATCH (t:Tag) DELETE t"], [TAG, "MATCH (t:Tag) REMOVE t:Tag"]]
+)
+def test_a_merge_that_is_open_during_a_revert_leaves_one_node(db, statements, way, isolation):
+    *_, span = (span_of(db, each) for each in statements)
+    other = db.independent()
+    try:
+        with db.transaction(isolation=isolation) as transaction, other.branch("undo") as undo:
+            transaction.query(TAG).consume()
+            other.query(REVERT + way, span)
+            undo.merge()
+    except rayft.QueryError as error:
+        assert error.code.endswith("Outdated")
+        db.query(TAG)
+    assert rows(db, "MATCH (t:Tag) RETURN t.name") == [["a"]]
+
+
+def test_an_open_merge_commits_beside_the_revert_of_other_data(db):
+    db.query(TAG)
+    span = span_of(db, GRAPH)
+    with db.transaction() as transaction:
+        transaction.query(f"{TAG} MERGE (:New)").consume()
+        db.independent().query(REVERT, span)
+    assert rows(db, "MATCH (n) RETURN labels(n)") == [[["Tag"]], [["New"]]]
+
+
+def test_a_serializable_transaction_that_only_matches_commits_beside_other_writes(db):
+    db.query(TAG)
+    with db.transaction(isolation="serializable") as transaction:
+        transaction.query(f"{TAG} RETURN COUNT {{ () }}").consume()
+        db.independent().query("CREATE ()")
+
+
 @pytest.mark.parametrize("has_constraint", [False, True])
 @pytest.mark.parametrize("bad", ["SET c.mail = 'b'", "REMOVE c:C"])
 def test_a_key_is_not_doubled_if_the_present_wins(db, bad, has_constraint):

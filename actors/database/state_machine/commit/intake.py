@@ -295,7 +295,11 @@ class Intake:
     ) -> None:
         assert transaction.view is not None, "it has begun"
         version = transaction.view.version
+        checked = max(version, transaction.checked_version)
         try:
+            # A revert since the snapshot could not know these findings, and they have no keys.
+            if transaction.findings and context.database.reverted_version > checked:
+                raise write_conflict()
             if finished is None:
                 self.pipeline.commit(self._write_of(context, transaction))
             else:
@@ -347,7 +351,8 @@ class Intake:
         if recording is None or view is None:  # another thread has closed it just now
             raise transaction_gone()
         snapshot: int | None = view.version
-        if recording.serializable and database.conflicts.reaches(view.version):
+        must_replay = recording.serializable and not recording.work.write_set.empty
+        if must_replay and database.conflicts.reaches(view.version):
             snapshot = None
             if self.pipeline.entered or view.version != database.version:
                 recording.move_to(self.pipeline.newest().fork())

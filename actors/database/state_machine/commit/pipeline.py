@@ -225,6 +225,8 @@ class CommitPipeline:
 
     def _note_for_past(self, write: Write) -> None:
         database = self.database
+        if write.is_revert:
+            database.reverted_version = database.version + 1
         write_sets = [part.write_set for part in write.parts]
         database.uncommitted += [(database.version + 1, each) for each in write_sets]
         if any(one.steps or one.triggers for one in write_sets):

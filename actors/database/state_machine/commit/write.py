@@ -68,6 +68,7 @@ class Write(Struct):
     # The requests that the past names as authors, if they are not just ``author``.
     authors: Sequence[RequestContext] = ()
     confirmed: Assignments | None = None  # what a merge need not write, as in ``BranchMerge``
+    is_revert: bool = False
 
     @property
     def is_transaction(self) -> bool:

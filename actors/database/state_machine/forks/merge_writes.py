@@ -104,7 +104,7 @@ class MergePreparer:
             planned.data.note_merged()
         keys = list(map(conflict_keys, write_sets))
         prepared = prepared_merge.PreparedMerge(
-            ours, write_sets, keys, planned.restoration, planned.confirmed
+            ours, write_sets, keys, planned.restoration, planned.confirmed, planned.is_revert
         )
         # Change capture needs the head as of the commit, so no fork can be prepared for it.
         is_captured = ours.changes.mode != OFF
@@ -144,7 +144,14 @@ def write_of(
         WritePart(write_set, keys, set(), encoded or b"")
         for write_set, keys, encoded in zip_longest(merge.write_sets, merge.keys, merge.encoded)
     ]
-    return Write(context, parts, merge.merged, restrictions=restrictions, confirmed=merge.confirmed)
+    return Write(
+        context,
+        parts,
+        merge.merged,
+        restrictions=restrictions,
+        confirmed=merge.confirmed,
+        is_revert=merge.is_revert,
+    )
 
 
 @contextmanager
