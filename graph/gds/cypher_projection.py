@@ -91,9 +91,8 @@ class RowCollector:
         self._budget = execution.budget
         self._ids = array("q")
         self._labels: dict[int, tuple[str, ...]] = {}
-        self._described: dict[
-            int, int
-        ] = {}  # numbers the nodes that have properties, in order of arrival
+        # Numbers the nodes that have properties, in order of arrival.
+        self._described: dict[int, int] = {}
         self._waiting: list[Mapping[str, Any]] = []
         self._values: dict[str, ValuesBuilder] = {}
         self._types: dict[str, _ProjectedRelationships] = {}

@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
-from msgspec.structs import replace
 
 from rayft._lazy_modules import LazyModule
 from rayft.graph.algorithms.node_values import as_vector
@@ -75,23 +74,19 @@ def as_nodes(context: Context, ids: Sequence[Any]) -> list[Any]:
     return [node for node in found if node is not None]
 
 
-@GDS_FUNCTIONS.function(
-    "gds.util.asNode(nodeId :: ANY) :: NODE",
-    "The node with an id, or null.",
-    context=True,
-)
-def as_node(context: Context, node: Any) -> Any:
-    return next(iter(as_nodes(context, [node])), None)
-
-
 def _as_node_column(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
     (ids,) = arguments
     return _nodes(context, ids) if ids.kind is Kind.INT and len(ids) == length else None
 
 
-GDS_FUNCTIONS.functions["gds.util.asnode"] = replace(
-    GDS_FUNCTIONS.functions["gds.util.asnode"], vector=_as_node_column
+@GDS_FUNCTIONS.function(
+    "gds.util.asNode(nodeId :: ANY) :: NODE",
+    "The node with an id, or null.",
+    context=True,
+    vector=_as_node_column,
 )
+def as_node(context: Context, node: Any) -> Any:
+    return next(iter(as_nodes(context, [node])), None)
 
 
 @GDS_FUNCTIONS.function(

@@ -243,9 +243,7 @@ def values(context: Context, value: Any) -> list[Any]:
 def _degrees(direction: str) -> VectorImplementation:
     def vector(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
         nodes = arguments[0]
-        if nodes.kind is not Kind.NODE or len(nodes) != length:
-            return None
-        if nodes.valid is not None:
+        if nodes.kind is not Kind.NODE or len(nodes) != length or nodes.valid is not None:
             return None
         return Vector(Kind.INT, context.root.degree(nodes.data, direction))
 

@@ -117,7 +117,7 @@ def floor(value: Any) -> float:
     return math.copysign(math.floor(number), number) if math.isfinite(number) else number
 
 
-_MODES = {
+ROUNDINGS = {
     "UP": decimal.ROUND_UP,
     "DOWN": decimal.ROUND_DOWN,
     "CEILING": decimal.ROUND_CEILING,
@@ -173,10 +173,10 @@ def round_number(value: Any, precision: Any = 0, mode: Any = None) -> float:
     number = float(expect_number("round", value))
     digits = expect_whole("round", precision)
     name = "HALF_UP" if mode is None else expect_string("round", mode).upper()
-    if name not in _MODES:
+    if name not in ROUNDINGS:
         raise argument_error(
             "round",
-            f"unknown mode; the valid ones are {', '.join(_MODES)}.",
+            f"unknown mode; the valid ones are {', '.join(ROUNDINGS)}.",
             gql.UNKNOWN_ROUNDING_MODE,
         )
     if digits < 0:
@@ -191,7 +191,7 @@ def round_number(value: Any, precision: Any = 0, mode: Any = None) -> float:
     with decimal.localcontext() as settings:
         settings.prec = 2 * PRECISION_MAX
         unit = decimal.Decimal(1).scaleb(-min(digits, PRECISION_MAX))
-        rounded = decimal.Decimal(repr(number)).quantize(unit, rounding=_MODES[name])
+        rounded = decimal.Decimal(repr(number)).quantize(unit, rounding=ROUNDINGS[name])
         return float(rounded) + 0.0  # adding 0.0 turns -0.0 into 0.0
 
 
@@ -265,21 +265,17 @@ FAMILY.add(
     kernel="exp",
 )
 def exp(value: Any) -> float:
-    number = float(expect_number("exp", value))
-    try:
-        return math.exp(number)
-    except OverflowError:
-        return math.inf
+    return _guarded("exp", math.exp, value)
 
 
-def _guarded(name: str, function: Callable[[float], float], value: Any, beyond: float) -> float:
+def _guarded(name: str, function: Callable[[float], float], value: Any) -> float:
     number = float(expect_number(name, value))
     try:
         return function(number)
     except ValueError:
         return math.nan
     except OverflowError:
-        return beyond if number > 0 else -beyond
+        return math.copysign(math.inf, number)
 
 
 def _haversine(angle: float) -> float:
@@ -315,7 +311,7 @@ def _add_trigonometric(name: str, function: Callable[[float], float], text: str)
         category="Trigonometric",
         vector=_each(function),
         kernel=name if name in ("sin", "cos", "tan") else "",
-    )(lambda value: _guarded(name, function, value, math.inf))
+    )(lambda value: _guarded(name, function, value))
 
 
 _add_trigonometric("sin", math.sin, "The sine of an angle in radians.")

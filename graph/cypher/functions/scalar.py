@@ -95,9 +95,7 @@ def _to_floats(context: Context, arguments: Sequence[Vector], length: int) -> Ve
 )
 def to_integer(value: Any) -> int | None:
     cls = type(value)
-    if cls is int:
-        return int(value)
-    if cls is bool:
+    if cls is int or cls is bool:
         return int(value)
     if cls is float:
         return _float_to_integer(value)

@@ -146,9 +146,7 @@ def within_box(value: Any, lower: Any, upper: Any) -> bool | None:
     """
     if not all(isinstance(each, driver.Point) for each in (value, lower, upper)):
         return None
-    if not (type(value) is type(lower) is type(upper)):
-        return None
-    if not len(value) == len(lower) == len(upper):
+    if not (type(value) is type(lower) is type(upper) and len(value) == len(lower) == len(upper)):
         return None
     inside = [low <= at <= high for low, at, high in zip(lower, value, upper, strict=True)]
     if isinstance(value, driver.WGS84Point) and lower[0] > upper[0]:

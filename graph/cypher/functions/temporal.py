@@ -215,8 +215,7 @@ def _local_date_time(context: Context, value: Any) -> driver.DateTime:
         return temporal_parse.parse_local_date_time(value)
     if isinstance(value, dict):
         if value.keys() == _ZONE_FIELD:
-            moment = _now(context, temporal_parse.zone_of(value["timezone"]))
-            return driver.DateTime.combine(moment.date(), moment.time())
+            return _local_now(_now(context, temporal_parse.zone_of(value["timezone"])))
         bases = frozenset({"date", "time", "datetime"})
         _check_fields("localdatetime", value, DATE_FIELDS, CLOCK_FIELDS, bases)
         date, clock, _ = _bases(value, "localdatetime")

@@ -113,17 +113,9 @@ def _match(pattern: re.Pattern[str], text: str, what: str) -> re.Match[str]:
 
 @lru_cache(maxsize=16_384)  # a column often repeats its dates
 def _date(day: str) -> driver.Date:
-    fields: dict[str, int] = {}
-    for name, text in _match(_DATE_TEXT, day, "Date").groupdict().items():
-        key = name.rstrip("_")
-        if text is not None and key in _DATE_FIELDS:
-            fields[key] = int(text)
+    groups = _match(_DATE_TEXT, day, "Date").groupdict().items()
+    fields = {name.rstrip("_"): int(text) for name, text in groups if text and name != "date"}
     return date_from_fields(fields, None)
-
-
-_DATE_FIELDS = frozenset(
-    {"year", "quarter", "dayOfQuarter", "week", "dayOfWeek", "month", "day", "ordinalDay"}
-)
 
 
 _CLOCK_PARTS = ("hour", "minute", "second", "fraction")
@@ -234,13 +226,9 @@ def parse_duration(text: str) -> driver.Duration:
     In the first form, each part may have a sign and a fraction.
     """
     found = _DURATION_DATE_TEXT.fullmatch(text) if len(text) <= TEXT_CHARS_MAX else None
-    parts: dict[str, str | None]
-    if found is not None:
-        parts = found.groupdict()
-    else:
-        parts = _match(_DURATION_TEXT, text, "Duration").groupdict()
-        if all(parts[key] is None for key in parts if key != "sign") or text[-1] in "Tt":
-            raise _invalid(f"Text cannot be parsed to a Duration: '{text}'.", gql.INVALID_TEMPORAL)
+    parts = (found or _match(_DURATION_TEXT, text, "Duration")).groupdict()
+    if all(parts[key] is None for key in parts if key != "sign") or text[-1] in "Tt":
+        raise _invalid(f"Text cannot be parsed to a Duration: '{text}'.", gql.INVALID_TEMPORAL)
 
     def amount(key: str) -> Fraction | int:
         value = (parts.get(key) or "0").replace(",", ".")

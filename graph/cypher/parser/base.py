@@ -12,6 +12,7 @@ tree is measured where long chains such as ``1+1+1+...`` could have made it high
 
 import math
 from collections.abc import Callable, Mapping
+from functools import cached_property
 from typing import Final, NoReturn
 
 from rayft.graph import gql
@@ -84,13 +85,10 @@ class TokenCursor:
         self.keyword_names: set[str] = set()
         self.own_functions: Mapping[str, str] = {}
         self.memgraph = False  # whether the text is in Memgraph's dialect (``dialect.py``)
-        self._brackets: Brackets | None = None
 
-    @property
+    @cached_property
     def brackets(self) -> Brackets:
-        if self._brackets is None:
-            self._brackets = Brackets(self.kinds)
-        return self._brackets
+        return Brackets(self.kinds)
 
     def count_steps(self, steps: int = 1) -> None:
         """Count steps of the query, and refuse it as soon as it has too many.
@@ -120,10 +118,13 @@ class TokenCursor:
         """Consume DISTINCT if it is next and does not name a variable."""
         return not self.names_variable(self.at) and self.accept("DISTINCT")
 
-    def expect(self, kind: str, meant: str = "") -> None:
-        """Consume the next token, which must have this kind. See ``fail`` for ``meant``."""
+    def expect(self, kind: str, *others: str, meant: str = "") -> None:
+        """Consume the next token, which must have this kind. See ``fail`` for ``meant``.
+
+        An error also names ``others``, the alternatives that the caller has ruled out.
+        """
         if self.kinds[self.at] != kind:
-            self.fail(_shown(kind), meant=meant)
+            self.fail(*others, kind if kind.isalpha() else f"'{kind}'", meant=meant)
         self.at += 1
 
     def accept_word(self, word: str) -> bool:
@@ -142,6 +143,10 @@ class TokenCursor:
     def accept_any(self, word: str) -> bool:
         """Consume the next token if it is this word, whether it is a keyword or not."""
         return self.accept(word) or self.accept_word(word)
+
+    def expect_word(self, *words: str) -> str:
+        """Consume and return the next token, which must be one of these words or keywords."""
+        return next(filter(self.accept_any, words), None) or self.fail(*words)
 
     def is_name(self) -> bool:
         """Whether the next token can name a variable."""
@@ -292,10 +297,6 @@ class TokenCursor:
         if len(written) > 40:
             written = written[:40] + "..."
         return f"Invalid input '{written}'"
-
-
-def _shown(kind: str) -> str:
-    return kind if kind.isalpha() else f"'{kind}'"
 
 
 def _either(expected: tuple[str, ...]) -> str:

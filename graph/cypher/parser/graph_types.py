@@ -38,11 +38,8 @@ def read_graph_type_command(parser: Parser, mode: Mode) -> SchemaCommand | None:
     if not all(map(parser.accept_any, ("ALTER", "CURRENT", "GRAPH"))):
         parser.at = begin
         return None
-    if not parser.accept_any("TYPE"):
-        parser.fail("TYPE")
-    action = next(filter(parser.accept_any, _ACTIONS), "").lower()
-    if not action:
-        parser.fail(*_ACTIONS)
+    parser.expect_word("TYPE")
+    action = parser.expect_word(*_ACTIONS).lower()
     body = GraphTypeBody() if action in ("close", "open") else _BodyReader(parser, action).read()
     return SchemaCommand(action, GRAPH_TYPE, "", None, None, (), mode=mode, body=body)
 
@@ -146,9 +143,7 @@ class _BodyReader:
             owner = self._reference(RELATIONSHIP)
         self._define(owner)
         if not ends and self._accept_colon():
-            implied.append(parser.any_name("a label"))
-            while parser.accept("&"):
-                implied.append(parser.any_name("a label"))
+            implied = list(parser.list_of(lambda: parser.any_name("a label"), "&"))
         properties = self._properties(owner) if parser.accept("{") else None
         if ends:
             self._expect("]->(")

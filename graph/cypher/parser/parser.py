@@ -69,9 +69,6 @@ _CLAUSE_LEVELS: Final = 4
 _CONCURRENCY_DEFAULT: Final = 8
 # The clauses that do not count as one step. Consecutive CREATE clauses are planned as one.
 _STEPS: Final = {"CREATE": 0, "INSERT": 0, "MERGE": 2, "OPTIONAL": 2}
-_UNSUPPORTED: Final = {
-    "START": "START is not supported: use MATCH",
-}
 _EVERYTHING: Final = s.Projection((), True, False, (), None, None)  # WITH *
 # Keywords that may follow a projection, or stand alone between clauses.
 _ORDERING: Final = frozenset({"LIMIT", "OFFSET", "ORDER", "SKIP"})
@@ -310,26 +307,22 @@ class Parser(ExpressionParser):
         return reader(self, self.starts[at])
 
     def _check_supported(self) -> None:
-        message = _UNSUPPORTED.get(self.values[self.at].upper())
-        if message is not None:
-            self.error(message)
+        if self.values[self.at].upper() == "START":
+            self.error("START is not supported: use MATCH")
 
     # ------------------------------------------------------------------ reading clauses
 
     def _where(self) -> s.Expression | None:
         return self.expression() if self.accept("WHERE") else None
 
-    def _match(self, position: int) -> s.Clause:
-        return self._patterns_and_where(position, optional=False)
-
     def _optional(self, position: int) -> s.Clause:
         if self.accept("CALL"):
             return self.optional_call(position)
         if not self.accept("MATCH"):
             self.fail("MATCH", "CALL")
-        return self._patterns_and_where(position, optional=True)
+        return self._match(position, optional=True)
 
-    def _patterns_and_where(self, position: int, optional: bool) -> s.Clause:
+    def _match(self, position: int, optional: bool = False) -> s.Clause:
         patterns, hints = self.matched(), read_hints(self)
         match = s.Match(patterns, self._where(), optional, hints, position=position)
         self._before, clause = read_search(self, match)
@@ -337,8 +330,7 @@ class Parser(ExpressionParser):
 
     def _unwind(self, position: int) -> s.Clause:
         source = self.expression()
-        if not self.accept("AS"):
-            self.fail("an operator", "AS")
+        self.expect("AS", "an operator")
         return s.Unwind(source, self.any_name("a variable"), position=position)
 
     def _with(self, position: int) -> s.Clause:
@@ -411,13 +403,13 @@ class Parser(ExpressionParser):
         return list(self.list_of(self.expression))
 
     def ordering(self, projection: s.Projection) -> s.Projection:
-        order_by: list[s.SortItem] = []
+        order_by: tuple[s.SortItem, ...] = ()
         if self.accept("ORDER"):
             self.expect("BY")
-            order_by += self.list_of(self._sort_item)
+            order_by = self.list_of(self._sort_item)
         skip = self.expression() if self.accept("SKIP") or self.accept("OFFSET") else None
         limit = self.expression() if self.accept("LIMIT") else None
-        return replace(projection, order_by=tuple(order_by), skip=skip, limit=limit)
+        return replace(projection, order_by=order_by, skip=skip, limit=limit)
 
     def _ordering_alone(self, position: int) -> s.Clause:
         """Parse ORDER BY, SKIP or LIMIT between clauses, as if they followed ``WITH *``."""
@@ -453,9 +445,7 @@ class Parser(ExpressionParser):
 
     def procedure_call(self, position: int) -> s.CallProcedure:
         parts = self.list_of(lambda: self.any_name("a procedure name"), ".")
-        arguments: tuple[s.Expression, ...] | None = None
-        if self.accept("("):
-            arguments = self._arguments()
+        arguments = self._arguments() if self.accept("(") else None
         if self.kinds[self.at] == "NAME":
             read_memory_limit(self, "PROCEDURE")
         yields: tuple[tuple[str, str], ...] | None = None
@@ -474,23 +464,19 @@ class Parser(ExpressionParser):
             return None
         if self.accept("-"):
             return ()
-        items: list[tuple[str, str]] = []
-        while True:
-            column = self.any_name("a column")
-            name = (
-                self.any_name("a variable") if self.accept("AS") else self.record_variable(column)
-            )
-            items.append((column, name))
-            if not self.accept(","):
-                return tuple(items)
+        return self.list_of(self._yield_item)
+
+    def _yield_item(self) -> tuple[str, str]:
+        column = self.any_name("a column")
+        name = self.any_name("a variable") if self.accept("AS") else self.record_variable(column)
+        return column, name
 
     def _arguments(self) -> tuple[s.Expression, ...]:
-        arguments: list[s.Expression] = []
-        if not self.accept(")"):
-            arguments += self.list_of(self.expression)
-            if not self.accept(")"):
-                self.fail("','", "')'")
-        return tuple(arguments)
+        if self.accept(")"):
+            return ()
+        arguments = self.list_of(self.expression)
+        self.expect(")", "','")
+        return arguments
 
     # ------------------------------------------------------------------ writing clauses
 
@@ -502,12 +488,7 @@ class Parser(ExpressionParser):
         on_create: list[s.SetItem] = []
         on_match: list[s.SetItem] = []
         while self.accept("ON"):
-            if self.accept("CREATE"):
-                items = on_create
-            elif self.accept("MATCH"):
-                items = on_match
-            else:
-                self.fail("CREATE", "MATCH")
+            items = on_create if self.expect_word("CREATE", "MATCH") == "CREATE" else on_match
             self.expect("SET")
             items += self.list_of(self._set_item)
         return s.Merge(
@@ -566,14 +547,11 @@ class Parser(ExpressionParser):
         return target
 
     def _delete(self, position: int) -> s.Clause:
-        return self._delete_items(False, position)
+        return s.Delete(self.list_of(self.expression), False, position=position)
 
     def _detach_delete(self, position: int) -> s.Clause:
         self.expect("DELETE")
-        return self._delete_items(True, position)
-
-    def _delete_items(self, detach: bool, position: int) -> s.Clause:
-        return s.Delete(self.list_of(self.expression), detach, position=position)
+        return s.Delete(self.list_of(self.expression), True, position=position)
 
     # ------------------------------------------------------------------ CALL
 
@@ -616,8 +594,7 @@ class Parser(ExpressionParser):
         if self.accept("("):
             everything = self.accept("*")
             imports = () if everything else self._imports()
-            if not self.accept(")"):
-                self.fail("')'") if everything else self.fail("','", "')'")
+            self.expect(")", *([] if everything else ["','"]))
         self.expect("{")
         place = self.place
         if imports is None and self.kinds[self.at] != "WITH":
@@ -671,8 +648,7 @@ class Parser(ExpressionParser):
                 concurrency = self.expression()
                 if not self.accept_word("CONCURRENT"):
                     self.fail("CONCURRENT TRANSACTIONS")
-            if not self.accept_word("TRANSACTIONS"):
-                self.fail("TRANSACTIONS")
+            self.expect_word("TRANSACTIONS")
         rows: s.Expression | None = None
         on_error: str | None = None
         retried = False
@@ -687,8 +663,7 @@ class Parser(ExpressionParser):
             elif self.accept_word("DISJOINT"):
                 self._disjoint()
             elif status is None and self.accept_word("REPORT"):
-                if not self.accept_word("STATUS"):
-                    self.fail("STATUS")
+                self.expect_word("STATUS")
                 self.expect("AS")
                 status = self.name("a variable")
             else:
@@ -700,15 +675,12 @@ class Parser(ExpressionParser):
         if self.accept_word("AUTO") or self.accept_any("NONE"):
             return
         self.expect("(")
-        self.expression()
-        while self.accept(","):
-            self.expression()
+        self.list_of(self.expression)
         self.expect(")")
 
     def _on_error(self) -> tuple[str, bool]:
         """Parse ON ERROR, and return its action and whether a failed batch is retried first."""
-        if not self.accept_word("ERROR"):
-            self.fail("ERROR")
+        self.expect_word("ERROR")
         words = ("CONTINUE", "BREAK", "FAIL")
         retried = self.accept_word("RETRY")
         if retried:
@@ -733,8 +705,7 @@ class Parser(ExpressionParser):
         variable = self.name("a variable")
         self.expect("IN")
         source = self.expression()
-        if not self.accept("|"):
-            self.fail("an operator", "'|'")
+        self.expect("|", "an operator")
         floor = self._enter()
         clauses: list[s.Clause] = []
         while True:
@@ -754,8 +725,7 @@ class Parser(ExpressionParser):
         self._leave(floor)
         if not clauses:
             self.fail("CREATE", "MERGE", "SET", "REMOVE", "DELETE", "FOREACH")
-        if not self.accept(")"):
-            self.fail("an operator", "an updating clause", "')'")
+        self.expect(")", "an operator", "an updating clause")
         return s.Foreach(variable, source, tuple(clauses), position=position)
 
 

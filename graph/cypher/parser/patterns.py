@@ -215,13 +215,10 @@ class PatternParser(TokenCursor):
 
     def _conjunction(self, what: str) -> LabelTerm:
         position = self.starts[self.at]
-        term = self._factor(what)
-        if self.kinds[self.at] != "&":
-            return term
-        terms = [term]
+        terms = [self._factor(what)]
         while self.accept("&"):
             terms.append(self._factor(what))
-        return joined("&", terms, position)
+        return terms[0] if len(terms) == 1 else joined("&", terms, position)
 
     def _factor(self, what: str) -> LabelTerm:
         at = self.at
@@ -243,8 +240,7 @@ class PatternParser(TokenCursor):
         elif kind == "(":
             self.at += 1
             term = self._alternatives(what)
-            if not self.accept(")"):
-                self.fail("'|'", "'&'", "')'")
+            self.expect(")", "'|'", "'&'")
         elif kind == "$" or kind == "PARAMETER":
             term = self._dynamic()
         else:
@@ -271,8 +267,7 @@ class PatternParser(TokenCursor):
         self.deeper(2)
         names = self.climb(1)
         self.depth -= 2
-        if not self.accept(")"):
-            self.fail("an operator", "')'")
+        self.expect(")", "an operator")
         return DynamicLabels(names, word != "any", position=self.starts[at])
 
     def _separates(self) -> bool:
@@ -371,8 +366,7 @@ class PatternParser(TokenCursor):
         body = self.climb(1)
         self.depth -= 2
         self.separator = separator
-        if not self.accept(")"):
-            self.fail("an operator", "')'")
+        self.expect(")", "an operator")
         return Lambda(tuple(names), body, position=self.starts[begin])
 
     # ------------------------------------------------------------------ nodes, relationships
@@ -464,7 +458,7 @@ class PatternParser(TokenCursor):
     def relationship(self) -> RelationshipPattern:
         position = self.starts[self.at]
         left = self.accept("<")
-        self.expect("-", "<--" if left else "")
+        self.expect("-", meant="<--" if left else "")
         arrow = "-->"
         variable: str | None = None
         types: tuple[str, ...] = ()
@@ -498,11 +492,9 @@ class PatternParser(TokenCursor):
                     detail="InvalidRelationshipPattern",
                 )
             where = self.where_inside()
-            if self.kinds[self.at] != "]":
-                self.fail("':'", "'*'", "'{'", "a parameter", "WHERE", "']'")
-            self.at += 1
+            self.expect("]", "':'", "'*'", "'{'", "a parameter", "WHERE")
             arrow = "]->"
-        self.expect("-", arrow if self.kinds[self.at] == ">" else "")
+        self.expect("-", meant=arrow if self.kinds[self.at] == ">" else "")
         right = self.accept(">")
         direction = _DIRECTIONS[left, right]
         return RelationshipPattern(
@@ -576,7 +568,8 @@ class PatternParser(TokenCursor):
     def _path_mode(self) -> PathMode | None:
         """Parse ``ACYCLIC``, ``TRAIL`` or ``WALK``, if one is next."""
         mode = next((mode for mode in PathMode if self.accept_word(mode.value)), None)
-        self._paths_word()
+        if not self.accept_word("PATHS"):
+            self.accept_word("PATH")
         return mode
 
     def path(self, *, is_matched: bool = True) -> PathPattern:
@@ -721,10 +714,7 @@ class PatternParser(TokenCursor):
         path = self.path()
         self.depth -= 2
         where = self.where_inside()
-        if not self.accept(")"):
-            self.fail("an operator", "')'") if where else self.fail(
-                "a relationship", "WHERE", "')'"
-            )
+        self.expect(")", *(["an operator"] if where else ["a relationship", "WHERE"]))
         return path, where
 
     def _quantified_path(self) -> QuantifiedPath:
@@ -755,17 +745,7 @@ class PatternParser(TokenCursor):
             return step
         if step.hops is not None:
             self.error("A relationship can have either * or a quantifier, not both", at=at)
-        return RelationshipPattern(
-            step.variable,
-            step.types,
-            step.direction,
-            step.properties,
-            hops,
-            step.test,
-            step.where,
-            quantified=True,
-            position=step.position,
-        )
+        return replace(step, hops=hops, quantified=True)
 
     def _repetition(self) -> Bounds | None:
         """Parse a quantifier such as ``+``, ``*``, ``{2}`` or ``{1,3}``, if one is next."""
@@ -782,8 +762,7 @@ class PatternParser(TokenCursor):
             high = self.number_at()
         elif low is None:
             self.fail("a number", "','")
-        if not self.accept("}"):
-            self.fail("a number", "'}'")
+        self.expect("}", "a number")
         if high == 0:
             self.error("A quantifier must allow at least one repetition", at=at)
         if high is not None and (low or 0) > high:
@@ -815,10 +794,6 @@ class PatternParser(TokenCursor):
         if count is None and not groups:
             self.error("SHORTEST needs a number of paths, as in SHORTEST 1, or GROUP")
         return PathSelector(count or one, groups, position=position), mode
-
-    def _paths_word(self) -> None:
-        if not self.accept_word("PATHS"):
-            self.accept_word("PATH")
 
     def _number_of_paths(self) -> Expression | None:
         at = self.at

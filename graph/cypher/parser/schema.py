@@ -53,12 +53,7 @@ _REPEATED: Final = "Neo.ClientError.Schema.RepeatedPropertyInCompositeSchema"
 # Matches the options that set the bounds of a point index. Neo4j needs them, and Rayft does not.
 _BOUNDS: Final = re.compile(r"spatial\.(cartesian|wgs-84)(-3d)?\.(min|max)")
 _INVALID_ARGUMENTS: Final = "Neo.ClientError.General.InvalidArguments"
-_NO_INDEXES: Final = {
-    "BTREE": "BTREE indexes exist only in Neo4j 4; use a RANGE index instead",
-}
-_INDEX_WORDS: Final = frozenset(
-    ["EDGE", "FULLTEXT", "LOOKUP", "POINT", "RANGE", "TEXT", "VECTOR", *_NO_INDEXES]
-)
+_INDEX_WORDS: Final = {"BTREE", "EDGE", "FULLTEXT", "LOOKUP", "POINT", "RANGE", "TEXT", "VECTOR"}
 # Kinds of index to which Memgraph gives names.
 _NAMED: Final = ("text", "vector", "text edge", "vector edge")
 _VECTOR_CONFIG: Final = ("dimension", "capacity", "metric", "resize_coefficient", "scalar_kind")
@@ -152,8 +147,8 @@ def _index_kind(parser: Parser) -> str | None:
         return f"{word.lower()} edge"
     if word not in _INDEX_WORDS or parser.kinds[parser.at + 1] != "INDEX":
         return None
-    if word in _NO_INDEXES:
-        parser.error(_NO_INDEXES[word])
+    if word == "BTREE":
+        parser.error("BTREE indexes exist only in Neo4j 4; use a RANGE index instead")
     parser.at += 2
     return word.lower()
 
@@ -198,8 +193,7 @@ def _searched_index(
     entity, variable, labels = _entities(parser)
     parser.expect("ON")
     if kind == "fulltext":
-        if not parser.accept_word("EACH"):
-            parser.fail("EACH")
+        parser.expect_word("EACH")
         properties = _property_list(parser, variable, ("[", "]"))
     else:
         begin = parser.at
@@ -213,7 +207,7 @@ def _searched_index(
             )
         if parser.accept("WITH"):
             properties += _property_list(parser, variable, ("[", "]"))
-            _check_unique(parser, list(properties))
+            _check_unique(parser, properties)
     options = parser.expression() if parser.accept_word("OPTIONS") else None
     return s.SchemaCommand(
         "create",
@@ -284,8 +278,7 @@ def _index_of_memgraph(parser: Parser, action: str, kind: str, mode: s.Mode) -> 
 
 def _order_config(parser: Parser) -> None:
     """Skip ``CONFIG {"order": "DESC"}``, since every range index is readable in both directions."""
-    if not parser.accept_word("CONFIG"):
-        parser.fail("CONFIG")
+    parser.expect_word("CONFIG")
     for kind, words in (("{", ()), ("", ("ORDER",)), (":", ()), ("", ("ASC", "DESC")), ("}", ())):
         word = parser.values[parser.at].strip("'\"").upper()
         if parser.kinds[parser.at] != kind and word not in words:
@@ -298,15 +291,12 @@ def _place_of_memgraph(parser: Parser) -> tuple[str, tuple[str, ...]]:
     parser.expect("ON")
     parser.expect(":")
     label = parser.any_name("a label")
-    properties: list[str] = []
-    if parser.accept("("):
-        properties.append(parser.property_path())
-        while parser.accept(","):
-            properties.append(parser.property_path())
-        _check_unique(parser, properties)
-        if not parser.accept(")"):
-            parser.fail("','", "')'")
-    return label, tuple(properties)
+    if not parser.accept("("):
+        return label, ()
+    properties = parser.list_of(parser.property_path)
+    _check_unique(parser, properties)
+    parser.expect(")", "','")
+    return label, properties
 
 
 def _named_index_of_memgraph(
@@ -343,8 +333,7 @@ def _vector_config(parser: Parser) -> s.MapLiteral:
     The capacity and the type of the numbers are ignored.
     """
     parser.expect("WITH")
-    if not parser.accept_word("CONFIG"):
-        parser.fail("CONFIG")
+    parser.expect_word("CONFIG")
     parser.expect("{")
     found: dict[str, s.Expression] = {}
     metrics: dict[s.Expression, s.Literal] = {
@@ -484,15 +473,10 @@ def read_rule(
     if parser.kinds[begin] == "(":
         properties = _property_list(parser, variable, what="constraint")
     else:
-        keys = [_property_of(parser, variable)]
-        while parser.accept(","):
-            keys.append(_property_of(parser, variable))
-        _check_unique(parser, keys, "constraint")
-        properties = tuple(keys)
+        properties = parser.list_of(lambda: _property_of(parser, variable))
+        _check_unique(parser, properties, "constraint")
     says_is = parser.accept("IS")
-    if parser.accept("::"):
-        return "type", _one(parser, properties, begin), read_type(parser)
-    if says_is and parser.accept_word("TYPED"):
+    if parser.accept("::") or (says_is and parser.accept_word("TYPED")):
         return "type", _one(parser, properties, begin), read_type(parser)
     if not says_is:
         parser.fail("IS", "'::'")
@@ -600,13 +584,10 @@ def _property_list(
     """Parse property names, written ``(n.a, n.b)`` or in other brackets."""
     opening, closing = brackets
     parser.expect(opening)
-    keys = [_property_of(parser, variable)]
-    while parser.accept(","):
-        keys.append(_property_of(parser, variable))
+    keys = parser.list_of(lambda: _property_of(parser, variable))
     _check_unique(parser, keys, what)
-    if not parser.accept(closing):
-        parser.fail("','", f"'{closing}'")
-    return tuple(keys)
+    parser.expect(closing, "','")
+    return keys
 
 
 def _property_of(parser: Parser, variable: str) -> str:
@@ -617,7 +598,7 @@ def _property_of(parser: Parser, variable: str) -> str:
     return parser.property_path()
 
 
-def _check_unique(parser: Parser, keys: list[str], what: str = "index") -> None:
+def _check_unique(parser: Parser, keys: tuple[str, ...], what: str = "index") -> None:
     if len(set(keys)) < len(keys):
         parser.error(
             f"A property key is listed twice in the {what}",

@@ -40,21 +40,21 @@ def read_trigger_command(parser: Parser, mode: Mode) -> Query | None:
     elif verb == "ALTER":
         arguments.append(_alteration(parser))
     else:
-        arguments.append(parser.accept_any("IF") and bool(_one_of(parser, "EXISTS")))
+        arguments.append(parser.accept_any("IF") and bool(parser.expect_word("EXISTS")))
     call = CallProcedure(_PROCEDURES[verb], tuple(map(Literal, arguments)), None, None)
     return Query((SingleQuery((call,)),), (), mode)
 
 
 def _definition(parser: Parser) -> tuple[str, str, str, bool, bool]:
     """Parse the rest of CREATE TRIGGER, as the first fields of a ``TriggerDefinition``."""
-    security = _one_of(parser, "DEFINER", "INVOKER") if parser.accept_any("SECURITY") else ""
+    security = parser.expect_word("DEFINER", "INVOKER") if parser.accept_any("SECURITY") else ""
     entity = event = ""
     if parser.accept_any("ON"):
         entity = _entity(parser)
-        event = _one_of(parser, "CREATE", "UPDATE", "DELETE").lower()
-    phase = _one_of(parser, "BEFORE", "AFTER")
-    _one_of(parser, "COMMIT")
-    _one_of(parser, "EXECUTE")
+        event = parser.expect_word("CREATE", "UPDATE", "DELETE").lower()
+    phase = parser.expect_word("BEFORE", "AFTER")
+    parser.expect_word("COMMIT")
+    parser.expect_word("EXECUTE")
     start = parser.starts[parser.at]
     parser.options()
     parser.query()
@@ -64,10 +64,10 @@ def _definition(parser: Parser) -> tuple[str, str, str, bool, bool]:
 
 def _alteration(parser: Parser) -> str:
     """Parse the rest of ALTER TRIGGER, and return OWNER, BACKLOG or ERRORS."""
-    if _one_of(parser, "OWNER", "DISCARD") == "DISCARD":
-        return _one_of(parser, "BACKLOG", "ERRORS")
+    if parser.expect_word("OWNER", "DISCARD") == "DISCARD":
+        return parser.expect_word("BACKLOG", "ERRORS")
     for word in ("TO", "CURRENT", "USER"):
-        _one_of(parser, word)
+        parser.expect_word(word)
     return "OWNER"
 
 
@@ -80,10 +80,3 @@ def _entity(parser: Parser) -> str:
         parser.expect(">")
         return "relationship"
     return ""
-
-
-def _one_of(parser: Parser, *words: str) -> str:
-    for word in words:
-        if parser.accept_any(word):
-            return word
-    return parser.fail(*words)

@@ -12,6 +12,7 @@ After a type, ``|`` belongs to it only if another type follows: it does not in
 ``[x IN l WHERE x IS :: INTEGER | x]``.
 """
 
+from itertools import takewhile
 from typing import Final
 
 from rayft.graph.cypher.parser.base import TokenCursor
@@ -137,7 +138,7 @@ def _vector(cursor: TokenCursor) -> TypeName:
 def read_coordinates(cursor: TokenCursor) -> str | None:
     """Consume a vector's coordinate type, and return its name in ``COORDINATE_TYPES``, or None."""
     signed = _word(cursor, cursor.at) == "SIGNED" and _word(cursor, cursor.at + 1) == "INTEGER"
-    name = _COORDINATES.get(_word(cursor, cursor.at + signed) or "")
+    name = _COORDINATES.get(_word(cursor, cursor.at + signed))
     if name is not None:
         cursor.at += 1 + signed
     return name
@@ -145,12 +146,8 @@ def read_coordinates(cursor: TokenCursor) -> str | None:
 
 def _known(cursor: TokenCursor) -> str | None:
     """Consume the longest matching type name, and return its canonical form, or None."""
-    words = []
-    for at in range(cursor.at, cursor.at + _WORDS_MAX):
-        word = _word(cursor, at)
-        if word is None:
-            break
-        words.append(word)
+    ahead = (_word(cursor, at) for at in range(cursor.at, cursor.at + _WORDS_MAX))
+    words = list(takewhile(bool, ahead))
     while words:
         name = _NAMES.get(tuple(words))
         if name is not None:
@@ -160,10 +157,10 @@ def _known(cursor: TokenCursor) -> str | None:
     return None
 
 
-def _word(cursor: TokenCursor, at: int) -> str | None:
-    """Return token ``at`` in upper case if it is an unquoted word; else None."""
+def _word(cursor: TokenCursor, at: int) -> str:
+    """Return token ``at`` in upper case if it is an unquoted word; else an empty string."""
     if cursor.kinds[at] not in ANY_NAMES or cursor.tokens.text[cursor.starts[at]] == "`":
-        return None
+        return ""
     return cursor.values[at].upper()
 
 

@@ -6,7 +6,7 @@ the client's text is found by counting tokens, which is done only for an actual 
 """
 
 from collections.abc import Callable
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import Final, NamedTuple
 
 from rayft.graph.cypher.analysis.remarks import Remark, hinted
@@ -87,11 +87,7 @@ def _place(remark: Remark, key: str, text: str) -> Position:
                 if before != "(":
                     break
         before = token
-    offset = 0
-    for at, (start, _) in enumerate(placed_tokens(text)):
-        if at == number:
-            offset = start
-            break
+    offset = next((start for at, (start, _) in enumerate(placed_tokens(text)) if at == number), 0)
     return Position(offset, text.count("\n", 0, offset) + 1, offset - text.rfind("\n", 0, offset))
 
 
@@ -107,9 +103,14 @@ class _Wording(NamedTuple):
     text: str  # a format string, in which {0} is the remark's subject
 
 
-_DEPRECATED: Final = ("Statement.FeatureDeprecationWarning", "DEPRECATION", "01N01")
-_REPLACED: Final = "feature deprecated with replacement"
-_OLD: Final = "The query uses a feature that Neo4j has deprecated."
+_deprecated: Final = partial(
+    _Wording,
+    "Statement.FeatureDeprecationWarning",
+    "DEPRECATION",
+    "01N01",
+    "feature deprecated with replacement",
+    "The query uses a feature that Neo4j has deprecated.",
+)
 
 _WORDS: Final[dict[str, _Wording]] = {
     "label": _Wording(
@@ -196,35 +197,16 @@ _WORDS: Final[dict[str, _Wording]] = {
         "The query names an index that does not exist.",
         "There is no {0}. Create it, or take the hint out of the query.",
     ),
-    "colon": _Wording(
-        *_DEPRECATED,
-        _REPLACED,
-        _OLD,
-        "Write :A|B in place of :A|:B.",
+    "colon": _deprecated("Write :A|B in place of :A|:B."),
+    "entity": _deprecated(
+        "Write properties({0}) in place of {0}, to set the properties of one entity on another."
     ),
-    "entity": _Wording(
-        *_DEPRECATED,
-        _REPLACED,
-        _OLD,
-        "Write properties({0}) in place of {0}, to set the properties of one entity on another.",
+    "fixed": _deprecated(
+        "A shortest path of a single relationship is a MATCH with LIMIT 1; or write [*1..1]."
     ),
-    "fixed": _Wording(
-        *_DEPRECATED,
-        _REPLACED,
-        _OLD,
-        "A shortest path of a single relationship is a MATCH with LIMIT 1; or write [*1..1].",
-    ),
-    "id": _Wording(
-        *_DEPRECATED,
-        _REPLACED,
-        _OLD,
-        "Write elementId() in place of id().",
-    ),
-    "import": _Wording(
-        *_DEPRECATED,
-        _REPLACED,
-        _OLD,
-        "Name the variables that a subquery imports in parentheses, as in CALL (n) {{ ... }}.",
+    "id": _deprecated("Write elementId() in place of id()."),
+    "import": _deprecated(
+        "Name the variables that a subquery imports in parentheses, as in CALL (n) {{ ... }}."
     ),
 }
 

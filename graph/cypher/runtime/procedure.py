@@ -146,6 +146,10 @@ def chunk_of(
 Procedures = Mapping[str, Procedure]
 
 
+def by_name(*procedures: Procedure) -> dict[str, Procedure]:
+    return {procedure.name: procedure for procedure in procedures}
+
+
 def find_procedure(procedures: Procedures, name: str) -> Procedure:
     """The procedure of that name.
 

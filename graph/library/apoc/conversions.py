@@ -16,9 +16,11 @@ from rayft.graph.cypher.functions.demands import (
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.library.apoc.lists import to_set
+from rayft.graph.library.apoc.paths import elements
 from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.apoc.support.values import (
     check_chars,
+    labels_from,
     properties_from,
     property_from,
     text_of,
@@ -35,25 +37,14 @@ _INTEGERS = range(-(1 << 63), 1 << 63)
 _NODES, _RELATIONSHIPS = (NodeRef, Node), (RelationshipRef, Relationship)
 
 
-def _list(value: Any) -> Any:
-    if isinstance(value, PathRef):
-        found: list[Any] = [NodeRef(value.nodes[0])]
-        for node, relationship in zip(value.nodes[1:], value.relationships, strict=True):
-            found += (RelationshipRef(relationship), NodeRef(node))
-        return found
-    return (
-        list(value)
-        if isinstance(value, (list, tuple)) and type(value) in (list, tuple)
-        else [value]
-    )
-
-
 @CONVERSIONS.function(
     "apoc.convert.toList(value :: ANY) :: LIST<ANY>",
     "The value as a list; a path as its nodes and relationships.",
 )
 def to_list(value: Any) -> Any:
-    return _list(value)
+    if isinstance(value, PathRef):
+        return elements(value)
+    return list(value) if type(value) in (list, tuple) else [value]
 
 
 @CONVERSIONS.function("apoc.convert.toNode(node :: ANY) :: NODE", "The value if it is a node.")
@@ -70,14 +61,14 @@ def to_relationship(value: Any) -> Any:
 
 @CONVERSIONS.function("apoc.convert.toNodeList(list :: ANY) :: LIST<ANY>", "The nodes in a list.")
 def to_nodes(value: Any) -> list[Any]:
-    return [item for item in _list(value) if isinstance(item, _NODES)]
+    return [item for item in to_list(value) if isinstance(item, _NODES)]
 
 
 @CONVERSIONS.function(
     "apoc.convert.toRelationshipList(relList :: ANY) :: LIST<ANY>", "The relationships in a list."
 )
 def to_relationships(value: Any) -> list[Any]:
-    return [item for item in _list(value) if isinstance(item, _RELATIONSHIPS)]
+    return [item for item in to_list(value) if isinstance(item, _RELATIONSHIPS)]
 
 
 @CONVERSIONS.function(
@@ -85,7 +76,7 @@ def to_relationships(value: Any) -> list[Any]:
 )
 @walks
 def to_distinct(value: Any) -> list[Any]:
-    return to_set(_list(value))
+    return to_set(to_list(value))
 
 
 @CONVERSIONS.function(
@@ -103,9 +94,8 @@ def to_map(context: Context, value: Any) -> dict[str, Any] | None:
 
 
 def _node_json(context: Context, node: Any) -> dict[str, Any]:
-    labels = node.labels if isinstance(node, Node) else context.root.labels_of(node.id)
     found: dict[str, Any] = {"id": str(node.id)}
-    if labels:
+    if labels := labels_from(context, node):
         found["labels"] = list(labels)
     properties = properties_from(context, node)
     if properties:
@@ -125,14 +115,10 @@ def _relationship_json(context: Context, value: Any) -> dict[str, Any]:
     if isinstance(value, DeletedRelationship):
         ends = [end if gone is None else gone for end, gone in zip(ends, value.ends, strict=True)]
     start, end = (_node_json(context, node) for node in ends)
-    found = {"id": str(value.id), "type": "relationship", "label": label}
+    found: dict[str, Any] = {"id": str(value.id), "type": "relationship", "label": label}
     properties = json_value(context, properties_from(context, value))
-    return {
-        **found,
-        "start": start,
-        "end": end,
-        **({"properties": properties} if properties else {}),
-    }
+    found |= {"start": start, "end": end}
+    return found | {"properties": properties} if properties else found
 
 
 def json_value(context: Context, value: Any) -> Any:
@@ -154,7 +140,7 @@ def json_value(context: Context, value: Any) -> Any:
         order = names if flat else ("latitude", "longitude", "height")
         return {"crs": crs, **{name: held[name] for name in order}}
     if isinstance(value, PathRef):
-        return [json_value(context, item) for item in _list(value)]
+        return [json_value(context, item) for item in to_list(value)]
     if isinstance(value, dict):
         return {key: json_value(context, item) for key, item in value.items()}
     if type(value) in (list, tuple):
@@ -198,10 +184,7 @@ _STEP: Final = re.compile(r"\.?([^.\[\]]+)|\[(\d+|'[^']*'|\"[^\"]*\"|\*)\]")
 
 def _at(value: Any, path: str | None) -> Any:
     """The part of a value at a path such as ``$.films[0].title``."""
-    rest = (path or "").strip()
-    if not rest or rest == "$":
-        return value
-    rest = rest.removeprefix("$")
+    rest = (path or "").strip().removeprefix("$")
     at = 0
     while at < len(rest):
         step = _STEP.match(rest, at)
@@ -264,29 +247,21 @@ def from_json_list(text: str, path: str | None, options: Any) -> list[Any] | Non
     return found if found is None or isinstance(found, list) else [found]
 
 
-def _property_json(context: Context, node: Any, key: str, path: str | None) -> Any:
-    text = property_from(context, node, key)
-    return None if text is None else from_json(text_of(text), path)
-
-
 @CONVERSIONS.function(
     "apoc.convert.getJsonProperty(node :: NODE, key :: STRING, path = '' :: STRING, "
     "pathOptions = null :: LIST<STRING>) :: ANY",
     "The value parsed from a node's JSON property.",
     context=True,
 )
-def json_property(context: Context, node: Any, key: str, path: str | None, options: Any) -> Any:
-    return _property_json(context, node, key, path)
-
-
 @CONVERSIONS.function(
     "apoc.convert.getJsonPropertyMap(node :: NODE, key :: STRING, path = '' :: STRING, "
     "pathOptions = null :: LIST<STRING>) :: MAP",
     "The map parsed from a node's JSON property.",
     context=True,
 )
-def json_property_map(context: Context, node: Any, key: str, path: str | None, options: Any) -> Any:
-    return _property_json(context, node, key, path)
+def json_property(context: Context, node: Any, key: str, path: str | None, options: Any) -> Any:
+    text = property_from(context, node, key)
+    return None if text is None else from_json(text_of(text), path)
 
 
 @CONVERSIONS.procedure(

@@ -2,6 +2,7 @@
 
 import base64
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial
 from typing import Any
 
 from rayft.graph.cypher.functions.uuids import random_bits
@@ -9,11 +10,12 @@ from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.apoc.support.selection import nodes_of, relationships_of
-from rayft.graph.library.apoc.support.values import properties_from
+from rayft.graph.library.apoc.support.values import labels_from, properties_from
 from rayft.graph.values import UUID, Node, Relationship
 
 CREATION = Namespace()
 Names = Sequence[str]
+Resolver = Callable[[Any, Any], Iterator[Any]]
 
 
 def _names(names: Any) -> list[str]:
@@ -95,27 +97,21 @@ def set_labels(call: Call, chosen: Any, labels: Names) -> Iterator[Any]:
 # ----------------------------------------------------------------------------- properties
 
 
-def _setter(choose: Callable[[Any, Any], Iterator[Any]]) -> Callable[..., Iterator[Any]]:
-    def put(call: Call, chosen: Any, keys: Any, values: Any) -> Iterator[Any]:
-        several = not isinstance(keys, str)
-        names = _names(keys if several else [keys])
-        if several and (values is None or len(values) != len(names)):
-            raise ValueError("there must be as many values as keys.")
-        pairs = list(zip(names, values if several else [values], strict=True))
-        for each in choose(call.graph, chosen):
-            call.changes.set_properties(each, dict(pairs))
-            yield (each,)
-
-    return put
+def _set(choose: Resolver, call: Call, chosen: Any, keys: Any, values: Any) -> Iterator[Any]:
+    several = not isinstance(keys, str)
+    names = _names(keys if several else [keys])
+    if several and (values is None or len(values) != len(names)):
+        raise ValueError("there must be as many values as keys.")
+    pairs = list(zip(names, values if several else [values], strict=True))
+    for each in choose(call.graph, chosen):
+        call.changes.set_properties(each, dict(pairs))
+        yield (each,)
 
 
-def _remover(choose: Callable[[Any, Any], Iterator[Any]]) -> Callable[..., Iterator[Any]]:
-    def remove(call: Call, chosen: Any, keys: Names) -> Iterator[Any]:
-        for each in choose(call.graph, chosen):
-            call.changes.set_properties(each, dict.fromkeys(_names(keys)))
-            yield (each,)
-
-    return remove
+def _remove(choose: Resolver, call: Call, chosen: Any, keys: Names) -> Iterator[Any]:
+    for each in choose(call.graph, chosen):
+        call.changes.set_properties(each, dict.fromkeys(_names(keys)))
+        yield (each,)
 
 
 for _what, _argument, _column, _choose in (
@@ -128,19 +124,19 @@ for _what, _argument, _column, _choose in (
         f"({_column})",
         f"Sets a property of {_entities} whose key is a value.",
         writes=True,
-    )(_setter(_choose))
+    )(partial(_set, _choose))
     CREATION.procedure(
         f"apoc.create.set{_what}Properties({_argument} :: ANY, keys :: LIST<STRING>, "
         f"values :: LIST<ANY>) :: ({_column})",
         f"Sets properties of {_entities} whose keys are values.",
         writes=True,
-    )(_setter(_choose))
+    )(partial(_set, _choose))
     CREATION.procedure(
         f"apoc.create.remove{_what}Properties({_argument} :: ANY, keys :: LIST<STRING>) :: "
         f"({_column})",
         f"Removes properties of {_entities} whose keys are values.",
         writes=True,
-    )(_remover(_choose))
+    )(partial(_remove, _choose))
 
 
 # ----------------------------------------------------------------------------- virtual entities
@@ -213,7 +209,7 @@ def virtual_relationship(
     volatile=True,
 )
 def from_node(context: Context, node: Any, keys: Names) -> Node:
-    labels = node.labels if isinstance(node, Node) else context.root.labels_of(node.id)
+    labels = labels_from(context, node)
     held = properties_from(context, node)
     return Node(_id(context), tuple(labels), {key: held[key] for key in keys if key in held})
 

@@ -18,7 +18,12 @@ from rayft.graph.library.apoc.support.selection import (
     relationships_of,
     steps_of,
 )
-from rayft.graph.library.apoc.support.values import is_true, properties_from, property_from
+from rayft.graph.library.apoc.support.values import (
+    is_true,
+    labels_from,
+    properties_from,
+    property_from,
+)
 from rayft.graph.storage.adjacency.hubs import HUB_ENTRIES
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.references import NodeRef, RelationshipRef
@@ -65,17 +70,6 @@ def is_deleted(context: Context, thing: Any) -> bool:
     raise ValueError("expected a node or a relationship.")
 
 
-def _labels(context: Context, node: Any) -> Sequence[str]:
-    found: Sequence[str] = (
-        node.labels if isinstance(node, Node) else context.root.labels_of(node.id)
-    )
-    return found
-
-
-def _type(context: Context, rel: Any) -> str | None:
-    return rel.type if isinstance(rel, Relationship) else type_names(ids_of([rel]), context)[0]
-
-
 @ENTITIES.function(
     "apoc.label.exists(node :: ANY, label :: STRING) :: BOOLEAN",
     "Whether a node has a label, or a relationship a type.",
@@ -84,8 +78,10 @@ def _type(context: Context, rel: Any) -> str | None:
 )
 def label_exists(context: Context, entity: Any, label: str | None) -> bool:
     if isinstance(entity, (NodeRef, Node)):
-        return label in _labels(context, entity)
-    return isinstance(entity, (RelationshipRef, Relationship)) and _type(context, entity) == label
+        return label in labels_from(context, entity)
+    return (
+        isinstance(entity, (RelationshipRef, Relationship)) and rel_type(context, entity) == label
+    )
 
 
 # ----------------------------------------------------------------------------- one node
@@ -100,7 +96,7 @@ def node_id(node: Any) -> int:
     "apoc.node.labels(node :: NODE) :: LIST<STRING>", "The labels of a node.", context=True
 )
 def node_labels(context: Context, node: Any) -> list[str]:
-    return list(_labels(context, node))
+    return list(labels_from(context, node))
 
 
 def _degrees(context: Context, ids: IntArray, types: str | None, direction: str | None) -> IntArray:
@@ -278,7 +274,7 @@ def rel_id(rel: Any) -> int:
     "apoc.rel.type(rel :: RELATIONSHIP) :: STRING", "The type of a relationship.", context=True
 )
 def rel_type(context: Context, rel: Any) -> str | None:
-    return _type(context, rel)
+    return rel.type if isinstance(rel, Relationship) else type_names(ids_of([rel]), context)[0]
 
 
 def _end(context: Context, rel: Any, end: int) -> Any:

@@ -13,6 +13,7 @@ from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.errors import CypherError
 from rayft.graph.library.apoc.conversions import json_text, json_value
+from rayft.graph.library.apoc.paths import elements
 from rayft.graph.library.apoc.support.definition import Namespace, failure
 from rayft.graph.library.apoc.support.selection import ids_of
 from rayft.graph.library.apoc.support.statements import prepare_statement, rows_of
@@ -167,10 +168,7 @@ def _in_cell(context: Context, value: Any) -> Any:
         name = _type(context, value)
         return {"id": value.id, "type": name, "start": start, "end": end, "properties": held}
     if type(value) is PathRef:
-        parts: list[Any] = [NodeRef(value.nodes[0])]
-        for relationship, node in zip(value.relationships, value.nodes[1:], strict=True):
-            parts += (RelationshipRef(relationship), NodeRef(node))
-        value = parts
+        value = elements(value)
     if isinstance(value, dict):
         return {key: _in_cell(context, item) for key, item in value.items()}
     if type(value) in (list, tuple):

@@ -12,6 +12,7 @@ from rayft.graph.library.apoc.creation import virtual_node_of, virtual_relations
 from rayft.graph.library.apoc.refactoring import MergeOptions, attached_links
 from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.apoc.support.selection import ids_of
+from rayft.graph.storage.reading.interface import scan_pages
 from rayft.graph.values.references import NodeRef, PathRef
 from rayft.graph.values.semantics import group_key, order_key
 
@@ -113,10 +114,7 @@ def _node_groups(
     places: dict[int, list[int]] = {}
     names = [name for name in root.label_names.names if _ALL in labels or name in labels]
     for label in names:
-        start: int | None = 0
-        while start is not None:
-            call.budget.check()
-            ids, start = root.scan_nodes(label, start, _PAGE)
+        for ids in scan_pages(root.scan_nodes, label, _PAGE, call.budget.check):
             call.budget.charge(_MEMBER_BYTES * len(ids))
             for id in ids.tolist():
                 held = root.node_properties(id)

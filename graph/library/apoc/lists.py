@@ -226,20 +226,16 @@ def pairs_with_offset(call: Call, values: List, offset: int) -> Iterator[tuple[A
     yield from ((pair,) for pair in _offset(values, offset))
 
 
-def _parts(values: List | None, size: int) -> list[list[Any]]:
-    if size < 1:
-        raise ValueError("the size of each sublist must be positive.")
-    found = values or ()
-    return [list(found[start : start + size]) for start in range(0, len(found), size)]
-
-
 @LISTS.function(
     "apoc.coll.partition(coll :: LIST<ANY>, batchSize :: INTEGER) :: LIST<ANY>",
     "The list cut into lists of a size.",
     nulls=True,
 )
 def partition(values: List | None, size: int) -> list[list[Any]]:
-    return _parts(values, size)
+    if size < 1:
+        raise ValueError("the size of each sublist must be positive.")
+    found = values or ()
+    return [list(found[start : start + size]) for start in range(0, len(found), size)]
 
 
 @LISTS.procedure(
@@ -247,7 +243,7 @@ def partition(values: List | None, size: int) -> list[list[Any]]:
     "A row for each part of a size that the list is cut into.",
 )
 def partitions(call: Call, values: List | None, size: int) -> Iterator[tuple[Any]]:
-    yield from ((part,) for part in _parts(values, size))
+    yield from ((part,) for part in partition(values, size))
 
 
 @LISTS.procedure(
@@ -307,6 +303,11 @@ def elements(call: Call, values: List, limit: int, offset: int) -> Iterator[tupl
     nulls=True,
     vector=PlainLists(lambda coll, sought: sought[0] in coll, seeks=True),
 )
+@LISTS.function(
+    "apoc.coll.containsSorted(coll :: LIST<ANY>, value :: ANY) :: BOOLEAN",
+    "Whether a sorted list has an element with a value.",
+    nulls=True,
+)
 @walks
 def contains(coll: List | None, value: Any) -> bool:
     return value is not None and group_key(value) in identities(coll or ())
@@ -321,16 +322,6 @@ def contains(coll: List | None, value: Any) -> bool:
 @walks
 def contains_all(coll: List | None, values: List | None) -> bool:
     return bool(coll) and contains_all_sorted(coll, values)
-
-
-@LISTS.function(
-    "apoc.coll.containsSorted(coll :: LIST<ANY>, value :: ANY) :: BOOLEAN",
-    "Whether a sorted list has an element with a value.",
-    nulls=True,
-)
-@walks
-def contains_sorted(coll: List | None, value: Any) -> bool:
-    return contains(coll, value)
 
 
 @LISTS.function(
@@ -412,12 +403,6 @@ def occurrences(coll: List | None, item: Any) -> int:
     return 0 if item is None else identities(coll or ()).count(group_key(item))
 
 
-def _counts(coll: List | None) -> list[dict[str, Any]]:
-    first = _distinct(coll or ())
-    counts = Counter(identities(coll or ()))
-    return [{"count": counts[key], "item": item} for key, item in first.items()]
-
-
 @LISTS.function(
     "apoc.coll.frequencies(coll :: LIST<ANY>) :: LIST<ANY>",
     "Each distinct element as a map of item and count.",
@@ -425,7 +410,9 @@ def _counts(coll: List | None) -> list[dict[str, Any]]:
 )
 @walks
 def frequencies(coll: List | None) -> list[dict[str, Any]]:
-    return _counts(coll)
+    first = _distinct(coll or ())
+    counts = Counter(identities(coll or ()))
+    return [{"count": counts[key], "item": item} for key, item in first.items()]
 
 
 @LISTS.function(
@@ -435,7 +422,7 @@ def frequencies(coll: List | None) -> list[dict[str, Any]]:
 )
 @prints
 def frequencies_as_map(coll: List | None) -> dict[str, int]:
-    return {text_of(each["item"]): each["count"] for each in _counts(coll)}
+    return {text_of(each["item"]): each["count"] for each in frequencies(coll)}
 
 
 @LISTS.function(
@@ -445,7 +432,7 @@ def frequencies_as_map(coll: List | None) -> dict[str, int]:
 )
 @walks
 def duplicates(coll: List | None) -> list[Any]:
-    return [each["item"] for each in _counts(coll) if each["count"] > 1]
+    return [each["item"] for each in frequencies(coll) if each["count"] > 1]
 
 
 @LISTS.function(
@@ -455,7 +442,7 @@ def duplicates(coll: List | None) -> list[Any]:
 )
 @walks
 def duplicates_with_count(coll: List | None) -> list[dict[str, Any]]:
-    return [each for each in _counts(coll) if each["count"] > 1]
+    return [each for each in frequencies(coll) if each["count"] > 1]
 
 
 # ----------------------------------------------------------------------------- sets

@@ -30,36 +30,21 @@ List = Sequence[Any]
 _PAGE = 4_096  # drawn: 1..16
 
 
-def _from_pairs(pairs: Iterable[Any]) -> dict[str, Any]:
-    found: dict[str, Any] = {}
-    for pair in pairs:
-        if not pair:
-            continue
-        key, value = pair[0], pair[1] if len(pair) > 1 else None
-        if key is not None:
-            found[text_of(key)] = value
-    return found
-
-
-def _from_values(values: List) -> dict[str, Any]:
-    check_size(values[::2], texts=True)
-    return _from_pairs(zip(values[::2], values[1::2], strict=False))
-
-
-def _from_lists(keys: List, values: List) -> dict[str, Any] | None:
+def _from_lists(keys: List, values: List) -> Map:
     if len(keys) != len(values):
         raise ValueError(
             f"the two lists must have the same length, but there are {len(keys)} keys and "
             f"{len(values)} values."
         )
-    return _from_pairs(zip(keys, values, strict=True))
+    return from_pairs(zip(keys, values, strict=True))
 
 
 @MAPS.function(
     "apoc.map.fromPairs(pairs :: LIST<LIST<ANY>>) :: MAP", "A map of pairs of key and value."
 )
-def from_pairs(pairs: List) -> Map:
-    return _from_pairs(pairs)
+def from_pairs(pairs: Iterable[Any]) -> Map:
+    keyed = (pair for pair in pairs if pair and pair[0] is not None)
+    return {text_of(pair[0]): pair[1] if len(pair) > 1 else None for pair in keyed}
 
 
 @MAPS.function(
@@ -74,7 +59,8 @@ def from_lists(keys: List, values: List | None) -> Map | None:
     "apoc.map.fromValues(values :: LIST<ANY>) :: MAP", "A map from alternating keys and values."
 )
 def from_values(values: List) -> Map:
-    return _from_values(values)
+    check_size(values[::2], texts=True)
+    return from_pairs(zip(values[::2], values[1::2], strict=False))
 
 
 @MAPS.function(
@@ -209,9 +195,9 @@ def _changed(make: Callable[..., Map | None]) -> Callable[..., Map]:
 for _name, _arguments, _make in (
     ("setKey", "key :: STRING, value :: ANY", lambda key, value: {key: value}),
     ("setEntry", "key :: STRING, value :: ANY", lambda key, value: {key: value}),
-    ("setPairs", "pairs :: LIST<LIST<ANY>>", _from_pairs),
+    ("setPairs", "pairs :: LIST<LIST<ANY>>", from_pairs),
     ("setLists", "keys :: LIST<STRING>, values :: LIST<ANY>", _from_lists),
-    ("setValues", "pairs :: LIST<ANY>", _from_values),
+    ("setValues", "pairs :: LIST<ANY>", from_values),
 ):
     MAPS.function(
         f"apoc.map.{_name}(map :: MAP, {_arguments}) :: MAP",

@@ -6,6 +6,7 @@ Without an index, the table is filled once for all rows, by a scan of the rarest
 """
 
 from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
 from typing import Any
 
 import numpy as np
@@ -202,20 +203,15 @@ _RELATIONSHIP = (
 )
 
 
-def _with_stats(merge: Any) -> Any:
-    """Wrap a merge procedure so that it also yields a map of its change counts."""
-
-    def run(call: Call, *arguments: Any) -> Iterator[Any]:
-        counters = call.execution.writer.counters
-        call.changes.flush()
-        before = asdict(counters)
-        found = list(merge(call, *arguments))
-        call.changes.flush()
-        after = asdict(counters)
-        stats = {camel_case(key): count - before[key] for key, count in after.items()}
-        yield from ((stats, entity) for entity in found)
-
-    return run
+def _with_stats(merge: Any, call: Call, *arguments: Any) -> Iterator[Any]:
+    """Run a merge procedure, and yield a map of its change counts with each entity."""
+    counters = call.execution.writer.counters
+    call.changes.flush()
+    before = asdict(counters)
+    found = list(merge(call, *arguments))
+    call.changes.flush()
+    stats = {camel_case(key): count - before[key] for key, count in asdict(counters).items()}
+    yield from ((stats, entity) for entity in found)
 
 
 def _alone(merge: Any) -> Any:
@@ -236,4 +232,4 @@ for _name, _arguments, _column, _merge in (
             f"apoc.merge.{_name}WithStats{_end}({_arguments}) :: (stats :: MAP, {_column})",
             f"Finds a {_name} by its properties, or creates it, and counts what has changed.",
             writes=True,
-        )(_with_stats(_merge))
+        )(partial(_with_stats, _merge))

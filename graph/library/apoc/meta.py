@@ -1,7 +1,8 @@
 """``apoc.meta`` and ``apoc.schema``: schema introspection for tools."""
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
+from functools import partial
 from itertools import chain
 from typing import Any
 
@@ -185,8 +186,7 @@ def relationship_types(call: Call, config: Config) -> Iterator[Any]:
     found = survey(call.root, call.budget)
     for name, source, target in sorted(found.connections):
         if choice.has_type(name):
-            ends = (list(found.nodes[end].labels) for end in (source, target))
-            both = tuple(ends)
+            both = [list(found.nodes[end].labels) for end in (source, target)]
             for row in _observed(call, "relationship", (name,), found.relationships[name]):
                 yield f":`{name}`", *both, *row
 
@@ -293,15 +293,12 @@ def types_of_values(context: Any, held: Any) -> dict[str, str]:
 # ----------------------------------------------------------------------------- indexes
 
 
-def _schema_test(entity: str, constraints: bool) -> Callable[..., bool]:
-    def exists(context: Any, label: str, keys: Any) -> bool:
-        infos = context.root.constraints() if constraints else context.root.indexes()
-        return any(
-            (info.entity, info.label) == (entity, label) and list(info.properties) == list(keys)
-            for info in infos
-        )
-
-    return exists
+def _has_rule(entity: str, constraints: bool, context: Any, label: str, keys: Any) -> bool:
+    infos = context.root.constraints() if constraints else context.root.indexes()
+    return any(
+        (info.entity, info.label) == (entity, label) and list(info.properties) == list(keys)
+        for info in infos
+    )
 
 
 for _what, _entity, _argument in (
@@ -316,4 +313,4 @@ for _what, _entity, _argument in (
             if _thing == "index"
             else "Whether there is a constraint on exactly these properties.",
             context=True,
-        )(_schema_test(_entity, _constraints))
+        )(partial(_has_rule, _entity, _constraints))

@@ -4,19 +4,15 @@ import math
 import re
 from collections.abc import Callable
 from decimal import (
-    ROUND_CEILING,
-    ROUND_DOWN,
-    ROUND_FLOOR,
-    ROUND_HALF_DOWN,
     ROUND_HALF_EVEN,
-    ROUND_HALF_UP,
-    ROUND_UP,
     Context,
     Decimal,
     InvalidOperation,
 )
+from functools import partial
 from typing import Any
 
+from rayft.graph.cypher.functions.numeric import ROUNDINGS
 from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.apoc.support.values import text_of
 
@@ -61,14 +57,12 @@ def write(number: Any, pattern: str | None, language: str | None) -> str | None:
     return f"{sign}{prefix}{shown or '0'}{suffix}"
 
 
-_SEPARATORS = {"de": (".", ","), "it": (".", ","), "es": (".", ","), "nl": (".", ",")} | {
-    "fr": ("\u202f", ","),
-    "pt": (".", ","),
-}
+_SEPARATORS = dict.fromkeys(("de", "it", "es", "nl", "pt"), (".", ",")) | {"fr": ("\u202f", ",")}
 
 
-def _parsed(text: str) -> Decimal | None:
-    found = _NUMBER.match(text)
+def _parsed(text: str, language: str | None) -> Decimal | None:
+    comma, point = _SEPARATORS.get((language or "").lower()[:2], (",", "."))
+    found = _NUMBER.match(text.replace(comma, "").replace(point, "."))
     digits = found[0].replace(",", "").strip() if found else ""
     if not re.search(r"\d", digits) or len(digits) > _DIGITS_MAX:
         return None
@@ -81,7 +75,7 @@ def _parsed(text: str) -> Decimal | None:
     "The integer that a text begins with, with or without separators.",
 )
 def parse_int(text: str, pattern: str | None, language: str | None) -> int | None:
-    found = _parsed(_plain(text, language))
+    found = _parsed(text, language)
     return None if found is None else int(found)
 
 
@@ -91,13 +85,8 @@ def parse_int(text: str, pattern: str | None, language: str | None) -> int | Non
     "The number that a text begins with, with or without separators.",
 )
 def parse_float(text: str, pattern: str | None, language: str | None) -> float | None:
-    found = _parsed(_plain(text, language))
+    found = _parsed(text, language)
     return None if found is None else float(found)
-
-
-def _plain(text: str, language: str | None) -> str:
-    comma, point = _SEPARATORS.get((language or "").lower()[:2], (",", "."))
-    return text.replace(comma, "").replace(point, ".")
 
 
 # ----------------------------------------------------------------------------- exact numbers
@@ -120,11 +109,8 @@ def _shown(value: Decimal) -> str:
     return f"{value:f}"
 
 
-def _adder(combine: Callable[[Decimal, Decimal], Decimal]) -> Callable[..., str | None]:
-    def run(first: str, second: str | None) -> str | None:
-        return None if second is None else _shown(combine(_exact(first), _exact(second)))
-
-    return run
+def _combined(combine: Callable[..., Decimal], first: str, second: str | None) -> str | None:
+    return None if second is None else _shown(combine(_exact(first), _exact(second)))
 
 
 for _name, _combine, _text in (
@@ -134,17 +120,7 @@ for _name, _combine, _text in (
     NUMBERS.function(
         f"apoc.number.exact.{_name}(stringA :: STRING, stringB :: STRING) :: STRING",
         f"{_text} of two numbers given as strings, with all their digits.",
-    )(_adder(_combine))
-
-ROUNDINGS = {
-    "UP": ROUND_UP,
-    "DOWN": ROUND_DOWN,
-    "CEILING": ROUND_CEILING,
-    "FLOOR": ROUND_FLOOR,
-    "HALF_UP": ROUND_HALF_UP,
-    "HALF_DOWN": ROUND_HALF_DOWN,
-    "HALF_EVEN": ROUND_HALF_EVEN,
-}
+    )(partial(_combined, _combine))
 
 
 def _rounding(name: str | None) -> str:

@@ -18,6 +18,7 @@ A summary procedure computes the call's result columns from that list. Batches r
 another, even if ``parallel`` is requested, and each is committed as a log entry.
 """
 
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeGuard
@@ -427,9 +428,7 @@ def iterated(call: Call, outcome: Any) -> Iterator[Any]:
     total = sum(rows for _, _, rows in found)
     failed = [(message, rows) for ok, message, rows in found if not ok]
     lost = sum(rows for _, rows in failed)
-    errors: dict[str, int] = {}
-    for message, _ in failed:
-        errors[message] = errors.get(message, 0) + 1
+    errors = dict(Counter(message for message, _ in failed))
     batches = max(len(found), 1)
     batch = _tally(batches, len(failed), errors)
     yield (

@@ -1,6 +1,8 @@
 """``apoc.cypher``, ``apoc.when``, ``apoc.case`` and ``apoc.do``: run Cypher given as a string."""
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
+from itertools import batched
 from typing import Any
 
 from msgspec.structs import asdict
@@ -36,13 +38,10 @@ def _rows(call: Call, text: str | None, given: Parameters, writes: bool) -> Iter
         raise
 
 
-def _runner(writes: bool) -> Callable[..., Iterator[Any]]:
-    def run(call: Call, text: str | None, given: Parameters) -> Iterator[Any]:
-        if text is None:
-            raise ValueError("the statement is missing.")
-        yield from _rows(call, text, given, writes)
-
-    return run
+def _run(writes: bool, call: Call, text: str | None, given: Parameters) -> Iterator[Any]:
+    if text is None:
+        raise ValueError("the statement is missing.")
+    return _rows(call, text, given, writes)
 
 
 for _name, _writes, _text in (
@@ -54,7 +53,7 @@ for _name, _writes, _text in (
         f"apoc.cypher.{_name}(statement :: STRING, params :: MAP) :: {_VALUE}",
         _text,
         writes=_writes,
-    )(_runner(_writes))
+    )(partial(_run, _writes))
 
 
 @RUNNING.procedure(
@@ -70,31 +69,20 @@ def run_timeboxed(call: Call, text: str, given: Parameters, milliseconds: int) -
     yield from found
 
 
-def _conditional(writes: bool) -> Callable[..., Iterator[Any]]:
-    def run(
-        call: Call, condition: bool | None, yes: str, no: str | None, given: Parameters
-    ) -> Iterator[Any]:
-        yield from _rows(call, yes if condition else no, given, writes)
-
-    return run
+def _when(
+    writes: bool, call: Call, condition: bool | None, yes: str, no: str | None, given: Parameters
+) -> Iterator[Any]:
+    return _rows(call, yes if condition else no, given, writes)
 
 
-def _choice(writes: bool) -> Callable[..., Iterator[Any]]:
-    def run(
-        call: Call, conditionals: Sequence[Any], otherwise: str | None, given: Parameters
-    ) -> Iterator[Any]:
-        if len(conditionals) % 2:
-            raise ValueError(
-                "Conditionals must be an even-sized collection of boolean, query entries"
-            )
-        chosen = otherwise
-        for condition, text in zip(conditionals[::2], conditionals[1::2], strict=True):
-            if condition:
-                chosen = text
-                break
-        yield from _rows(call, chosen, given, writes)
-
-    return run
+def _case(
+    writes: bool, call: Call, conditionals: Sequence[Any], otherwise: str | None, given: Parameters
+) -> Iterator[Any]:
+    if len(conditionals) % 2:
+        raise ValueError("Conditionals must be an even-sized collection of boolean, query entries")
+    cases = batched(conditionals, 2, strict=True)
+    chosen = next((text for condition, text in cases if condition), otherwise)
+    return _rows(call, chosen, given, writes)
 
 
 for _prefix, _writes, _kind in (("apoc.", False, "reads"), ("apoc.do.", True, "may write")):
@@ -103,14 +91,14 @@ for _prefix, _writes, _kind in (("apoc.", False, "reads"), ("apoc.do.", True, "m
         f"params = {{}} :: MAP) :: {_VALUE}",
         f"Runs one of two statements, by a condition; it {_kind}.",
         writes=_writes,
-    )(_conditional(_writes))
+    )(partial(_when, _writes))
     RUNNING.procedure(
         f"{_prefix}case(conditionals :: LIST<ANY>, elseQuery = '' :: STRING, "
         f"params = {{}} :: MAP) :: {_VALUE}",
         "Runs the statement behind the first condition that is true: [condition, statement, ...]; "
         f"it {_kind}.",
         writes=_writes,
-    )(_choice(_writes))
+    )(partial(_case, _writes))
 
 
 @RUNNING.procedure(

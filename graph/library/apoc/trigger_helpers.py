@@ -7,6 +7,7 @@ from typing import Any
 
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.library.apoc.support.definition import Namespace
+from rayft.graph.library.apoc.support.values import labels_from
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.references import NodeRef
 
@@ -27,14 +28,10 @@ def nodes_by_label(context: Context, entries: Any, label: str | None) -> list[An
         for each in listed:
             node = each.get("node") if isinstance(each, dict) else each
             if isinstance(node, Node | NodeRef):
-                labels = (name,) if node is each else _labels(context, node)
+                labels = (name,) if node is each else labels_from(context, node)
                 if label is None or label in labels:
                     found[node.id] = node
     return list(found.values())
-
-
-def _labels(context: Context, node: Node | NodeRef) -> tuple[str, ...]:
-    return node.labels if isinstance(node, Node) else tuple(context.root.labels_of(node.id))
 
 
 @TRIGGER_HELPERS.function(

@@ -12,10 +12,10 @@ from typing import Any, Final
 from rayft.graph.cypher.functions.demands import (
     prints,
 )
+from rayft.graph.cypher.functions.numeric import ROUNDINGS
 from rayft.graph.cypher.functions.similarity import FAMILY as SIMILARITIES
 from rayft.graph.cypher.functions.similarity import cosine
 from rayft.graph.library.apoc.conversions import from_json
-from rayft.graph.library.apoc.numbers import ROUNDINGS
 from rayft.graph.library.apoc.registry import NAMESPACES
 from rayft.graph.library.apoc.support.definition import Namespace, failure
 from rayft.graph.library.apoc.support.values import text_of

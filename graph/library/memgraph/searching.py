@@ -8,7 +8,7 @@ from typing import Any, Final
 
 import numpy as np
 
-from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures
+from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures, by_name
 from rayft.graph.library.procedures.fulltext_procedures import query_texts
 from rayft.graph.library.procedures.vector_procedures import call_failed, query_vectors
 from rayft.graph.storage.index.vectors import VectorIndex
@@ -224,19 +224,16 @@ def vector_indexes(root: GraphReads, arguments: Row = ()) -> Iterator[Row]:
         )
 
 
-SEARCHING: Procedures = {
-    procedure.name: procedure
-    for procedure in (
-        *_text_procedures(NODE),
-        *_text_procedures(RELATIONSHIP),
-        _vector_search(NODE),
-        _vector_search(RELATIONSHIP),
-        Procedure(
-            "vector_search.show_index_info",
-            (),
-            VECTOR_INFO,
-            vector_indexes,
-            description="All vector indexes, with the number of vectors in each.",
-        ),
-    )
-}
+SEARCHING: Procedures = by_name(
+    *_text_procedures(NODE),
+    *_text_procedures(RELATIONSHIP),
+    _vector_search(NODE),
+    _vector_search(RELATIONSHIP),
+    Procedure(
+        "vector_search.show_index_info",
+        (),
+        VECTOR_INFO,
+        vector_indexes,
+        description="All vector indexes, with the number of vectors in each.",
+    ),
+)

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from typing import Any
 
-from rayft.graph.cypher.runtime.procedure import Procedure, Procedures, Rows
+from rayft.graph.cypher.runtime.procedure import Procedure, Procedures, Rows, by_name
 from rayft.graph.library.graph_types.inference import INFER_GRAPH_TYPE
 from rayft.graph.library.procedures.components import components
 from rayft.graph.neo4j_versions import NEO4J_VERSION
@@ -30,42 +30,35 @@ def _keys(root: GraphReads, arguments: tuple[Any, ...]) -> Rows:
     return [(name,) for name in root.keys()]  # noqa: SIM118 - not a dictionary
 
 
-def _ping(root: GraphReads, arguments: tuple[Any, ...]) -> Rows:
-    return [(True,)]
-
-
-BUILT_IN: Procedures = {
-    procedure.name: procedure
-    for procedure in (
-        Procedure(
-            "db.labels",
-            (),
-            (("label", "string"),),
-            _labels,
-            description="Labels that some node has, or that an index or a constraint names.",
-        ),
-        Procedure(
-            "db.relationshipTypes",
-            (),
-            (("relationshipType", "string"),),
-            _types,
-            description="Types that some relationship has, or an index or a constraint names.",
-        ),
-        Procedure(
-            "db.propertyKeys",
-            (),
-            (("propertyKey", "string"),),
-            _keys,
-            description="Keys of properties that some node or relationship has.",
-        ),
-        components(NEO4J_VERSION, "community"),
-        INFER_GRAPH_TYPE,
-        Procedure(
-            "db.ping",
-            (),
-            (("success", "boolean"),),
-            _ping,
-            description="Whether the database answers.",
-        ),
-    )
-}
+BUILT_IN: Procedures = by_name(
+    Procedure(
+        "db.labels",
+        (),
+        (("label", "string"),),
+        _labels,
+        description="Labels that some node has, or that an index or a constraint names.",
+    ),
+    Procedure(
+        "db.relationshipTypes",
+        (),
+        (("relationshipType", "string"),),
+        _types,
+        description="Types that some relationship has, or an index or a constraint names.",
+    ),
+    Procedure(
+        "db.propertyKeys",
+        (),
+        (("propertyKey", "string"),),
+        _keys,
+        description="Keys of properties that some node or relationship has.",
+    ),
+    components(NEO4J_VERSION, "community"),
+    INFER_GRAPH_TYPE,
+    Procedure(
+        "db.ping",
+        (),
+        (("success", "boolean"),),
+        lambda root, arguments: [(True,)],
+        description="Whether the database answers.",
+    ),
+)

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from rayft.graph.authorization.rights import Right
-from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures, chunk_of
+from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures, by_name, chunk_of
 from rayft.graph.errors import ConflictError, GraphError
 from rayft.graph.library.procedures.cdc_selectors import check_selectors, is_selected
 from rayft.graph.storage.capture.change_capture import restated_change
@@ -188,54 +188,50 @@ _CHANGE: Final = (
 )
 _RECORD: Final = (*_ID, ("record", "any"))
 
-CHANGE_PROCEDURES: Procedures = {
-    procedure.name: procedure
-    for procedure in (
-        Procedure(
-            "db.cdc.current",
-            (),
-            _ID,
-            _current,
-            description="The identifier of the newest change. Changes behind it are yet to come.",
+CHANGE_PROCEDURES: Procedures = by_name(
+    Procedure(
+        "db.cdc.current",
+        (),
+        _ID,
+        _current,
+        description="The identifier of the newest change. Changes behind it are yet to come.",
+    ),
+    Procedure(
+        "db.cdc.earliest",
+        (),
+        _ID,
+        _earliest,
+        description="The identifier from which on all changes that are kept can be read.",
+    ),
+    Procedure(
+        "db.cdc.query",
+        (("from", "string"), ("selectors", "list of map")),
+        _CHANGE,
+        compute=_query,
+        defaults=("", ()),
+        description="Changes of nodes and relationships behind an identifier, in their order.",
+        # The changes reveal other users' writes, and data that has since been deleted.
+        right=Right.ADMINISTER,
+    ),
+    Procedure(
+        "rayft.changes.records",
+        (("from", "string"),),
+        _RECORD,
+        compute=_records,
+        description="Transactions behind an identifier, for a database that follows this one.",
+        right=Right.ADMINISTER,
+    ),
+    Procedure(
+        "rayft.changes.status",
+        (),
+        (
+            ("mode", "string"),
+            ("transactions", "integer"),
+            ("bytes", "integer"),
+            ("newest", "integer"),
+            ("following", "string"),
         ),
-        Procedure(
-            "db.cdc.earliest",
-            (),
-            _ID,
-            _earliest,
-            description="The identifier from which on all changes that are kept can be read.",
-        ),
-        Procedure(
-            "db.cdc.query",
-            (("from", "string"), ("selectors", "list of map")),
-            _CHANGE,
-            compute=_query,
-            defaults=("", ()),
-            description="Changes of nodes and relationships behind an identifier, in their order.",
-            # The changes reveal other users' writes, and data that has since been deleted.
-            right=Right.ADMINISTER,
-        ),
-        Procedure(
-            "rayft.changes.records",
-            (("from", "string"),),
-            _RECORD,
-            compute=_records,
-            description="Transactions behind an identifier, for a database that follows this one.",
-            right=Right.ADMINISTER,
-        ),
-        Procedure(
-            "rayft.changes.status",
-            (),
-            (
-                ("mode", "string"),
-                ("transactions", "integer"),
-                ("bytes", "integer"),
-                ("newest", "integer"),
-                ("following", "string"),
-            ),
-            _status,
-            description="How changes are captured, how many are kept, and which database is "
-            "followed.",
-        ),
-    )
-}
+        _status,
+        description="How changes are captured, how many are kept, and which database is followed.",
+    ),
+)

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from functools import partial
 from typing import Any
 
-from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures
+from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures, by_name
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.library.procedures.vector_procedures import call_failed, searched_index
 from rayft.graph.storage.index.analyzers import ANALYZERS
@@ -78,28 +78,21 @@ def _analyzers(root: GraphReads, arguments: tuple[Any, ...]) -> list[tuple[Any, 
     ]
 
 
-def _nothing(root: GraphReads, arguments: tuple[Any, ...]) -> list[tuple[Any, ...]]:
-    return []
-
-
-FULLTEXT_PROCEDURES: Procedures = {
-    procedure.name: procedure
-    for procedure in (
-        _query(NODE),
-        _query(RELATIONSHIP),
-        Procedure(
-            "db.index.fulltext.listAvailableAnalyzers",
-            (),
-            (("analyzer", "string"), ("description", "string"), ("stopwords", "list of string")),
-            _analyzers,
-            description="The analyzers that a full-text index can have.",
-        ),
-        Procedure(
-            "db.index.fulltext.awaitEventuallyConsistentIndexRefresh",
-            (),
-            (),
-            _nothing,
-            description="Waits for full-text indexes; they are always up to date.",
-        ),
-    )
-}
+FULLTEXT_PROCEDURES: Procedures = by_name(
+    _query(NODE),
+    _query(RELATIONSHIP),
+    Procedure(
+        "db.index.fulltext.listAvailableAnalyzers",
+        (),
+        (("analyzer", "string"), ("description", "string"), ("stopwords", "list of string")),
+        _analyzers,
+        description="The analyzers that a full-text index can have.",
+    ),
+    Procedure(
+        "db.index.fulltext.awaitEventuallyConsistentIndexRefresh",
+        (),
+        (),
+        lambda root, arguments: [],
+        description="Waits for full-text indexes; they are always up to date.",
+    ),
+)

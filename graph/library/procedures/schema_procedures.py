@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from itertools import product
 from typing import Any
 
-from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures, chunk_of
+from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures, by_name, chunk_of
 from rayft.graph.errors import GraphError, SchemaError
 from rayft.graph.library.apoc.support.type_names import apoc_type
 from rayft.graph.library.procedures.graph_schema import SchemaGroup, Survey, survey
@@ -219,101 +219,94 @@ def _client_settings(root: GraphReads, arguments: Row) -> list[Row]:
     ]
 
 
-def _current_user(root: GraphReads, arguments: Row) -> list[Row]:
-    return [("", [], [])]
-
-
 _SECONDS = ("timeOutSeconds", "integer")
 _INDEX_NAME = ("indexName", "string")
 
-SCHEMA_PROCEDURES: Procedures = {
-    procedure.name: procedure
-    for procedure in (
-        Procedure(
-            "db.schema.nodeTypeProperties",
-            (),
-            _NODE_TYPES,
-            compute=_node_types,
-            description="The properties of nodes by their sets of labels, with their types.",
+SCHEMA_PROCEDURES: Procedures = by_name(
+    Procedure(
+        "db.schema.nodeTypeProperties",
+        (),
+        _NODE_TYPES,
+        compute=_node_types,
+        description="The properties of nodes by their sets of labels, with their types.",
+    ),
+    Procedure(
+        "db.schema.relTypeProperties",
+        (),
+        _RELATIONSHIP_TYPES,
+        compute=_relationship_types,
+        description="The properties of relationships by type, with the types of their values.",
+    ),
+    Procedure(
+        "db.schema.visualization",
+        (),
+        _LABEL_GRAPH,
+        compute=_visualization,
+        description="A graph with a node for each label and what joins them.",
+    ),
+    Procedure(
+        "apoc.meta.data",
+        (("config", "map"),),
+        _META,
+        compute=_meta,
+        defaults=({},),
+        description="The properties of labels and types, and which types join which labels.",
+    ),
+    Procedure(
+        "db.awaitIndex",
+        (_INDEX_NAME, _SECONDS),
+        (),
+        compute=_await,
+        defaults=(300,),
+        description="Waits until an index is filled.",
+    ),
+    Procedure(
+        "db.awaitIndexes",
+        (_SECONDS,),
+        (),
+        compute=_await,
+        defaults=(300,),
+        description="Waits until all indexes are filled.",
+    ),
+    Procedure(
+        "db.prepareForReplanning",
+        (_SECONDS,),
+        (),
+        _nothing,
+        defaults=(300,),
+        description="Counts indexes anew before the next plans; counts are always up to date.",
+    ),
+    Procedure(
+        "db.resampleIndex",
+        (_INDEX_NAME,),
+        (),
+        _known_index,
+        description="Counts an index anew; counts are always up to date.",
+    ),
+    Procedure(
+        "db.resampleOutdatedIndexes",
+        (),
+        (),
+        _nothing,
+        description="Counts indexes anew; counts are always up to date.",
+    ),
+    Procedure(
+        "dbms.clientConfig",
+        (),
+        (
+            ("name", "string"),
+            ("description", "string"),
+            ("value", "string"),
+            ("dynamic", "boolean"),
         ),
-        Procedure(
-            "db.schema.relTypeProperties",
-            (),
-            _RELATIONSHIP_TYPES,
-            compute=_relationship_types,
-            description="The properties of relationships by type, with the types of their values.",
-        ),
-        Procedure(
-            "db.schema.visualization",
-            (),
-            _LABEL_GRAPH,
-            compute=_visualization,
-            description="A graph with a node for each label and what joins them.",
-        ),
-        Procedure(
-            "apoc.meta.data",
-            (("config", "map"),),
-            _META,
-            compute=_meta,
-            defaults=({},),
-            description="The properties of labels and types, and which types join which labels.",
-        ),
-        Procedure(
-            "db.awaitIndex",
-            (_INDEX_NAME, _SECONDS),
-            (),
-            compute=_await,
-            defaults=(300,),
-            description="Waits until an index is filled.",
-        ),
-        Procedure(
-            "db.awaitIndexes",
-            (_SECONDS,),
-            (),
-            compute=_await,
-            defaults=(300,),
-            description="Waits until all indexes are filled.",
-        ),
-        Procedure(
-            "db.prepareForReplanning",
-            (_SECONDS,),
-            (),
-            _nothing,
-            defaults=(300,),
-            description="Counts indexes anew before the next plans; counts are always up to date.",
-        ),
-        Procedure(
-            "db.resampleIndex",
-            (_INDEX_NAME,),
-            (),
-            _known_index,
-            description="Counts an index anew; counts are always up to date.",
-        ),
-        Procedure(
-            "db.resampleOutdatedIndexes",
-            (),
-            (),
-            _nothing,
-            description="Counts indexes anew; counts are always up to date.",
-        ),
-        Procedure(
-            "dbms.clientConfig",
-            (),
-            (
-                ("name", "string"),
-                ("description", "string"),
-                ("value", "string"),
-                ("dynamic", "boolean"),
-            ),
-            _client_settings,
-            description="Settings that clients follow.",
-        ),
-        Procedure(
-            "dbms.showCurrentUser",
-            (),
-            (("username", "string"), ("roles", "list of string"), ("flags", "list of string")),
-            _current_user,
-            description="The user of this connection; there are no users yet.",
-        ),
-    )
-}
+        _client_settings,
+        description="Settings that clients follow.",
+    ),
+    Procedure(
+        "dbms.showCurrentUser",
+        (),
+        (("username", "string"), ("roles", "list of string"), ("flags", "list of string")),
+        lambda root, arguments: [("", [], [])],
+        description="The user of this connection; there are no users yet.",
+    ),
+)

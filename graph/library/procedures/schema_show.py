@@ -27,15 +27,12 @@ from rayft.graph.library.memgraph.searching import VECTOR_INFO, vector_indexes
 from rayft.graph.library.procedures.dump_database import dump_database
 from rayft.graph.library.procedures.show_functions import (
     FUNCTION_COLUMNS,
-    all_functions,
-    built_in_functions,
-    user_defined_functions,
+    function_rows,
 )
 from rayft.graph.library.procedures.tool_procedures import CONFIGURATION, schema_info
 from rayft.graph.library.procedures.ttl_commands import SHOW_TTL, TTL_COLUMNS
 from rayft.graph.library.triggers import procedures as triggers
 from rayft.graph.storage.base.nested_values import dotted, path_keys
-from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import (
     DECLARED,
@@ -201,9 +198,9 @@ def show_procedures(procedures: Procedures) -> dict[str, Procedure]:
         "current graph type": lambda root: [
             (specification(root.constraints()), root.schema.is_closed, graph_type_statements(root))
         ],
-        "functions": all_functions,
-        "built in functions": built_in_functions,
-        "user defined functions": user_defined_functions,
+        "functions": lambda root: function_rows(True, False),
+        "built in functions": lambda root: function_rows(True),
+        "user defined functions": lambda root: function_rows(False),
         "index info": _index_info,
         "vector index info": vector_indexes,
         "constraint info": _constraint_info,
@@ -286,18 +283,11 @@ def _given(what: str) -> Procedure:
     return Procedure(f"@given {what}", inputs, outputs, run, defaults=((),))
 
 
-def _listed(root: GraphReads) -> list[Index]:
-    return [root.schema.indexes[info.name] for info in root.indexes()]
-
-
 def _dump(call: Call, arguments: Row) -> Iterator[Chunk]:
     root = call.root
     schema = [_create_constraint(rule) for rule in root.constraints() if not rule.is_dependent]
     schema += graph_type_statements(root)
-    for index in _listed(root):
-        if index.info.constraint is None:
-            kind = index.info.kind.upper()
-            schema.append(_create_index(index.info, kind))
+    schema += [_create_index(i, i.kind.upper()) for i in root.indexes() if i.constraint is None]
     return dump_database(call, [*schema, *triggers.dumped(call)])
 
 
@@ -340,14 +330,12 @@ def _numbered(infos: Iterable[Any]) -> list[tuple[int, Any]]:
 
 
 def _index_rows(root: GraphReads) -> Iterator[Row]:
-    for number, info in _numbered(root.indexes()):
-        index = root.schema.indexes[info.name]
-        owner = index.info.constraint
-        yield _index_row(number, index, None if owner is None else root.schema.constraints[owner])
+    return (_index_row(root, number, info) for number, info in _numbered(root.indexes()))
 
 
-def _index_row(number: int, index: Index, owner: ConstraintInfo | None) -> Row:
-    info = index.info
+def _index_row(root: GraphReads, number: int, info: IndexInfo) -> Row:
+    index = root.schema.indexes[info.name]
+    owner = None if info.constraint is None else root.schema.constraints[info.constraint]
     provider = _PROVIDERS.get(info.kind, "range-1.0")
     kind = {LABEL: "LOOKUP", UNIQUE: "RANGE"}.get(info.kind, info.kind.upper())
     config: dict[str, Any] = dict(info.options)
@@ -393,10 +381,6 @@ def _create_index(info: IndexInfo, kind: str) -> str:
         on = f"({properties[0]})"
         on += f" WITH [{', '.join(properties[1:])}]" if properties[1:] else ""
     return f"{begin} {on} OPTIONS {{indexConfig: {{{options}}}}}"
-
-
-def _literal(value: str | int | bool) -> str:
-    return str(value).lower() if isinstance(value, bool) else repr(value)
 
 
 def _pattern(info: IndexInfo | ConstraintInfo) -> tuple[str, list[str]]:
@@ -528,15 +512,15 @@ def signature(procedure: Procedure) -> str:
     first = len(procedure.inputs) - len(procedure.defaults)
     inputs = []
     for place, (name, kind) in enumerate(procedure.inputs):
-        default = f" = {_default(procedure.defaults[place - first])}" if place >= first else ""
+        default = f" = {_literal(procedure.defaults[place - first])}" if place >= first else ""
         inputs.append(f"{name}{default} :: {type_name(kind)}")
     outputs = ", ".join([f"{name} :: {type_name(kind)}" for name, kind in procedure.outputs])
     shown = f"{procedure.name}({', '.join(inputs)})"
     return f"{shown} :: ({outputs})" if outputs else shown
 
 
-def _default(value: Any) -> str:
-    """Format an argument's default value for a signature."""
+def _literal(value: Any) -> str:
+    """Format an option of an index, or an argument's default value."""
     if value is None:
         return "null"
     return str(value).lower() if isinstance(value, bool) else repr(value)

@@ -5,7 +5,6 @@ from typing import Any
 
 from rayft.graph.cypher.functions.descriptions import Description
 from rayft.graph.cypher.functions.registry import descriptions
-from rayft.graph.storage.reading.interface import GraphReads
 
 FUNCTION_COLUMNS = (
     "name",
@@ -23,16 +22,9 @@ FUNCTION_COLUMNS = (
 )
 
 
-def all_functions(root: GraphReads) -> Iterable[tuple[Any, ...]]:
-    return [_function_row(function) for function in descriptions()]
-
-
-def built_in_functions(root: GraphReads) -> Iterable[tuple[Any, ...]]:
-    return [_function_row(function) for function in descriptions() if function.built_in]
-
-
-def user_defined_functions(root: GraphReads) -> Iterable[tuple[Any, ...]]:
-    return [_function_row(function) for function in descriptions() if not function.built_in]
+def function_rows(*built_in: bool) -> Iterable[tuple[Any, ...]]:
+    """The rows of the functions whose column ``isBuiltIn`` has one of these values."""
+    return [_function_row(function) for function in descriptions() if function.built_in in built_in]
 
 
 def _function_row(function: Description) -> tuple[Any, ...]:

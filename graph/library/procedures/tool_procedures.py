@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 
-from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures, chunk_of
+from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures, by_name, chunk_of
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.library.procedures.graph_schema import SchemaGroup, survey
 from rayft.graph.storage.base.nested_values import dotted
@@ -296,7 +296,7 @@ _SETTINGS = (
     *_text("validValues"),
 )
 
-_ALL = (
+TOOL_PROCEDURES: Procedures = by_name(
     Procedure("db.info", (), _INFO, compute=_info(), description="The id of the database."),
     Procedure("dbms.info", (), _INFO, compute=_info("system"), description="The id of the system."),
     Procedure(
@@ -452,4 +452,3 @@ _ALL = (
         description="The properties of relationships by type and ends, as in Memgraph.",
     ),
 )
-TOOL_PROCEDURES: Procedures = {procedure.name: procedure for procedure in _ALL}

@@ -12,15 +12,12 @@ PERIODIC COMMIT commits after the given number of rows of the first clause, as
 ``CALL (*) { ... } IN TRANSACTIONS OF 1000 ROWS`` does.
 """
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from rayft.graph.cypher import syntax as s
 
 if TYPE_CHECKING:
     from rayft.graph.cypher.parser.base import TokenCursor
-
-
-_UNITS: Final = ("MB", "KB")
 
 
 def read_directives(parser: TokenCursor) -> s.Expression | None:
@@ -30,13 +27,13 @@ def read_directives(parser: TokenCursor) -> s.Expression | None:
         return None
     while True:
         if parser.accept_any("PERIODIC"):
-            _expect(parser, "COMMIT")
+            parser.expect_word("COMMIT")
             rows = _number(parser)
         elif parser.accept_any("HOPS"):
-            _expect(parser, "LIMIT")
+            parser.expect_word("LIMIT")
             _number(parser)
         elif parser.accept_any("PARALLEL"):
-            _expect(parser, "EXECUTION")
+            parser.expect_word("EXECUTION")
             parser.number_at()
         elif parser.kinds[parser.at] == ":" or parser.accept_any("INDEX"):
             _index(parser)
@@ -50,13 +47,12 @@ def read_memory_limit(parser: TokenCursor, of: str) -> None:
     """Skip a directive such as ``QUERY MEMORY LIMIT 100 MB``. ``of`` is QUERY or PROCEDURE."""
     if not (_follows(parser, "MEMORY") and parser.accept_any(of)):
         return
-    _expect(parser, "MEMORY")
+    parser.expect_word("MEMORY")
     if parser.accept_any("UNLIMITED"):
         return
-    _expect(parser, "LIMIT")
+    parser.expect_word("LIMIT")
     _number(parser)
-    if not any(parser.accept_any(unit) for unit in _UNITS):
-        parser.fail(*_UNITS)
+    parser.expect_word("MB", "KB")
 
 
 def in_batches(parser: TokenCursor, query: s.Query, rows: s.Expression) -> s.Query:
@@ -80,9 +76,7 @@ def _index(parser: TokenCursor) -> None:
     parser.expect(":")
     parser.any_name("a label")
     if parser.accept("("):
-        parser.property_path()
-        while parser.accept(","):
-            parser.property_path()
+        parser.list_of(parser.property_path)
         parser.expect(")")
 
 
@@ -94,11 +88,6 @@ def _number(parser: TokenCursor) -> s.Expression:
     if number is None:
         parser.fail("a number")
     return s.Literal(number, position=position)
-
-
-def _expect(parser: TokenCursor, word: str) -> None:
-    if not parser.accept_any(word):
-        parser.fail(word)
 
 
 def _follows(parser: TokenCursor, word: str) -> bool:

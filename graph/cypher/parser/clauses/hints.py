@@ -25,9 +25,7 @@ def read_hints(parser: TokenCursor) -> tuple[IndexHint, ...]:
             break
         if parser.accept_word("JOIN"):
             parser.expect("ON")
-            parser.name("a variable")
-            while parser.accept(","):
-                parser.name("a variable")
+            parser.list_of(lambda: parser.name("a variable"))
         elif parser.accept_word("SCAN"):
             _subject(parser)
         else:
@@ -48,8 +46,6 @@ def _index(parser: TokenCursor, position: int) -> IndexHint:
     parser.accept_word("SEEK")
     variable, label = _subject(parser)
     parser.expect("(")
-    keys = [parser.property_path()]
-    while parser.accept(","):
-        keys.append(parser.property_path())
+    keys = parser.list_of(parser.property_path)
     parser.expect(")")
-    return IndexHint(variable, label, tuple(keys), kind.lower(), position=position)
+    return IndexHint(variable, label, keys, kind.lower(), position=position)

@@ -60,16 +60,14 @@ def read_load_csv(parser: Parser) -> CallProcedure | None:
     memgraph = not headers and (parser.accept("WITH") or parser.accept_word("NO"))
     if memgraph:
         headers = parser.kinds[parser.at - 1] == "WITH"
-        if not parser.accept_word("HEADER"):
-            parser.fail("HEADER")
+        parser.expect_word("HEADER")
         ignore = parser.accept_word("IGNORE")
         if ignore and not parser.accept_word("BAD"):
             parser.fail("BAD")
         delimiter = _option(parser, "DELIMITER", delimiter)
         quote = _option(parser, "QUOTE", quote)
         empty = _option(parser, "NULLIF", Literal(None))
-    if not parser.accept("AS"):
-        parser.fail("an operator", "AS")
+    parser.expect("AS", "an operator")
     variable = parser.name("a variable")
     if not memgraph:
         delimiter = _option(parser, "FIELDTERMINATOR", delimiter)

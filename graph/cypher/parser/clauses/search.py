@@ -216,9 +216,7 @@ def _brackets(
 ) -> tuple[str, tuple[Expression, ...]]:
     """Parse the parenthesized part of a SEARCH. Return the procedure to call and its arguments."""
     parser.expect("(")
-    sources = [_source(parser)]
-    while parser.accept(","):
-        sources.append(_source(parser))
+    sources = parser.list_of(lambda: _source(parser))
     name, form, query, analyzer = sources[0]
     is_ranked = is_among or len(sources) > 1 or form == "text"
     if (is_ranked or form != "vector") and parser.kinds[parser.at] == "WHERE":
@@ -258,8 +256,7 @@ def _source(parser: Parser) -> _SearchedIndex:
     query = parser.expression()
     if form == "vector" or not parser.accept("WITH"):
         return _SearchedIndex(name, form, query, Literal(None))
-    if not parser.accept_word("ANALYZER"):
-        parser.fail("ANALYZER")
+    parser.expect_word("ANALYZER")
     return _SearchedIndex(name, form, query, parser.expression())
 
 

@@ -25,10 +25,8 @@ def read_use(parser: Parser) -> None:
     if parser.kinds[begin] != "USE" or _is_command(parser, at):
         return
     parser.at = at
-    parts = [parser.any_name("the name of a database")]
-    while parser.accept("."):
-        parts.append(parser.any_name("the name of a database"))
-    name, following = ".".join(parts), parser.kinds[parser.at]
+    name = ".".join(parser.list_of(lambda: parser.any_name("the name of a database"), "."))
+    following = parser.kinds[parser.at]
     if name.lower() == "graph.byname" and following == "(":
         parser.error("USE graph.byName() needs a composite database: leave USE out here", at=at)
     if name.lower() == "graph.byelementid" and parser.accept("("):

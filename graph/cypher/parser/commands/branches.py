@@ -48,9 +48,7 @@ def _name(reader: CommandReader, condition: str) -> tuple[c.Text, c.Text | None,
 
 def _create(reader: CommandReader) -> c.Action:
     name, parent, if_not_exists = _name(reader, "IF NOT EXISTS")
-    replaces = "REPLACE" in reader.keywords
-    if replaces and if_not_exists:
-        reader.error("OR REPLACE and IF NOT EXISTS are mutually exclusive")
+    replaces = reader.replaces(if_not_exists)
     as_of = reader.state() if reader.accept("AS OF") else None
     if not reader.accept("EXPIRES IN"):
         return c.CreateBranch(name, parent, replaces, if_not_exists, as_of=as_of)

@@ -43,7 +43,8 @@ def _show(reader: CommandReader) -> c.Action:
 
 def _create(reader: CommandReader) -> c.Action:
     name = reader.dashed_name()
-    action = c.CreateDatabase(name, *_if_taken(reader))
+    if_not_exists = reader.accept("IF NOT EXISTS")
+    action = c.CreateDatabase(name, reader.replaces(if_not_exists), if_not_exists)
     while True:
         is_set = reader.accept("SET")
         if reader.accept("DEFAULT LANGUAGE CYPHER"):
@@ -58,14 +59,6 @@ def _create(reader: CommandReader) -> c.Action:
         action = structs.replace(action, options=_options(reader))
     _skip_wait(reader)
     return action
-
-
-def _if_taken(reader: CommandReader) -> tuple[bool, bool]:
-    """Parse an optional IF NOT EXISTS. Return (has OR REPLACE, has IF NOT EXISTS)."""
-    replaces, if_not_exists = "REPLACE" in reader.keywords, reader.accept("IF NOT EXISTS")
-    if replaces and if_not_exists:
-        reader.error("OR REPLACE and IF NOT EXISTS are mutually exclusive")
-    return replaces, if_not_exists
 
 
 def _alter(reader: CommandReader) -> c.Action:
@@ -180,7 +173,8 @@ def _skip_wait(reader: CommandReader) -> None:
 
 def _create_alias(reader: CommandReader) -> c.Action:
     name = reader.dashed_name()
-    replaces, if_not_exists = _if_taken(reader)
+    if_not_exists = reader.accept("IF NOT EXISTS")
+    replaces = reader.replaces(if_not_exists)
     reader.expect("FOR DATABASE")
     return c.CreateAlias(name, _target(reader), replaces, if_not_exists)
 

@@ -15,11 +15,11 @@
 ``actors/database/auth/memgraph_privileges.py``.
 """
 
-from typing import Final, NoReturn
+from typing import Final
 
 from msgspec import structs
 
-from rayft.graph.cypher.parser.commands.reader import CommandReader, Form
+from rayft.graph.cypher.parser.commands.reader import CommandReader, Form, unsupported
 from rayft.graph.cypher.syntax.commands import (
     Action,
     ChangePrivileges,
@@ -29,7 +29,6 @@ from rayft.graph.cypher.syntax.commands import (
     Text,
 )
 from rayft.graph.cypher.syntax.privileges import NEVER_DENIED, NODE, RELATIONSHIP, PrivilegeAction
-from rayft.graph.errors import CypherSyntaxError
 
 _WORDS: Final = """
 CREATE DELETE MATCH MERGE SET REMOVE INDEX STATS CONSTRAINT DUMP REPLICATION DURABILITY READ_FILE
@@ -50,19 +49,15 @@ _PLACES: Final = {
 }
 
 
-def _refuse(what: str, remedy: str) -> NoReturn:
-    raise CypherSyntaxError(f"{what} is not supported here. {remedy}. Nothing was done.")
-
-
 def read_memgraph_privileges(reader: CommandReader, verb: str) -> Action | None:
     """Parse the rest of a GRANT, DENY or REVOKE in Memgraph's syntax; None for other syntax."""
     begin = reader.parser.at
     if reader.accept("IMPERSONATE_USER"):
-        _refuse("IMPERSONATE_USER", f"Write {verb} IMPERSONATE (user, ...) ON DBMS")
+        unsupported("IMPERSONATE_USER", f"Write {verb} IMPERSONATE (user, ...) ON DBMS")
     change = ChangePrivileges(verb, PrivilegeAction.MEMGRAPH, of_memgraph=True)
     if reader.next_is("DATABASE") and not reader.accept("DATABASE MANAGEMENT ON"):
         reader.expect("DATABASE")
-        databases = () if reader.accept("*") else reader.list_of(reader.dashed_name)
+        databases = reader.list_or_all(reader.dashed_name)
         return _to(
             reader, structs.replace(change, action=PrivilegeAction.ACCESS, databases=databases)
         )
@@ -73,13 +68,13 @@ def read_memgraph_privileges(reader: CommandReader, verb: str) -> Action | None:
     if reader.next_is("TO", "FROM") and words and set(words) <= set(_CLAUSES):
         for word in words if verb == "DENY" and words is not _CLAUSES else ():
             if word in NEVER_DENIED:
-                _refuse(f"DENY {word}", NEVER_DENIED[word])
+                unsupported(f"DENY {word}", NEVER_DENIED[word])
         return _to(reader, structs.replace(change, keys=words))
     if reader.accept("ON") and (place := next(filter(reader.accept, _PLACES), "")):
         return _on_elements(reader, change, words, place)
     while not reader.at_end():
         if reader.accept("ON NODES CONTAINING LABELS") or reader.accept("ON EDGES OF TYPE"):
-            _refuse(
+            unsupported(
                 "A permission other than CREATE, READ, UPDATE and DELETE",
                 "Use these, or privileges ON GRAPH: DENY READ {key} ON GRAPH * NODES A TO role",
             )
@@ -104,7 +99,7 @@ def _words(reader: CommandReader) -> tuple[str, ...]:
 def _on_elements(
     reader: CommandReader, change: ChangePrivileges, words: tuple[str, ...], place: str
 ) -> Action:
-    names = () if reader.accept("*") else reader.list_of(lambda: _label(reader))
+    names = reader.list_or_all(lambda: _label(reader))
     change = structs.replace(change, elements=(_PLACES[place],), names=names, keys=words)
     if len(set(names)) > 1 and place not in _OLDER_PLACES:
         change = structs.replace(change, is_label_set=True)
@@ -113,7 +108,7 @@ def _on_elements(
         change = structs.replace(change, verb=verb, keys=_PERMISSIONS)
     elif place in _OLDER_PLACES and change.verb == "GRANT":
         if names and place == "LABELS":
-            _refuse(
+            unsupported(
                 "GRANT ... ON LABELS with names, which needs all labels of a node,",
                 "Write GRANT READ, UPDATE ON NODES CONTAINING LABELS :A, for which one is enough",
             )
@@ -125,7 +120,7 @@ def _on_elements(
             f"ON {place} must be preceded by *, NOTHING, or some of {', '.join(_PERMISSIONS)}"
         )
     if reader.accept("MATCHING EXACTLY"):
-        _refuse("MATCHING EXACTLY", "Grant one label, and GRANT NOTHING on the others")
+        unsupported("MATCHING EXACTLY", "Grant one label, and GRANT NOTHING on the others")
     reader.accept("MATCHING ANY")
     return _to(reader, change)
 
@@ -165,7 +160,7 @@ def _set_roles(reader: CommandReader) -> Action:
         reader.expect("TO")
         roles = reader.list_of(reader.identifier)
     if reader.accept("ON"):
-        _refuse(
+        unsupported(
             "A role ON one database",
             "Make a role for each database, and give it that one with GRANT DATABASE d TO role",
         )
@@ -182,10 +177,10 @@ def _show_roles(reader: CommandReader) -> Action:
 
 def _show_privileges(reader: CommandReader) -> Action:
     if reader.accept("CURRENT USER"):
-        _refuse("FOR CURRENT USER", "Write SHOW USER PRIVILEGES")
+        unsupported("FOR CURRENT USER", "Write SHOW USER PRIVILEGES")
     kind, name = _kind(reader), reader.identifier()
     if reader.accept("ON"):
-        _refuse(
+        unsupported(
             "SHOW PRIVILEGES ... ON", "Leave it out; SHOW DATABASE PRIVILEGES lists the databases"
         )
     return ShowPrivilegesFor(name, kind, only_databases="DATABASE" in reader.keywords)

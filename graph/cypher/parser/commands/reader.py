@@ -40,6 +40,10 @@ class UnquotedError(CypherSyntaxError):
     """A syntax error whose message holds no part of the statement."""
 
 
+def unsupported(what: str, remedy: str) -> NoReturn:
+    raise CypherSyntaxError(f"{what} is not supported here. {remedy}. Nothing was done.")
+
+
 def spellings(keywords: str) -> Iterator[tuple[str, ...]]:
     """Expand a keyword pattern into all its spellings. ``A|B`` is a choice, ``[A|B]`` optional."""
     choices = [word.replace("[", "|").rstrip("]").split("|") for word in keywords.split()]
@@ -137,6 +141,16 @@ class CommandReader:
         """
         precedes = self.accept("IF NOT EXISTS")
         return self.identifier(), precedes or self.accept("IF NOT EXISTS")
+
+    def replaces(self, if_not_exists: bool) -> bool:
+        """Whether the command has OR REPLACE, which is refused together with IF NOT EXISTS."""
+        if "REPLACE" in self.keywords and if_not_exists:
+            self.error("OR REPLACE and IF NOT EXISTS are mutually exclusive")
+        return "REPLACE" in self.keywords
+
+    def list_or_all[T](self, read: Callable[[], T]) -> tuple[T, ...]:
+        """Parse a list of items, each with ``read``. Return an empty tuple for ``*``."""
+        return () if self.accept("*") else self.parser.list_of(read)
 
     def dashed_name(self) -> Text:
         """Parse a name such as ``my-db.v2``, a string, or a parameter."""

@@ -22,7 +22,7 @@ from rayft.graph.cypher.parser.commands.memgraph_roles import (
     read_memgraph_privileges,
 )
 from rayft.graph.cypher.parser.commands.property_rules import read_property_rule
-from rayft.graph.cypher.parser.commands.reader import CommandReader, Form, spellings
+from rayft.graph.cypher.parser.commands.reader import CommandReader, Form, spellings, unsupported
 from rayft.graph.cypher.parser.lexer import ANY_NAMES
 from rayft.graph.cypher.syntax.commands import (
     Action,
@@ -30,7 +30,6 @@ from rayft.graph.cypher.syntax.commands import (
     CreateRole,
     DropRole,
     RenameRole,
-    Text,
 )
 from rayft.graph.cypher.syntax.privileges import (
     DEFINITIONS,
@@ -40,7 +39,6 @@ from rayft.graph.cypher.syntax.privileges import (
     PrivilegeScope,
     Qualifier,
 )
-from rayft.graph.errors import CypherSyntaxError
 
 
 def _actions_by_spelling() -> dict[str, list[PrivilegeAction]]:
@@ -86,17 +84,11 @@ _SCOPES: Final = {
 _IN_PATTERNS: Final = ANY_NAMES | {".", "*"}
 
 
-def _unsupported(what: str, remedy: str) -> CypherSyntaxError:
-    return CypherSyntaxError(f"{what} is not supported here. {remedy}. Nothing was done.")
-
-
 def _create(reader: CommandReader) -> Action:
     if "IMMUTABLE" in reader.keywords:
-        raise _unsupported("IMMUTABLE", _UNSUPPORTED["IMMUTABLE"])
+        unsupported("IMMUTABLE", _UNSUPPORTED["IMMUTABLE"])
     name, if_not_exists = reader.new_name()
-    replaces = "REPLACE" in reader.keywords
-    if replaces and if_not_exists:
-        reader.error("OR REPLACE and IF NOT EXISTS are mutually exclusive")
+    replaces = reader.replaces(if_not_exists)
     original = reader.identifier() if reader.accept("AS COPY OF") else None
     return CreateRole(name, original, replaces, if_not_exists)
 
@@ -122,14 +114,14 @@ def _privileges(reader: CommandReader) -> Action:
         return of_memgraph
     for words, remedy in _UNSUPPORTED.items():
         if reader.accept(words):
-            raise _unsupported(words, remedy)
+            unsupported(words, remedy)
     words = next(filter(reader.accept, _ACTIONS), "")
     if not words:
         reader.fail("ROLE", "a privilege, such as ACCESS, MATCH {*} or WRITE")
     change = _qualified(reader, ChangePrivileges(verb, _ACTIONS[words][0]))
     change = _scoped(reader, change, words)
     if change.action is PrivilegeAction.MERGE and "DENY" in verb:
-        raise _unsupported("DENY MERGE", "Deny CREATE or SET PROPERTY")
+        unsupported("DENY MERGE", "Deny CREATE or SET PROPERTY")
     reader.expect("FROM" if verb.startswith("REVOKE") else "TO")
     return structs.replace(change, grantees=reader.list_of(reader.identifier))
 
@@ -144,8 +136,7 @@ def _qualified(reader: CommandReader, change: ChangePrivileges) -> ChangePrivile
         case Qualifier.LABELS:
             change = structs.replace(change, names=_names(reader), elements=(NODE,))
         case Qualifier.USERS if reader.accept("("):
-            users = () if reader.accept("*") else reader.list_of(reader.identifier)
-            change = structs.replace(change, names=users)
+            change = structs.replace(change, names=reader.list_or_all(reader.identifier))
             reader.expect(")")
         case Qualifier.PATTERNS:
             change = structs.replace(change, names=reader.list_of(lambda: _pattern(reader)))
@@ -156,13 +147,13 @@ def _scoped(reader: CommandReader, change: ChangePrivileges, words: str) -> Chan
     """Parse ON and the scope, which decides which privilege ``words`` (such as ALL) means."""
     reader.expect("ON")
     if reader.next_is("CIDR"):
-        raise _unsupported("LOAD ON CIDR", "Grant LOAD ON ALL DATA")
+        unsupported("LOAD ON CIDR", "Grant LOAD ON ALL DATA")
     actions = {DEFINITIONS[action].scope: action for action in _ACTIONS[words]}
     place = reader.expect(*(place for place, scope in _SCOPES.items() if scope in actions))
     scope = _SCOPES[place]
     change = structs.replace(change, action=actions[scope], home=place.startswith("HOME"))
     if scope in (PrivilegeScope.DATABASE, PrivilegeScope.GRAPH) and not change.home:
-        change = structs.replace(change, databases=_databases(reader))
+        change = structs.replace(change, databases=reader.list_or_all(reader.dashed_name))
     qualifier = DEFINITIONS[change.action].qualifier
     if scope is not PrivilegeScope.GRAPH or qualifier is Qualifier.LABELS:
         return change
@@ -177,15 +168,9 @@ def _scoped(reader: CommandReader, change: ChangePrivileges, words: str) -> Chan
     return change
 
 
-def _databases(reader: CommandReader) -> tuple[Text, ...]:
-    return () if reader.accept("*") else reader.list_of(reader.dashed_name)
-
-
 def _names(reader: CommandReader) -> tuple[str, ...]:
     """Parse a list of labels, types or keys. Return an empty tuple for ``*``."""
-    if reader.accept("*"):
-        return ()
-    return reader.list_of(lambda: reader.parser.any_name("a name or '*'"))
+    return reader.list_or_all(lambda: reader.parser.any_name("a name or '*'"))
 
 
 def _pattern(reader: CommandReader) -> str:

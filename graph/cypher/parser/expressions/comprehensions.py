@@ -48,8 +48,7 @@ def map_comprehension(parser: ExpressionParser) -> s.Expression:
     parser.at += entries
     variable, source = parser.binding()
     predicate = parser.part("WHERE", opens)
-    if not parser.accept("|"):
-        parser.fail("'|'")
+    parser.expect("|")
     key, value = _entry(parser)
     parser.expect("}")
     parser.depth -= 3

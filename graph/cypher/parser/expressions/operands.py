@@ -175,9 +175,6 @@ class ExpressionParser(OperatorParser):
         self.at += 1
         return s.Variable(self.values[self.at - 1], position=self.starts[self.at - 1])
 
-    def _sign(self) -> s.Expression:
-        return self.number()
-
     def _bad_number(self) -> s.Expression:
         written = self.values[self.at][:40]
         octal = written.isdecimal() and not set(written) & {"8", "9"}
@@ -221,8 +218,7 @@ class ExpressionParser(OperatorParser):
                 items.append((key, self.climb(1)))
                 if not self.accept(","):
                     break
-            if not self.accept("}"):
-                self.fail("','", "'}'")
+            self.expect("}", "','")
         return s.MapLiteral(tuple(items), position=position)
 
     def _list(self) -> s.Expression:
@@ -248,8 +244,7 @@ class ExpressionParser(OperatorParser):
             items.append(self.climb(1))
             while self.accept(","):
                 items.append(self.climb(1))
-            if not self.accept("]"):
-                self.fail("','", "']'")
+            self.expect("]", "','")
         return s.ListLiteral(tuple(items), position=self.starts[at])
 
     def _map_projection(self) -> s.Expression:
@@ -261,8 +256,7 @@ class ExpressionParser(OperatorParser):
             items.append(self._map_projection_item())
             if not self.accept(","):
                 break
-        if not self.accept("}"):
-            self.fail("','", "'}'")
+        self.expect("}", "','")
         self.depth -= 1
         # Explicit entries replace the properties of ``.*``, wherever that is written.
         first = next((at for at, (_, value) in enumerate(items) if value), len(items))
@@ -287,8 +281,7 @@ class ExpressionParser(OperatorParser):
             return s.PatternPredicate((self.chain(None, at),), position=self.starts[at])
         self.at = at + 1
         expression = self.climb(1)
-        if not self.accept(")"):
-            self.fail("an operator", "')'")
+        self.expect(")", "an operator")
         return expression
 
     def binding(self) -> tuple[str, s.Expression]:
@@ -313,7 +306,7 @@ class ExpressionParser(OperatorParser):
 
 _ATOMS: Final[dict[str, Callable[[ExpressionParser], s.Expression]]] = {
     "(": ExpressionParser._parenthesised,
-    "-": ExpressionParser._sign,
+    "-": ExpressionParser.number,
     "ALL": read_quantifier,
     "BADNUMBER": ExpressionParser._bad_number,
     "CASE": read_case,

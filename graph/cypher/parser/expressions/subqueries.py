@@ -40,7 +40,10 @@ def read_exists(parser: ExpressionParser) -> s.Expression:
     position = parser.starts[parser.at]
     parser.at += 1
     if parser.kinds[parser.at] == "{":
-        return _exists_subquery(parser, position)
+        patterns, where, query = _subquery(parser)
+        if query is not None:
+            return s.ExistsSubquery(query, position=position)
+        return s.PatternPredicate(patterns, where, "subquery", position=position)
     if not parser.accept("("):
         parser.fail("'('", "'{'")
     if parser.kinds[parser.at] == "(" and parser.pattern_follows(parser.at):
@@ -53,13 +56,6 @@ def read_exists(parser: ExpressionParser) -> s.Expression:
         parser.error("exists(...) takes a property or a pattern with a relationship", at=begin)
     parser.expect(")")
     return s.IsNull(subject, True, position=position)
-
-
-def _exists_subquery(parser: ExpressionParser, position: int) -> s.Expression:
-    patterns, where, query = _subquery(parser)
-    if query is not None:
-        return s.ExistsSubquery(query, position=position)
-    return s.PatternPredicate(patterns, where, "subquery", position=position)
 
 
 def read_count_subquery(parser: ExpressionParser) -> s.Expression:
@@ -76,8 +72,7 @@ def read_collect_subquery(parser: ExpressionParser) -> s.Expression:
     parser.at += 2
     parser.deeper(_SUBQUERY_LEVELS)
     query = parser.query()
-    if not parser.accept("}"):
-        parser.fail("'}'")
+    parser.expect("}")
     parser.depth -= _SUBQUERY_LEVELS
     return s.CollectSubquery(query, position=position)
 

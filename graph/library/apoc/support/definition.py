@@ -83,6 +83,8 @@ class _Arguments:
             if default:
                 self.defaults.append(_default(default))
             assert default or not self.defaults, f"{name}: {plain} needs a default"
+        self.most = len(self.names)
+        self.least = self.most - len(self.defaults)
         self.maps = [at for at, kind in enumerate(self.types) if kind in ("MAP", "LIST<MAP>")]
         # The combinations of classes that have passed the checks. Only elements can still be wrong.
         self._fitting: set[tuple[type, ...]] = set()
@@ -209,8 +211,6 @@ class Namespace:
         """
         name, _, rest = signature.partition("(")
         arguments = _Arguments(name, rest.rpartition(") :: ")[0])
-        most = len(arguments.names)
-        least = most - len(arguments.defaults)
 
         def note(implementation: AnyFunction) -> AnyFunction:
             demand = demand_of(implementation)
@@ -243,8 +243,8 @@ class Namespace:
             self.sources[name] = implementation, options
             self.functions[name.lower()] = Function(
                 name,
-                least,
-                most,
+                arguments.least,
+                arguments.most,
                 run,
                 nulls=True,
                 needs_context=True,
@@ -264,13 +264,11 @@ class Namespace:
         """Declare an aggregating function: it gets the arguments of all rows of a group."""
         name, _, rest = signature.partition("(")
         arguments = _Arguments(name, rest.rpartition(") :: ")[0])
-        most = len(arguments.names)
-        least = most - len(arguments.defaults)
 
         def complete(values: tuple[Any, ...]) -> list[Any]:
             """Complete a row's arguments. An optional one that is null gets its default."""
             row = arguments.complete(values)
-            for place, default in enumerate(arguments.defaults, least):
+            for place, default in enumerate(arguments.defaults, arguments.least):
                 if row[place] is None:
                     row[place] = default
             return row
@@ -282,7 +280,7 @@ class Namespace:
                 except _FAILURES as error:
                     raise _explained(name, rows, error) from error
 
-            found = Collected(least, most, complete, value)
+            found = Collected(arguments.least, arguments.most, complete, value)
             self.aggregates[name.lower()] = found
             self.descriptions.append(Description("Aggregating", signature, text))
             return implementation

@@ -47,6 +47,11 @@ def _text(value: Any) -> str:
     return str(value) if isinstance(value, (bytes, PathRef)) else to_string(value)
 
 
+def labels_from(context: Context, node: Node | NodeRef) -> Sequence[str]:
+    """The labels of a stored or virtual node."""
+    return node.labels if isinstance(node, Node) else context.root.labels_of(node.id)
+
+
 def properties_from(context: Context, value: Any) -> dict[str, Any]:
     """The properties of a stored or virtual entity. A map is returned as it is."""
     return value if type(value) is dict else properties_in(context.root, value)
@@ -64,11 +69,9 @@ def property_from(context: Context, value: Any, key: str) -> Any:
 def properties_in(root: GraphReads, value: Any) -> dict[str, Any]:
     """Like ``properties_from``, but read from the given root."""
     if type(value) is NodeRef:
-        found: dict[str, Any] = root.node_properties(value.id)
-        return found
+        return root.node_properties(value.id)
     if type(value) is RelationshipRef:
-        held: dict[str, Any] = root.relationship_properties(value.id)
-        return held
+        return root.relationship_properties(value.id)
     if isinstance(value, (Node, Relationship)):
         return dict(value.properties)
     return value if isinstance(value, dict) else {}
