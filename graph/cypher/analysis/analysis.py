@@ -447,7 +447,8 @@ class _Analysis(SubqueryAnalysis):
             if not is_one_of(self.kind_of(item.value, self.scope), _MAP):
                 self.fail("InvalidArgumentType", syntax.AddToMap.MISUSE, item.value.position)
         elif isinstance(item, s.SetProperties):
-            self._expect(self._variable_kind(item.variable, item.position), _ENTITY, item.position)
+            subject = self.variable_kind(item.variable, item.position, self.scope)
+            self._expect(subject, _ENTITY, item.position)
             kind = self.kind_of(item.value, self.scope)
             self._expect(kind, _MAP if item.only_map else _SETTABLE, item.value.position)
             if kind in _ENTITY and isinstance(item.value, s.Variable):
@@ -456,7 +457,8 @@ class _Analysis(SubqueryAnalysis):
             self._labels(item)
 
     def _labels(self, item: s.SetLabels | s.RemoveLabels) -> None:
-        self._expect(self._variable_kind(item.variable, item.position), _NODE, item.position)
+        subject = self.variable_kind(item.variable, item.position, self.scope)
+        self._expect(subject, _NODE, item.position)
         for names in item.dynamic:
             self.names_of_labels(names, self.scope)
 
@@ -489,12 +491,6 @@ class _Analysis(SubqueryAnalysis):
         kind = self.kind_of(expression, self.scope)
         return STORED if self.is_stored(expression, self.scope) else kind
 
-    def _variable_kind(self, name: str, position: int) -> str:
-        kind = self.scope.get(name)
-        if kind is None:
-            self.undefined(name, position, self.scope)
-        return kind
-
     def _expect(self, kind: str, allowed: frozenset[str], position: int) -> None:
         if not is_one_of(kind, allowed):
             wanted = " or ".join(shown(each) for each in sorted(allowed))
@@ -515,8 +511,7 @@ class _Analysis(SubqueryAnalysis):
         """
         if command.yields is None:
             return ()
-        for column, name in command.yields:
-            del column
+        for _, name in command.yields:
             self.bind(self.scope, name, ANY, -1)
         self.condition(command.where, self.scope)
         if command.returns is None:

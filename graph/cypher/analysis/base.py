@@ -153,6 +153,10 @@ class Base:
             hint = ": WITH has not passed it on"
         self.fail("UndefinedVariable", f"Variable `{name}` not defined{hint}", position)
 
+    def variable_kind(self, name: str, position: int, scope: Scope) -> str:
+        """Return the kind of a variable, which must be in scope."""
+        return scope.get(name) or self.undefined(name, position, scope)
+
     def bind(self, scope: Scope, name: str, kind: str, position: int) -> None:
         """Declare a variable that must be new."""
         if name in scope:

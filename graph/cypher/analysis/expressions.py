@@ -100,10 +100,8 @@ class ExpressionAnalysis(Base):
     aggregates = False
 
     @abstractmethod
-    def bind_subquery_patterns(
-        self, patterns: tuple[syntax.PathPattern, ...], scope: Scope
-    ) -> None:
-        """Check the patterns of EXISTS or COUNT and add their variables to ``scope``."""
+    def match_patterns(self, patterns: tuple[syntax.PathPattern, ...], scope: Scope) -> None:
+        """Check the patterns of MATCH, EXISTS or COUNT and add their variables to ``scope``."""
 
     @abstractmethod
     def check_bound_pattern(self, pattern: syntax.PathPattern, scope: Scope) -> None:
@@ -161,10 +159,7 @@ class ExpressionAnalysis(Base):
         return [ANY]
 
     def _variable(self, expression: syntax.Variable, scope: Scope) -> list[str]:
-        kind = scope.get(expression.name)
-        if kind is None:
-            self.undefined(expression.name, expression.position, scope)
-        return [kind]
+        return [self.variable_kind(expression.name, expression.position, scope)]
 
     # ------------------------------------------------------------------ parts and collections
 
@@ -522,11 +517,8 @@ class ExpressionAnalysis(Base):
 
     # ------------------------------------------------------------------ patterns
 
-    def _bare_pattern(self, expression: syntax.PatternPredicate, scope: Scope) -> None:
-        self._pattern_predicate(expression, scope, False)
-
     def _pattern_predicate(
-        self, expression: syntax.PatternPredicate, scope: Scope, predicate: bool
+        self, expression: syntax.PatternPredicate, scope: Scope, predicate: bool = False
     ) -> None:
         if expression.form == "subquery":
             self._pattern_subquery(expression, scope)
@@ -548,7 +540,7 @@ class ExpressionAnalysis(Base):
         before = self.aggregation
         self.aggregation = AggregateContext.MISPLACED
         inner = self.merged(scope)
-        self.bind_subquery_patterns(expression.patterns, inner)
+        self.match_patterns(expression.patterns, inner)
         self.condition(expression.where, inner)
         self.aggregation = before
 
@@ -567,7 +559,7 @@ class ExpressionAnalysis(Base):
         inner = self.merged(scope)
         before = self.aggregation
         self.aggregation = AggregateContext.MISPLACED
-        self.bind_subquery_patterns((expression.pattern,), inner)
+        self.match_patterns((expression.pattern,), inner)
         self.aggregation = before
         self._body(expression.predicate, inner, True)
         return [self._body(expression.projection, inner)]
@@ -639,7 +631,7 @@ _CHECKS: Final[dict[type, Callable[[ExpressionAnalysis, Any, Scope], list[str] |
     syntax.Parameter: ExpressionAnalysis._parameter,
     syntax.PatternComprehension: ExpressionAnalysis._pattern_comprehension,
     syntax.PatternCount: ExpressionAnalysis._pattern_subquery,
-    syntax.PatternPredicate: ExpressionAnalysis._bare_pattern,
+    syntax.PatternPredicate: ExpressionAnalysis._pattern_predicate,
     syntax.Property: ExpressionAnalysis._property,
     syntax.Quantifier: ExpressionAnalysis._quantifier,
     syntax.Reduce: ExpressionAnalysis._reduce,

@@ -104,9 +104,6 @@ class PatternAnalysis(ExpressionAnalysis):
             "InvalidPathMode", f"{mode} cannot be combined with {what}: write {instead}", position
         )
 
-    def bind_subquery_patterns(self, patterns: tuple[PathPattern, ...], scope: Scope) -> None:
-        self.match_patterns(patterns, scope)
-
     def check_bound_pattern(self, pattern: PathPattern, scope: Scope) -> None:
         for name, position in names_in(pattern):
             if name not in scope:
@@ -412,13 +409,9 @@ class PatternAnalysis(ExpressionAnalysis):
                         path.selector.position,
                     )
                 self.kind_of(path.selector.count, scope)
-            self._inside_parentheses(path.where, scope)
+            self.condition(path.where, scope)
             if path.shortest is not None:
                 self._shortest_bounds(path)
-
-    def _inside_parentheses(self, where: Expression | None, scope: Scope) -> None:
-        if where is not None:
-            self.condition(where, scope)
 
     def _shortest_bounds(self, path: PathPattern) -> None:
         for step in path.singles:

@@ -6,8 +6,7 @@ They may also repeat a projected expression, which then refers to its column.
 """
 
 from collections.abc import Iterable
-from dataclasses import fields, is_dataclass
-from typing import Any, Final
+from typing import Final
 
 from rayft.graph import gql
 from rayft.graph.cypher import syntax
@@ -16,7 +15,7 @@ from rayft.graph.cypher.analysis.expressions import AggregateContext
 from rayft.graph.cypher.analysis.patterns import PatternAnalysis, names_in
 from rayft.graph.cypher.syntax import Expression, Literal, ProjectionItem, Property, Variable
 from rayft.graph.cypher.syntax.kinds import is_one_of
-from rayft.graph.cypher.syntax.trees import children, is_aggregate
+from rayft.graph.cypher.syntax.trees import all_nodes, children, is_aggregate, patterns_of, walk
 from rayft.graph.cypher.syntax.variables import free_variables
 from rayft.graph.errors import CypherSemanticError
 
@@ -205,7 +204,7 @@ class ProjectionAnalysis(PatternAnalysis):
         """
         if expression in projected:
             if mixed and not _is_plain(expression) and not is_aggregate(expression):
-                if not any(True for _ in _variables(expression)):
+                if not any(isinstance(part, Variable) for part in walk(expression)):
                     return
                 self.fail(
                     "AmbiguousAggregationExpression",
@@ -286,14 +285,6 @@ def _is_plain(expression: Expression) -> bool:
     return isinstance(expression, Variable)
 
 
-def _patterns_of(expression: Expression) -> tuple[syntax.PathPattern, ...]:
-    if isinstance(expression, syntax.PatternComprehension):
-        return (expression.pattern,)
-    if isinstance(expression, (syntax.PatternPredicate, syntax.PatternCount)):
-        return expression.patterns
-    return ()
-
-
 def _names_used(expression: Expression, scope: Scope) -> Iterable[tuple[str, int]]:
     """Yield (name, text offset) for the variables that an expression uses directly.
 
@@ -301,7 +292,7 @@ def _names_used(expression: Expression, scope: Scope) -> Iterable[tuple[str, int
     """
     if isinstance(expression, Variable):
         yield expression.name, expression.position
-    for pattern in _patterns_of(expression):
+    for pattern in patterns_of(expression):
         for name, position in names_in(pattern):
             if name in scope:
                 yield name, position
@@ -312,17 +303,11 @@ def _names_used(expression: Expression, scope: Scope) -> Iterable[tuple[str, int
 
 def _names_within(query: syntax.Query, scope: Scope) -> Iterable[tuple[str, int]]:
     """Yield the variables of ``scope`` that a subquery mentions. A subquery cannot shadow them."""
-    pending: list[Any] = [query]
-    while pending:
-        part = pending.pop()
-        if isinstance(part, tuple):
-            pending.extend(part)
-        elif is_dataclass(part) and not isinstance(part, type):
-            if isinstance(part, Variable) and part.name in scope:
-                yield part.name, part.position
-            elif isinstance(part, syntax.PathPattern):
-                yield from ((name, at) for name, at in names_in(part) if name in scope)
-            pending.extend(getattr(part, item.name) for item in fields(part))
+    for part in all_nodes(query):
+        if isinstance(part, Variable) and part.name in scope:
+            yield part.name, part.position
+        elif isinstance(part, syntax.PathPattern):
+            yield from ((name, at) for name, at in names_in(part) if name in scope)
 
 
 def _source(expression: Expression) -> Expression | None:
@@ -338,16 +323,7 @@ def _names_bound(expression: Expression, scope: Scope) -> frozenset[str]:
         return frozenset({expression.variable})
     if isinstance(expression, syntax.Reduce):
         return frozenset({expression.variable, expression.accumulator})
-    patterns = _patterns_of(expression)
+    patterns = patterns_of(expression)
     names = {name for pattern in patterns for name, _ in names_in(pattern)}
     names.update(pattern.variable for pattern in patterns if pattern.variable is not None)
     return frozenset(names - scope.keys())
-
-
-def _variables(expression: Expression) -> Iterable[Variable]:
-    pending = [expression]
-    while pending:
-        current = pending.pop()
-        if isinstance(current, Variable):
-            yield current
-        pending.extend(children(current))

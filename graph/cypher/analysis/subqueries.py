@@ -116,9 +116,7 @@ class SubqueryAnalysis(ProjectionAnalysis):
         scope = self.scope
         imported: Scope = {}
         for variable in clause.imports or ():
-            kind = scope.get(variable.name)
-            if kind is None:
-                self.undefined(variable.name, variable.position, scope)
+            kind = self.variable_kind(variable.name, variable.position, scope)
             self.bind(imported, variable.name, kind, variable.position)
         if clause.everything:
             imported = self.merged(scope)
@@ -156,9 +154,7 @@ class SubqueryAnalysis(ProjectionAnalysis):
             self.scope.update(self.merged(around))
             return part.clauses[1:]
         for item in first.projection.items:
-            kind = around.get(item.name)
-            if kind is None:
-                self.undefined(item.name, item.position, around)
+            kind = self.variable_kind(item.name, item.position, around)
             self.bind(self.scope, item.name, kind, item.position)
         return part.clauses[1:]
 

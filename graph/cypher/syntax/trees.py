@@ -170,15 +170,15 @@ def walk(expression: Expression) -> Iterator[Expression]:
         stack.extend(reversed(children(node)))
 
 
-def rebuild(expression: Expression, change: Callable[[Expression], Expression]) -> Expression:
-    """Apply ``change`` to each child of an expression. Return the original if none changes."""
+def rebuild[Node](node: Node, change: Callable[[Expression], Expression]) -> Node:
+    """Apply ``change`` to each child of an expression or pattern. Return it if none changes."""
     changed: dict[str, object] = {}
-    for name in _fields(type(expression)):
-        old = getattr(expression, name)
+    for name in _fields(type(node)):
+        old = getattr(node, name)
         new = _rebuilt(old, change)
         if new is not old:
             changed[name] = new
-    return with_fields(expression, changed)
+    return with_fields(node, changed)
 
 
 def _rebuilt(value: object, change: Callable[[Expression], Expression]) -> object:
@@ -188,15 +188,7 @@ def _rebuilt(value: object, change: Callable[[Expression], Expression]) -> objec
         items = tuple(_rebuilt(item, change) for item in value)
         same = all(new is old for new, old in zip(items, value, strict=True))
         return value if same else items
-    if isinstance(value, _PATTERNS):
-        changed = {}
-        for name in _fields(type(value)):
-            old = getattr(value, name)
-            new = _rebuilt(old, change)
-            if new is not old:
-                changed[name] = new
-        return with_fields(value, changed)
-    return value
+    return rebuild(value, change) if isinstance(value, _PATTERNS) else value
 
 
 def is_aggregate(expression: Expression) -> bool:
@@ -269,14 +261,15 @@ def variables_in(expression: Expression) -> frozenset[str]:
     return frozenset(found)
 
 
-def _pattern_variables(expression: Expression) -> Iterator[str]:
+def patterns_of(expression: Expression) -> tuple[syntax.PathPattern, ...]:
+    """The path patterns of a pattern expression; none for any other expression."""
     if isinstance(expression, (syntax.PatternPredicate, syntax.PatternCount)):
-        patterns = expression.patterns
-    elif isinstance(expression, syntax.PatternComprehension):
-        patterns = (expression.pattern,)
-    else:
-        return
-    pending = list(patterns)
+        return expression.patterns
+    return (expression.pattern,) if isinstance(expression, syntax.PatternComprehension) else ()
+
+
+def _pattern_variables(expression: Expression) -> Iterator[str]:
+    pending = list(patterns_of(expression))
     while pending:
         pattern = pending.pop()
         names = [pattern.variable]

@@ -79,9 +79,7 @@ def is_deleted(context: Context, thing: Any) -> bool:
 def label_exists(context: Context, entity: Any, label: str | None) -> bool:
     if isinstance(entity, (NodeRef, Node)):
         return label in labels_from(context, entity)
-    return (
-        isinstance(entity, (RelationshipRef, Relationship)) and rel_type(context, entity) == label
-    )
+    return isinstance(entity, RelationshipRef | Relationship) and rel_type(context, entity) == label
 
 
 # ----------------------------------------------------------------------------- one node

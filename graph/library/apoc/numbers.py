@@ -3,12 +3,7 @@
 import math
 import re
 from collections.abc import Callable
-from decimal import (
-    ROUND_HALF_EVEN,
-    Context,
-    Decimal,
-    InvalidOperation,
-)
+from decimal import ROUND_HALF_EVEN, Context, Decimal, InvalidOperation
 from functools import partial
 from typing import Any
 

@@ -50,9 +50,9 @@ from rayft.graph.cypher.syntax import (
     Variable,
     With,
 )
-from rayft.graph.cypher.syntax.dataclass_fields import field_names
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.cypher.syntax.trees import aggregates, all_nodes
+from rayft.graph.cypher.syntax.variables import rewrite
 from rayft.graph.errors import CypherError
 from rayft.graph.library.apoc.support.definition import Namespace, failure
 from rayft.graph.library.apoc.support.statements import check_same_database
@@ -355,19 +355,15 @@ def _evaluated(clause: Return) -> tuple[Clause, ...]:
     return (With(projection, None, position=clause.position), finish) if items else (finish,)
 
 
-def _with_variables(tree: Any, names: Mapping[str, str]) -> Any:
+def _with_variables(query: Query, names: Mapping[str, str]) -> Query:
     """Replace each parameter in ``names`` by its variable. APOC accepts a column in both forms."""
-    if isinstance(tree, Parameter) and tree.name in names:
-        return Variable(names[tree.name], position=tree.position)
-    if isinstance(tree, tuple):
-        return tuple(_with_variables(item, names) for item in tree)
-    changes = {}
-    for name in field_names(type(tree)) or ():
-        value = getattr(tree, name)
-        changed = _with_variables(value, names)
-        if changed is not value:
-            changes[name] = changed
-    return replace(tree, **changes) if changes else tree
+
+    def variable(node: object) -> Variable | None:
+        if isinstance(node, Parameter) and node.name in names:
+            return Variable(names[node.name], position=node.position)
+        return None
+
+    return rewrite(query, variable)
 
 
 # ----------------------------------------------------------------------------- results

@@ -25,10 +25,7 @@ from rayft.graph.library.graph_types.specification import (
 )
 from rayft.graph.library.memgraph.searching import VECTOR_INFO, vector_indexes
 from rayft.graph.library.procedures.dump_database import dump_database
-from rayft.graph.library.procedures.show_functions import (
-    FUNCTION_COLUMNS,
-    function_rows,
-)
+from rayft.graph.library.procedures.show_functions import FUNCTION_COLUMNS, function_rows
 from rayft.graph.library.procedures.tool_procedures import CONFIGURATION, schema_info
 from rayft.graph.library.procedures.ttl_commands import SHOW_TTL, TTL_COLUMNS
 from rayft.graph.library.triggers import procedures as triggers
