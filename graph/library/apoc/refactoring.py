@@ -3,7 +3,6 @@
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from operator import itemgetter
 from typing import Any
 
 import numpy as np
@@ -20,8 +19,8 @@ from rayft.graph.library.apoc.support.selection import (
     nodes_of,
     relationships_of,
 )
-from rayft.graph.library.apoc.support.values import is_true, text_of
-from rayft.graph.storage.reading.interface import GraphReads
+from rayft.graph.library.apoc.support.values import is_true, properties_in, text_of
+from rayft.graph.storage.reading.interface import GraphReads, scan_pages
 from rayft.graph.storage.schema import NODE
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
 from rayft.graph.values.semantics import group_key
@@ -174,25 +173,24 @@ def merge_into(
     root = call.changes.root_at([first.id, *others])
     labels = dict.fromkeys([label for other in others for label in root.labels_of(other)])
     links = attached_links(root, [first.id, *others] if options.merge_relationships else others)
-    turns = {other: turn for turn, other in enumerate(others)}
-    own: list[_RelationshipCopy] = []
-    moving: list[tuple[list[int], _RelationshipCopy]] = []
+    gone = set(others)
+    own = []
+    moving = []
     for link in links:
         is_loop = link.source == link.target
-        if moves := [turns[end] for end in {link.source, link.target} if end in turns]:
+        if link.source in gone or link.target in gone:
             if options.new_loops or not is_loop:
-                moving.append((sorted(moves, reverse=True), link))
+                moving.append(link)
         elif not (is_loop and options.keep_loops):
             own.append(link)
     check_nothing_hidden(call, others, of_nodes=True)
     check_nothing_hidden(call, [first.id], of_nodes=True, keys=properties)
-    _check_carried(call, (link for _, link in moving))
+    _check_carried(call, moving)
     call.changes.delete(others)
-    # The copies are as old as they would be if the nodes were merged one after another.
     copies = []
-    for _, link in sorted(moving, key=itemgetter(0)):
-        source = first.id if link.source in turns else link.source
-        target = first.id if link.target in turns else link.target
+    for link in _by_age(moving, [first.id, *others], options) if len(others) > 1 else moving:
+        source = first.id if link.source in gone else link.source
+        target = first.id if link.target in gone else link.target
         copies.append(_RelationshipCopy(-1, link.type, source, target, link.properties))
     if options.merge_relationships:
         _merge_alike(call, own + copies, options)
@@ -201,6 +199,25 @@ def merge_into(
             _put(call, link, link.source, link.target)
     call.changes.add_labels(first, labels)
     call.changes.set_properties(first, properties)
+
+
+def _by_age(
+    links: Sequence[_RelationshipCopy], nodes: Sequence[int], options: MergeOptions
+) -> list[_RelationshipCopy]:
+    """Order relationships as APOC copies them last, which merges one node after another."""
+    turns = {node: turn for turn, node in enumerate(nodes)}
+
+    def moves(link: _RelationshipCopy) -> list[int]:
+        return sorted([turns[n] for n in {link.source, link.target} if turns.get(n)], reverse=True)
+
+    # Parallel relationships with the first node are one already when their other end has its turn.
+    bundles: dict[Any, list[_RelationshipCopy]] = {}
+    for link in sorted(links, key=moves)[::-1]:
+        low, high = sorted([turns.get(link.source, -1), turns.get(link.target, -1)])
+        is_bundled = options.merge_relationships and 0 <= low < high > 1
+        key = (link.type, high, link.source == nodes[high]) if is_bundled else link.id
+        bundles.setdefault(key, []).append(link)
+    return [link for bundle in bundles.values() for link in bundle][::-1]
 
 
 def _merge_alike(call: Call, links: Sequence[_RelationshipCopy], options: MergeOptions) -> None:
@@ -373,9 +390,7 @@ def clone_subgraph(call: Call, nodes: Any, rels: Any, config: Map | None) -> Ite
     for link in _links(root, ids):
         if link.source in places and link.target in places:
             held = {key: v for key, v in link.properties.items() if key not in skipped}
-            ends = (NodeRef(places[end]) for end in (link.source, link.target))
-            source, target = ends
-            call.changes.create_relationship(source, link.type, target, held)
+            _put(call, replace(link, properties=held), places[link.source], places[link.target])
 
 
 @REFACTORING.procedure(
@@ -501,9 +516,7 @@ def _joint(
 def as_boolean(call: Call, entity: Any, key: str, yes: Any, no: Any) -> None:
     if type(entity) not in (NodeRef, RelationshipRef):
         return
-    root = call.changes.root_of(entity)
-    node = type(entity) is NodeRef
-    held = (root.node_properties if node else root.relationship_properties)(entity.id)
+    held = properties_in(call.changes.root_of(entity), entity)
     if key in held:
         value = group_key(held[key])
         is_yes, is_no = (value in map(group_key, values) for values in (yes, no))
@@ -565,7 +578,7 @@ def _holding(
     if chosen:
         pages: Iterator[Any] = iter([ids_of(nodes_of(root, chosen))])
     else:
-        pages = _scan(call, root, label)
+        pages = scan_pages(root.scan_nodes, label, _PAGE, call.budget.check)
     for ids in pages:
         found = ids if label is None else ids[root.has_label(ids, label)]
         values = [True] * len(found) if key is None else root.node_property(found, key).to_list()
@@ -576,15 +589,6 @@ def _holding(
         )
 
 
-def _scan(call: Call, root: GraphReads, label: str | None) -> Iterator[Any]:
-    start: int | None = 0
-    while start is not None:
-        call.budget.check()
-        ids, start = root.scan_nodes(label, start, _PAGE)
-        if len(ids):
-            yield ids
-
-
 _RENAMED = (
     "(batches :: INTEGER, total :: INTEGER, timeTaken :: INTEGER, committedOperations :: INTEGER, "
     "failedOperations :: INTEGER, failedBatches :: INTEGER, retries :: INTEGER, "
@@ -593,35 +597,18 @@ _RENAMED = (
 )
 
 
-def _renamed(call: Call, total: int, *names: str) -> tuple[Any, ...]:
+def _renamed(call: Call, total: int, name: str) -> tuple[Any, ...]:
     """Build a rename's result row, which lists indexes and constraints still on the old name."""
-    infos = [
-        info
+    indexes = [
+        info.name
         for info in call.root.indexes()
-        if info.label in names or set(names) & set(info.top_keys)
+        if info.constraint is None and name in (info.label, *info.top_keys)
     ]
     batches = 1 if total else 0
     batch = {"total": batches, "committed": batches, "failed": 0, "errors": {}}
     operations = {"total": total, "committed": total, "failed": 0, "errors": {}}
-    rules = [
-        info.name
-        for info in call.root.constraints()
-        if info.label in names or set(names) & set(info.properties)
-    ]
-    return (
-        batches,
-        total,
-        0,
-        total,
-        0,
-        0,
-        0,
-        {},
-        batch,
-        operations,
-        rules,
-        [info.name for info in infos if info.constraint is None],
-    )
+    rules = [one.name for one in call.root.constraints() if name in (one.label, *one.properties)]
+    return batches, total, 0, total, 0, 0, 0, {}, batch, operations, rules, indexes
 
 
 @REFACTORING.procedure(
@@ -634,8 +621,7 @@ def rename_label(call: Call, old: str, new: str, chosen: Any) -> Iterator[Any]:
     found = [NodeRef(id) for id, _ in _holding(call, call.changes.root, chosen, None, old)]
     for node in found:
         call.changes.add_labels(node, [new])
-    if new != old:
-        for node in found:
+        if new != old:
             call.changes.remove_labels(node, [old])
     yield _renamed(call, len(found), old)
 
@@ -659,10 +645,7 @@ def _relationships(call: Call, chosen: Any, type: str | None) -> Iterator[_Relat
     if chosen:
         yield from _links(root, [rel.id for rel in relationships_of(root, chosen)])
         return
-    start: int | None = 0
-    while start is not None:
-        call.budget.check()
-        ids, start = root.scan_relationships(type, start, _PAGE)
+    for ids in scan_pages(root.scan_relationships, type, _PAGE, call.budget.check):
         yield from _links(root, ids.tolist())
 
 

@@ -98,7 +98,8 @@ def user_procedure(
 
     def compute(given: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
         if given.changes is not None:
-            given.changes.context.before_outside_effect()
+            given.changes.flush()
+            given.execution.context.before_outside_effect()
         values = tuple(python_value(argument, given.root) for argument in arguments)
         rows: list[list[Any]] = []
         for row in call(given, values):

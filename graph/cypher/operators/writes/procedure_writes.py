@@ -19,7 +19,6 @@ from rayft.graph.authorization.restricted.view import stored_root
 from rayft.graph.cypher.operators.base import Execution
 from rayft.graph.cypher.operators.writes.delete import delete
 from rayft.graph.cypher.operators.writes.statement_writer import writer_of
-from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.errors import CorruptionError, GraphError, LimitError
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.reading.accesses import ALL_NODES, LABEL, TYPE, Access, AccessLog, Action
@@ -77,12 +76,6 @@ class ProcedureWrites:
         """Mark the changes that follow as those of the next input row."""
         if self._pending[-1]:
             self._pending.append([])
-
-    @property
-    def context(self) -> Context:
-        """The context for functions, after all pending writes have been applied."""
-        self.flush()
-        return self._context
 
     @property
     def allocator(self) -> IdAllocator:

@@ -118,6 +118,25 @@ def test_rows_that_do_not_overlap_leave_few_steps(call):
     assert 0 < len(graph.log[-1].steps) < 12
 
 
+@pytest.mark.parametrize("mode", ["combine", "discard", "overwrite"])
+def test_a_merge_of_many_nodes_equals_merges_of_pairs_in_turn(mode):
+    rng = Random(mode)
+    text = (
+        "UNWIND $lists AS keys WITH COLLECT { UNWIND keys AS k MATCH (n {k: k}) RETURN n } AS ns "
+        "CALL apoc.refactor.mergeNodes(ns, $config) YIELD node RETURN 1"
+    )
+    listing = "MATCH (a)-[r]->(b) RETURN id(a), id(b), type(r), r.w"
+    for _ in range(8):
+        links = [[w, *rng.choices(range(5), k=2), rng.choice("AAAB"), 1] for w in range(20)]
+        whole = built([[k, "N", 1] for k in range(5)], links)
+        in_turn = whole.fork()
+        first, *others = rng.sample(range(5), 4)
+        config = {"properties": mode, "mergeRels": True, "preserveExistingSelfRels": False}
+        whole.run(text, lists=[[first, *others]], config=config)
+        in_turn.run(text, lists=[[first, other] for other in others], config=config)
+        assert sorted(map(shown, whole.run(listing))) == sorted(map(shown, in_turn.run(listing)))
+
+
 def test_the_first_row_that_fails_gives_the_error():
     graph = built(
         [[0, "S", 1], [1, "N", 2], [2, "N", 1], [3, "T", 2], [4, "N", 1]], [[0, 4, 4, "A", 1]]
