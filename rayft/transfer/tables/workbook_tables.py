@@ -89,9 +89,10 @@ def workbook_tables(path: Path) -> list[Table]:
         is_unnamed = count == 1 and _UNNAMED.fullmatch(name)
         table = _Sheet(table_name(path) if is_unnamed else name, f"{path}[{name}]", path, rows)
         table.part = name
-        if types and not tables:  # the sheet of a query's export
+        exported = {key: types[key] for key in table.header if key in types}
+        if 2 * len(exported) > len(types):  # a query's export, wherever its sheet has been moved
             table.is_typed_in = False
-            table.exported_types = {key: types[key] for key in table.header if key in types}
+            table.exported_types = exported
         if name in hidden:
             table.notes.append(f"the sheet is hidden; --kind '{table.name}=skip' leaves it out")
         table.omissions |= lacking

@@ -11,6 +11,7 @@ import rayft
 from rayft.cli.transfer.export_command import export
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.row_files import write_rows
+from rayft.transfer.tables.workbook_tables import workbook_tables
 
 pytestmark = pytest.mark.extended(needs="whole servers")
 
@@ -73,6 +74,21 @@ def test_an_import_reads_the_values_again(db, tmp_path):
     found = [row[0] for row in db.query("MATCH (n) RETURN properties(n) ORDER BY n.id")]
     for ours, theirs in zip(found, wanted, strict=True):
         assert repr(sorted(ours.items())) == repr(sorted(theirs.items()))
+
+
+def test_the_types_stay_with_their_sheet_if_another_is_put_before_it(db, tmp_path):
+    path = tmp_path / "rows.xlsx"
+    db.export(path, "UNWIND ['1', '2'] AS id RETURN id, 1.0 AS score, [1] AS list")
+    book = openpyxl.load_workbook(path)
+    book.active.title = "Pair"
+    added = book.create_sheet("Total", 0)
+    added.append(["id", "count"])
+    added.append([7, 2])
+    book.save(path)
+    assert [(table.name, len(table.exported_types)) for table in workbook_tables(path)] == [
+        ("Total", 0),
+        ("Pair", 3),
+    ]
 
 
 @pytest.mark.parametrize(
