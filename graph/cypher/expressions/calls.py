@@ -157,7 +157,8 @@ class CallNode(Compiled):
         if count * _GROUP_ROWS_MIN > length:
             return None
         pieces = []
-        for rows in np.split(groups.argsort(kind="stable"), np.bincount(groups).cumsum()[:-1]):
+        order = groups.astype(np.min_scalar_type(count)).argsort(kind="stable")  # a radix sort
+        for rows in np.split(order, np.bincount(groups).cumsum()[:-1]):
             some = [each.take(rows[:1]) if len(each) > 1 else each for each in vectors]
             some[main] = column.take(rows)
             try:

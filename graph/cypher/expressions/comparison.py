@@ -49,7 +49,7 @@ from rayft.graph.values.semantics import MIRRORED_OPERATORS, UNORDERED, compare,
 from rayft.graph.values.temporal.vector import TemporalType, TemporalVector
 from rayft.graph.values.temporal.vector_fields import cell_operands, order_keys
 from rayft.graph.values.text_vector import TextVector
-from rayft.graph.values.vector import CHUNK_ROWS, BoolArray, Chunk, Kind, Vector
+from rayft.graph.values.vector import CHUNK_ROWS, Chunk, Kind, Vector
 
 if TYPE_CHECKING:
     from rayft.graph.cypher.functions import kernels
@@ -243,17 +243,6 @@ def _moments(operator: str, left: TemporalVector, right: TemporalVector) -> Vect
     return Vector(Kind.BOOL, _PYTHON[operator](order, 0), ~nulls if nulls.any() else None)
 
 
-def not_null(left: Vector, right: Vector, length: int) -> BoolArray | None:
-    """Return the mask of rows in which neither string is null. None stands for all rows.
-
-    Either vector may be a constant of length 1.
-    """
-    if None not in left.data.tolist() and None not in right.data.tolist():
-        return None
-    missing = left.null_mask() | right.null_mask()
-    return ~missing if len(missing) == length else np.repeat(~missing, length)
-
-
 def _have_one_dictionary(left: TextVector, right: TextVector) -> bool:
     return left.dictionary == right.dictionary and left.dictionary.is_distinct
 
@@ -264,17 +253,19 @@ def _strings(operator: str, left: Vector, right: Vector, length: int) -> Vector:
     if is_equality and is_coded(left) and is_coded(right) and _have_one_dictionary(left, right):
         valid = (left.codes != 0) & (right.codes != 0)
         return Vector(Kind.BOOL, python(left.codes, right.codes), None if valid.all() else valid)
-    if (is_for_kernels(left) or is_for_kernels(right)) and (
+    has_objects = any(type(side) is Vector and len(side) > 1 for side in (left, right))
+    is_long = not has_objects and (is_for_kernels(left) or is_for_kernels(right))
+    if is_long and (
         found := where_present([left, right], partial(kernels.compared_texts, operator))
     ):
         return found
-    present = not_null(left, right, length)
+    missing = left.null_mask() | right.null_mask()
+    present = ~missing if missing.any() else None
     sides = left.data, right.data
     if present is not None and not is_equality:  # null has no order
         sides = np.where(present, left.data, ""), np.where(present, right.data, "")
     # On object arrays NumPy compares with Python's own operator, in C.
-    data: Array = python(*sides)
-    return Vector(Kind.BOOL, data if len(data) == length else np.repeat(data, length), present)
+    return repeat(Vector(Kind.BOOL, python(*sides), present), length)
 
 
 STRING_TESTS = {operator: test for operator, test in TEXT_TESTS.items() if operator != "="}
@@ -308,11 +299,6 @@ class StringPredicateNode(BinaryNode):
 
     def _tested(self, subject: Vector, pattern: Vector, length: int, context: Context) -> Vector:
         test = STRING_TESTS[self.operator]
-        if subject.kind is Kind.STRING and pattern.kind is Kind.STRING and len(pattern) == 1:
-            mark = pattern.data[0]
-            if mark is not None and len(subject) == length:
-                texts = paced(subject.data.tolist(), context)
-                return bool_vector([None if text is None else test(text, mark) for text in texts])
         left = boxed(subject, length)
         right = boxed(pattern, length)
         return bool_vector(

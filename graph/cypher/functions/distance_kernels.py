@@ -8,6 +8,7 @@ import numpy.typing as npt
 from pyarrow import compute
 
 from rayft._lazy_modules import LazyModule
+from rayft.graph.cypher.expressions.basic import repeat
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.values.arrays import pieces
 from rayft.graph.values.arrow_texts import (
@@ -59,7 +60,8 @@ class _Texts(NamedTuple):
 
 def of_pairs(measure: Callable[..., Array | None], kind: Kind) -> Callable[..., Vector | None]:
     def kernel(context: Context, *columns: Vector) -> Vector | None:
-        first, second = [_Texts.of(column, measure is dice) for column in columns]
+        length = max(map(len, columns))
+        first, second = [_Texts.of(repeat(each, length), measure is dice) for each in columns]
         found = None if first is None or second is None else measure(context, first, second)
         return None if found is None else Vector(kind, found)
 
@@ -121,20 +123,23 @@ def dice(context: Context, first: _Texts, second: _Texts) -> Array | None:
 
 def _shared_bigrams(ours: Array, is_ours: Array, theirs: Array, is_theirs: Array) -> list[Array]:
     """Mark our bigrams that have a match of their own, and all bigrams within the words of both."""
-    is_ours = _bigram_starts(ours, is_ours)
-    is_theirs = _bigram_starts(theirs, is_theirs)
+    bits = 8 * max(ours.itemsize, theirs.itemsize)
+    ours, is_ours = _bigrams(ours, is_ours, bits)
+    theirs, is_theirs = _bigrams(theirs, is_theirs, bits)
+    theirs *= is_theirs
     is_shared = np.empty_like(is_ours)
     kind = np.min_scalar_type(len(ours))
-    for at in range(len(is_ours)):  # the nth occurrence of a bigram needs n equal ones
-        own = (ours[:at] == ours[at]) & (ours[1 : at + 1] == ours[at + 1])
-        other = (theirs[:-1] == ours[at]) & (theirs[1:] == ours[at + 1]) & is_theirs
-        is_shared[at] = own.view(np.uint8).sum(0, kind) < other.view(np.uint8).sum(0, kind)
+    for at, bigram in enumerate(ours):  # the nth occurrence of a bigram needs n equal ones
+        earlier = (ours[:at] == bigram).view(np.uint8).sum(0, kind)
+        is_shared[at] = earlier < (theirs == bigram).view(np.uint8).sum(0, kind)
     return [is_shared & is_ours, is_ours, is_theirs]
 
 
-def _bigram_starts(letters: Array, exists: Array) -> Array:
+def _bigrams(letters: Array, exists: Array, bits: int) -> tuple[Array, Array]:
+    """Number the bigrams, and mark those within words. The number 0 is that of two blanks."""
     in_word = exists & _IN_WORD.take(letters)
-    return np.logical_and(in_word[:-1], in_word[1:])
+    numbers = (letters ^ ord(" ")).astype(f"u{bits // 4}")
+    return numbers[:-1] * (1 << bits) | numbers[1:], in_word[:-1] & in_word[1:]
 
 
 def jaro_winkler(context: Context, first: _Texts, second: _Texts) -> Array | None:

@@ -2,26 +2,26 @@
 
 A function names its kernel by ``kernel=``. The kernel gets the context, the first argument as a
 column without nulls, and the other arguments as constants that are not null. One of ``OF_COLUMNS``
-gets all arguments as columns of strings. A kernel answers only for inputs on which it is known to
-equal the function's plain definition. For any other input, and for one that would raise an error,
-it returns None, and the plain definition decides.
+gets all arguments as vectors of strings, a constant as one row. A kernel answers only for inputs on
+which it is known to equal the function's plain definition. For any other input, and for one that
+would raise an error, it returns None, and the plain definition decides.
 """
 
 import hashlib
 from collections.abc import Callable, Sequence
 from functools import partial
+from itertools import cycle
 from typing import Any
 
 import numpy as np
 import pyarrow as pa
 from pyarrow import compute
 
-from rayft.graph.cypher.expressions.basic import has_nulls, repeat
+from rayft.graph.cypher.expressions.basic import has_nulls
 from rayft.graph.cypher.functions import distance_kernels, list_kernels, temporal_kernels
 from rayft.graph.cypher.functions.strings import BLANKS
-from rayft.graph.cypher.runtime.evaluation import Context, counted_lists
+from rayft.graph.cypher.runtime.evaluation import Context, counted_lists, paced
 from rayft.graph.cypher.runtime.value_arithmetic import float_text
-from rayft.graph.storage.cells.heap_texts import HeapTexts
 from rayft.graph.values import arrow_texts
 from rayft.graph.values.arrays import pieces
 from rayft.graph.values.arrow_texts import (
@@ -44,7 +44,6 @@ from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.references import boxed
 from rayft.graph.values.regex_subset import in_re2
 from rayft.graph.values.temporal.vector import TemporalType
-from rayft.graph.values.text_vector import TextVector
 from rayft.graph.values.vector import Kind, Vector
 
 Kernel = Callable[..., Vector | None]
@@ -72,19 +71,17 @@ def called(
     """Run a kernel. With ``handles_nulls``, a null argument need not give null."""
     if handles_nulls and name not in _DISTANCES and any(map(has_nulls, arguments)):
         return None
+    context.deadline_check()
     if name in _DISTANCES or any(len(each) > 1 for each in arguments[1:]):
         kinds = [each.kind for each in arguments]
         if name not in OF_COLUMNS or kinds != [Kind.STRING] * (3 if name == "replace" else 2):
             return None
-        context.deadline_check()
-        columns = [repeat(each, max(map(len, arguments))) for each in arguments]
-        return where_present(columns, partial(OF_COLUMNS[name], context))
+        return where_present(arguments, partial(OF_COLUMNS[name], context))
     constants = [boxed(each.slice(0, 1))[0] for each in arguments[1:]]
     if not all(map(_is_plain, constants)):
         return None
     if name in _OF_TEXTS and arguments[0].kind is not Kind.STRING:
         return None
-    context.deadline_check()
     return where_present(arguments[:1], lambda column: KERNELS[name](context, column, *constants))
 
 
@@ -108,24 +105,18 @@ def _of_texts(operation: Callable[..., Array | None], *types: type) -> Kernel:
 
 
 def _mapped(method: Callable[..., Any], kind: Kind, context: Context, *columns: Vector) -> Any:
-    """Apply a method of ``str`` to the rows of columns of short strings, in a loop of C."""
+    """Apply a method of ``str`` to the rows of columns of strings, in a loop of C."""
     texts = [column.data.tolist() for column in columns]
-    if not all(map(_are_short, columns, texts)):
-        return None
-    results = map(method, *texts)
+    length = max(map(len, texts))
+    sides = [cycle(some) if len(some) == 1 else some for some in texts]
+    results = paced(map(method, *sides), context)
     if kind is not Kind.STRING:
-        return Vector.of(kind, np.fromiter(results, np.int64, len(columns[0])))
+        return Vector.of(kind, np.fromiter(results, np.int64, length))
     size = (max(map(len, texts[0])) + 1) * (max(map(len, texts[-1])) + 1)  # it may grow so much
     if size > TEXT_BYTES_MAX:
         return None
-    context.budget.expect(size * len(columns[0]))
-    return Vector.objects(list(results), kind)
-
-
-def _are_short(column: Vector, texts: list[str]) -> bool:
-    if isinstance(column, TextVector) and isinstance(stored := column.dictionary, HeapTexts):
-        return not stored.heap.has_large
-    return max(map(len, texts)) <= TEXT_BYTES_MAX
+    context.budget.expect(size * length)
+    return Vector(kind, np.fromiter(results, object, length))
 
 
 def _result(array: Array | None, context: Context) -> Vector | None:

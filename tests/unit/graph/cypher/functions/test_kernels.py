@@ -6,6 +6,7 @@ import sys
 from collections import Counter
 from datetime import timedelta, timezone
 from functools import cache
+from itertools import count
 from random import Random
 from types import SimpleNamespace
 
@@ -559,6 +560,9 @@ def test_measures_of_matrices(letters, longest):
     assert found == [_jaro_winkler(*pair) for pair in pairs]
     found = kernels.called("dice", context, columns).to_list()
     assert found == [sorensen_dice(*pair, "en") for pair in pairs]
+    narrow = "aa  \0\0ab"  # a constant whose letters take one byte each
+    found = kernels.called("dice", context, [Vector.constant(narrow, 1), columns[1]]).to_list()
+    assert found == [sorensen_dice(narrow, second, "en") for _, second in pairs]
 
 
 @pytest.mark.parametrize(
@@ -587,6 +591,15 @@ def test_a_kernel_checks_the_deadline_between_pieces_and_asks_the_budget():
     arguments = [Vector.constant("a" * 50, 10), Vector.constant("a", 1), Vector.constant("bb", 1)]
     assert kernels.called("regex_replace", context, arguments).to_list() == ["b" * 100] * 10
     assert asked.count("time") > 10 and asked[-1] >= 1_000
+
+
+def test_a_slow_search_in_two_columns_checks_the_deadline_after_each_row():
+    checks = []
+    budget = SimpleNamespace(seconds=count().__next__)
+    context = SimpleNamespace(deadline_check=lambda: checks.append(1), budget=budget)
+    arguments = [Vector.constant(each, 200) for each in ("a" * 2_000, "b")]
+    assert kernels.called("contains", context, arguments).to_list() == [False] * 200
+    assert len(checks) > 100
 
 
 def test_long_results_are_left_to_the_plain_definition_which_charges_them():
