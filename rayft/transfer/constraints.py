@@ -86,11 +86,6 @@ class Constraint:
             yield from zip(*database.run(query, {"rows": some})[0], strict=True)
 
 
-def unique_key(values: Sequence[Any]) -> Hashable | None:
-    """The key that a uniqueness constraint compares; None if a missing value exempts the row."""
-    return key_of(list(values))
-
-
 def key_constraint_name(label: str, table: str) -> str:
     """Name the constraint on a label's key, so that it records the SQL table behind the label."""
     return f"{label} from {table}"
@@ -184,7 +179,7 @@ class BatchCheck:
         unchanged = {holder for place, holder in holders.items() if holder == ids[place]}
         updated -= unchanged
         for place, values in enumerate(rows):
-            key = unique_key(values) if constraint.is_unique else None
+            key = key_of(values) if constraint.is_unique else None  # a null exempts the row
             if reason := constraint.violation(values):
                 yield place, reason
             elif key is not None and ids.item(place) not in unchanged:

@@ -21,22 +21,11 @@ class Origin:
 
 
 @dataclass(slots=True)
-class NodeRow:
-    """A node in a file."""
+class EntityRow:
+    """A node or relationship in a file."""
 
-    key: str
-    labels: Sequence[str]
-    properties: Mapping[str, Any]
-    origin: Origin
-
-
-@dataclass(slots=True)
-class RelationshipRow:
-    """A relationship in a file. ``start`` and ``end`` are the keys of its nodes."""
-
-    start: str
-    end: str
-    type: str
+    keys: Sequence[str]  # a node's own key, or those of a relationship's start and end
+    names: Sequence[str]  # the labels, or the type
     properties: Mapping[str, Any]
     origin: Origin
 

@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from decimal import Decimal
 from enum import Enum, auto
-from itertools import islice
+from itertools import batched
 from typing import Any, Final, Protocol
 
 import numpy as np
@@ -20,7 +20,7 @@ from rayft.frames.text_cells import TextCells, taken
 from rayft.graph.storage.base.names import PART
 from rayft.graph.storage.write_set import CreateNodes, CreateRelationships, Operation, WriteSet
 from rayft.graph.values.vector import IntArray, Vector
-from rayft.transfer.entities import NodeRow, Origin, RelationshipRow, Skipped
+from rayft.transfer.entities import EntityRow, Origin, Skipped
 from rayft.transfer.typed_text import text_of
 
 KEY_SEPARATOR: Final = "\x1f"  # separates the parts of a composite key
@@ -58,9 +58,8 @@ class Keys:
     # The ids as strings, or as an array of integers, where 7 is the same id as "7". Only a rejected
     # row may lack its string.
     values: Sequence[Any] | IntArray
-    identity: NodeIdentity | None = (
-        None  # how these nodes are found if the import has not made them
-    )
+    # How these nodes are found if the import has not made them.
+    identity: NodeIdentity | None = None
     # Whether the id space knows a composite id by the text of its parts, without a separator.
     is_joined: bool = False
 
@@ -220,6 +219,11 @@ def id_text(cell: Any) -> str:
     return cell.hex() if isinstance(cell, (bytes, bytearray)) else text_of(cell)
 
 
+def key_text(parts: Iterable[Any]) -> str:
+    """The text by which a key of one or several values is compared."""
+    return KEY_SEPARATOR.join(map(id_text, parts))
+
+
 def composite_ids(parts: Sequence[TextCells]) -> TextCells:
     """Join the parts of each id. An id is null if one of its parts is."""
     if len(parts) == 1:
@@ -228,14 +232,13 @@ def composite_ids(parts: Sequence[TextCells]) -> TextCells:
     return TextCells(compute.binary_join_element_wise(*(one.array for one in parts), separator))
 
 
-def batches_of(rows: Iterable[NodeRow | RelationshipRow | Skipped]) -> Iterator[Batch]:
+def batches_of(rows: Iterable[EntityRow | Skipped]) -> Iterator[Batch]:
     """Gather rows into batches. The rows must be all nodes, or all relationships, of one file."""
-    remaining = iter(rows)
-    while some := list(islice(remaining, _ROWS)):
+    for some in batched(rows, _ROWS, strict=False):
         skipped = [row for row in some if isinstance(row, Skipped)]
         found = [row for row in some if not isinstance(row, Skipped)]
         numbers: dict[tuple[str, ...], int] = {}
-        kinds = [numbers.setdefault(_names(row), len(numbers)) for row in found]
+        kinds = [numbers.setdefault(tuple(row.names), len(numbers)) for row in found]
         maps = [row.properties for row in found]
         names = dict.fromkeys(name for values in maps for name in values)
         is_sparse = len(names) * len(maps) > _CELLS_A_VALUE_MAX * (sum(map(len, maps)) + len(maps))
@@ -246,7 +249,7 @@ def batches_of(rows: Iterable[NodeRow | RelationshipRow | Skipped]) -> Iterator[
             list(numbers),
             np.array(kinds, np.int64),
             {name: Vector.from_values([values.get(name) for values in maps]) for name in columns},
-            _keys(found) if found else (),
+            [Keys("", list(texts)) for texts in zip(*(row.keys for row in found), strict=True)],
             skipped=skipped,
             maps=maps if is_sparse else (),
         )
@@ -257,14 +260,3 @@ def _has_values(vector: Vector) -> bool:
         any(value is not None for value in vector.slice(0, 1).to_list())
         or not vector.null_mask().all()
     )
-
-
-def _names(row: NodeRow | RelationshipRow) -> tuple[str, ...]:
-    return tuple(row.labels) if isinstance(row, NodeRow) else (row.type,)
-
-
-def _keys(rows: Sequence[NodeRow | RelationshipRow]) -> list[Keys]:
-    if isinstance(rows[0], NodeRow):
-        return [Keys("", [row.key for row in rows if isinstance(row, NodeRow)])]
-    ends = [(row.start, row.end) for row in rows if isinstance(row, RelationshipRow)]
-    return [Keys("", texts) for texts in zip(*ends, strict=True)]

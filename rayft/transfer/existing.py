@@ -50,6 +50,7 @@ from rayft.transfer.entity_batches import (
     Matching,
     NodeIdentity,
     id_text,
+    key_text,
 )
 from rayft.transfer.id_table import NOWHERE
 from rayft.transfer.import_target import ImportTarget, pattern_of
@@ -308,7 +309,7 @@ class Existing:
         rows = self._database.run(f"{match} RETURN {columns}", {"values": values})
         found: dict[str, int] = {}
         for node, *key in zip(*rows[0], strict=True):
-            text = _comparable_key(KEY_SEPARATOR.join(map(id_text, key)), identity.types)
+            text = _comparable_key(key_text(key), identity.types)
             found[text] = node if found.get(text, node) == node else SEVERAL
         wanted = (_comparable_key(text, identity.types) for text in texts)
         return np.array([found.get(text, NOWHERE) for text in wanted], np.int64)

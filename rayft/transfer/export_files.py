@@ -4,9 +4,9 @@ import os
 import sys
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager, nullcontext
 from pathlib import Path
-from typing import IO, Final
+from typing import Final
 
 from rayft.actors.base.output_paths import check_replaceable, unfinished_name
 from rayft.actors.base.stray_files import has_lasting_strays, own_paths, remove_tree
@@ -28,12 +28,6 @@ ENDINGS: Final = {
     ".graphml": "graphml",
     ".xlsx": "xlsx",
 }
-
-
-def form_of(target: Path) -> str | None:
-    """The format for a target's file extension: CSV for a folder, and None if unknown."""
-    ending = target.suffix.lower()
-    return ENDINGS.get(ending, "csv" if not ending or target.is_dir() else None)
 
 
 def _check_target(target: Path, replace: bool, force: bool, new: Path | None = None) -> None:
@@ -71,22 +65,13 @@ def write_graph(
         schema = "".join(f"{statement};\n" for statement in reader.schema())
         (path / SCHEMA_FILE).write_text(schema, "utf-8")
         return notes
-    with _opened(path) as file:
+    with nullcontext(sys.stdout) if str(path) == "-" else path.open("w", encoding="utf-8") as file:
         if form == "cypher":
             return reader.write(CypherWriter(file, reader.schema()), progress, as_objects=True)
         if form == "graphml":
             with tempfile.TemporaryFile("w+", encoding="utf-8") as spool:
                 return reader.write(GraphMLWriter(file, spool), progress)
         return reader.write(JsonLinesWriter(file), progress)
-
-
-@contextmanager
-def _opened(path: Path) -> Iterator[IO[str]]:
-    if str(path) == "-":
-        yield sys.stdout
-        return
-    with path.open("w", encoding="utf-8") as file:
-        yield file
 
 
 @contextmanager
@@ -103,38 +88,31 @@ def replacing(target: Path, replace: bool, *, force: bool = False) -> Iterator[P
     try:
         yield new
         _check_target(place, replace, force, new)
-        if must_stay:
-            _replace_contents(new, place)
-        else:
-            _put_in_place(new, place)
+        _put_in_place(new, place, must_stay)
     finally:
         remove_tree(new)
 
 
-def _put_in_place(new: Path, target: Path) -> None:
-    """Rename a file or folder. The old ``target`` is deleted only after that has succeeded."""
+def _put_in_place(new: Path, target: Path, must_stay: bool) -> None:
+    """Rename a file or folder, or move its files up into a ``target`` that must stay.
+
+    What was there is deleted only after that has succeeded.
+    """
     if not (os.path.lexists(target) and (new.is_dir() or target.is_dir())):
         new.replace(target)
         return
-    old = target.rename(new.with_suffix(".old"))
-    try:
-        new.rename(target)
-    except BaseException:
-        old.rename(target)
-        raise
-    remove_tree(old)
-
-
-def _replace_contents(new: Path, folder: Path) -> None:
-    """Move the files of ``new`` up into ``folder``, whose old files are deleted only after that."""
-    if not new.is_dir():
-        raise FileExistsError(f"{folder} is a folder that cannot be replaced; name a file in it")
     old = new.with_suffix(".old")
-    moves = [(path, old / path.name) for path in own_paths(folder) if path != new]
-    moves += [(path, folder / path.name) for path in own_paths(new)]
+    moves = [(target, old), (new, target)]
     with ExitStack() as undo:
-        old.mkdir()
-        undo.callback(old.rmdir)
+        if must_stay:
+            if not new.is_dir():
+                raise FileExistsError(
+                    f"{target} is a folder that cannot be replaced; name a file in it"
+                )
+            moves = [(path, old / path.name) for path in own_paths(target) if path != new]
+            moves += [(path, target / path.name) for path in own_paths(new)]
+            old.mkdir()
+            undo.callback(old.rmdir)
         for source, destination in moves:
             source.rename(destination)
             undo.callback(destination.rename, source)

@@ -1,7 +1,7 @@
 """One export, from its options to its files, for the command and for the handle."""
 
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Mapping
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -11,8 +11,8 @@ import neo4j
 from rayft.client.handle_result import Result
 from rayft.client.transaction import Transaction
 from rayft.tool_output import ToolOutput
-from rayft.transfer.databases.automation import omission_notes
-from rayft.transfer.export_files import ENDINGS, form_of, replacing, write_graph
+from rayft.transfer.databases.automation import omitted_automation
+from rayft.transfer.export_files import ENDINGS, replacing, write_graph
 from rayft.transfer.exporter import ExportReader
 from rayft.transfer.row_files import write_batches
 
@@ -34,7 +34,10 @@ class ExportOptions:
 
     @property
     def form(self) -> str:
-        return self.format or form_of(self.target) or ""
+        """The format, which is CSV for a folder; empty if it is unknown."""
+        ending = self.target.suffix.lower()
+        is_folder = not ending or self.target.is_dir()
+        return self.format or ENDINGS.get(ending, "csv" if is_folder else "")
 
     def validate(self) -> None:
         """Raise ``ValueError`` if the format is unknown, or does not fit the target."""
@@ -63,10 +66,9 @@ def export_database(db: Database, options: ExportOptions, output: ToolOutput) ->
         with _new(options) as new, db.transaction(read=True) as transaction:
             result = transaction.query(options.query, options.parameters)
             batches = result._column_batches()
-            return {
-                "rows": write_batches(new, options.form, result.keys(), batches, raw=options.raw)
-            }
-    omitted = omission_notes(lambda text: db.query(text, read=True).data())
+            count = write_batches(new, options.form, result.keys(), batches, raw=options.raw)
+            return {"rows": count}
+    omitted = omitted_automation(lambda text: db.query(text, read=True).data())
     with db.transaction(read=True) as transaction:
         return export_graph(transaction, options, output, omitted)
 
@@ -77,22 +79,20 @@ def export_graph(
     output: ToolOutput,
     omitted: list[str],
 ) -> dict[str, int]:
-    """Write the graph that a transaction sees. ``omitted`` are notes on what the export lacks."""
+    """Write the graph that a transaction sees. ``omitted`` describes what the export lacks."""
     with _new(options) as new:
         is_own = isinstance(transaction, Transaction)
         reader = ExportReader(transaction, Result._column_batches if is_own else None)
         with output.rows_bar(reader.nodes + reader.relationships) as progress:
-            notes = [*write_graph(reader, options.form, new, options.raw, progress), *omitted]
+            notes = [*write_graph(reader, options.form, new, options.raw, progress)]
+    notes += (f"the export does not include {text}" for text in omitted)
     if notes:
         output.warn("\n".join(f"note: {note}" for note in notes))
     return {"nodes": reader.nodes, "relationships": reader.relationships}
 
 
-@contextmanager
-def _new(options: ExportOptions) -> Iterator[Path]:
-    """Yield the path to write to, which is a temporary one unless it is standard output."""
+def _new(options: ExportOptions) -> AbstractContextManager[Path]:
+    """Give the path to write to, which is a temporary one unless it is standard output."""
     if str(options.target) == "-":
-        yield options.target
-        return
-    with replacing(options.target, options.replace, force=options.force) as new:
-        yield new
+        return nullcontext(options.target)
+    return replacing(options.target, options.replace, force=options.force)

@@ -109,7 +109,7 @@ class Files:
 
     def shown(self, text: str) -> str:
         """Replace the temporary paths of downloaded files in a message with their URLs."""
-        return self.external.shown(text) if self.external else text
+        return self.external.downloads.shown(text) if self.external else text
 
     def reshape(self, options: MappingOptions) -> None:
         """Apply ``--unnest`` and ``--split`` to the tables as they were opened."""
@@ -204,7 +204,7 @@ class Files:
         assert self.external is not None
         if not location.has_files:
             raise FileProblem(f"{location} is not a file, and cannot be in a group of files")
-        return self.external.local_path(location)
+        return self.external.downloads.local_path(location)
 
     def _add_files(
         self, group: list[Path], options: MappingOptions, kind: str = "", names: Sequence[str] = ()
@@ -213,16 +213,14 @@ class Files:
             if len(group) == 1 and (lake := self.external.lake_table(group[0], self.nested)):
                 self.tables.append(NamedTable(lake, kind, tuple(names)))
                 return
-            self.external.fetch(group)
+            self.external.downloads.fetch(group)
         refuse_lake_files(filter(lake_format, group))
-        if (
-            len(group) == 1
-            and not kind
-            and (declared := self._export(group[0].parent).get(group[0]))
-        ):
-            self._add_declared(declared)
-            return
         self.paths += group
+        is_alone = len(group) == 1 and not kind
+        if is_alone and (declared := self._export(group[0].parent).get(group[0])):
+            kind = RELATIONSHIPS if declared.ends else NODES
+            self.tables.append(NamedTable(KuzuTable(declared, self.nested), kind, (declared.name,)))
+            return
         form = _format(group[-1], is_named=bool(kind))
         if form == "Parquet":
             refuse_lake_files(path.parent for path in group)
@@ -267,16 +265,11 @@ class Files:
         """
         if folder not in self._exports:
             if self.external and is_export(folder):
-                self.external.fetch(own_paths(folder))
+                self.external.downloads.fetch(own_paths(folder))
             tables, notes = read_export(folder) if is_export(folder) else ([], [])
             self._exports[folder] = {table.path: table for table in tables}
             self.notes += notes
         return self._exports[folder]
-
-    def _add_declared(self, declared: DeclaredTable) -> None:
-        kind = RELATIONSHIPS if declared.ends else NODES
-        self.paths.append(declared.path)
-        self.tables.append(NamedTable(KuzuTable(declared, self.nested), kind, (declared.name,)))
 
     def _open(self, path: Path, form: str, options: MappingOptions) -> list[Table]:
         if form == "Parquet":
@@ -383,7 +376,8 @@ def _group(text: str) -> tuple[str, list[Location]]:
     names, _, rest = text.rpartition("=")
     paths: list[Location] = []
     for name in rest.strip("\"'").split(","):
-        found = _globbed(name) if set(name) & set("*?[+\\") else [name]
+        globbed = (path for path in glob.iglob(name) if not is_stray(Path(path).name))
+        found = sorted(globbed) if set(name) & set("*?[+\\") else [name]
         found = found or _matching(Path(name))
         if not found:
             raise FileProblem(f"there are no files that match {name}")
@@ -395,10 +389,6 @@ def _parts(path: Path) -> list[Path]:
     """The files of a Parquet data set, or else the path itself."""
     is_plain_folder = path.is_dir() and not lake_format(path)
     return (is_plain_folder and parts_in(path)) or [path]
-
-
-def _globbed(pattern: str) -> list[str]:
-    return sorted(path for path in glob.glob(pattern) if not is_stray(Path(path).name))
 
 
 def _matching(pattern: Path) -> list[str]:

@@ -7,6 +7,7 @@ key. TinkerPop uses the keys ``labelV`` and ``labelE`` instead.
 """
 
 import re
+import shutil
 from collections.abc import Iterator, Mapping, Sequence
 from functools import lru_cache
 from pathlib import Path
@@ -15,10 +16,9 @@ from xml.etree.ElementTree import Element, ParseError, XMLPullParser, tostring
 from xml.sax.saxutils import escape, quoteattr
 
 from rayft.transfer.entities import (
+    EntityRow,
     FileProblem,
-    NodeRow,
     Origin,
-    RelationshipRow,
     Skipped,
     keep_id,
 )
@@ -88,8 +88,7 @@ class GraphMLWriter:
             write(f'<key id="{key}" for="{element}" {attributes}>{description}</key>\n')
         write('<graph id="G" edgedefault="directed">\n')
         self._body.seek(0)
-        while piece := self._body.read(_PIECE):
-            write(piece)
+        shutil.copyfileobj(self._body, self._file, _PIECE)
         write("</graph>\n</graphml>\n")
         return json_notes(kind for _, _, kind in self._keys)
 
@@ -191,7 +190,7 @@ class GraphMLSource:
     def relationships(self) -> Iterator[Batch]:
         return batches_of(self._rows("edge", "hyperedge"))
 
-    def _rows(self, *wanted: str) -> Iterator[NodeRow | RelationshipRow | Skipped]:
+    def _rows(self, *wanted: str) -> Iterator[EntityRow | Skipped]:
         keys: dict[str, _Key] = {}
         defaults: dict[str, dict[str, Element]] = {name: {} for name in _PARTS}
         try:
@@ -217,7 +216,7 @@ class GraphMLSource:
 
 def _row(
     name: str, attributes: dict[str, str], properties: dict[str, Any], origin: Origin, parent: str
-) -> Iterator[NodeRow | RelationshipRow | Skipped]:
+) -> Iterator[EntityRow | Skipped]:
     """Yield an element's row. A graph is a node only if it has data of its own."""
     key = attributes.get("id", "")
     if name == "hyperedge":
@@ -229,8 +228,8 @@ def _row(
         if not kind and "label" not in properties and type(properties.get("type")) is str:
             kind = properties.pop("type")  # as Result.to_networkx names it
         kind = kind or properties.pop("label", _UNNAMED)
-        start, end = (attributes.get(side, "") for side in ("source", "target"))
-        yield RelationshipRow(start, end, str(kind), properties, origin)
+        ends = [attributes.get(side, "") for side in ("source", "target")]
+        yield EntityRow(ends, [str(kind)], properties, origin)
     elif name == "node":
         # The exports of Rayft and APOC have the attribute ``labels``, and only count their nodes.
         if not ("labels" in attributes and re.fullmatch(r"n\d+", key)):
@@ -240,9 +239,9 @@ def _row(
         if (labels := properties.pop(_LABELS, None)) is None:
             names = attributes.get("labels") or properties.pop("labels", "")
             labels = [*filter(None, str(names or properties.pop("labelV", "")).split(":"))]
-        yield NodeRow(key, labels, properties, origin)
+        yield EntityRow([key], labels, properties, origin)
     elif any(value != "" for value in properties.values()):
-        yield NodeRow(f"\0{name} {key} {origin}", ["Graph"], properties, origin)
+        yield EntityRow([f"\0{name} {key} {origin}"], ["Graph"], properties, origin)
 
 
 def _properties(

@@ -163,6 +163,11 @@ def may_pass(error: QueryError | NotReachable) -> bool:
     return isinstance(error, NotReachable) or error.retryable or error.outcome == "unknown"
 
 
+def first_reason(error: Exception) -> str:
+    """The first line of an error's reason, without an outcome such as "Nothing was done"."""
+    return ErrorText.from_error(error).reason.partition("\n")[0].rstrip(".")
+
+
 def failure_text(error: QueryError | NotReachable) -> str:
     """The message of an error, whose own outcome is only that of the import's last statement."""
     if not may_pass(error):

@@ -337,7 +337,9 @@ class Importer:
                 work.matches.ids[start] = NOWHERE
                 self._skip(Skipped(work.batch.origin(start), reason))
                 return
-        self._send_halves(phase, place, work, start, stop)
+        middle = (start + stop) // 2
+        self._send(phase, place, work, start, middle)
+        self._send(phase, place, work, middle, stop)
 
     def _write(
         self, key: dict[str, Any], name: str, work: _BatchWork, start: int, stop: int
@@ -400,11 +402,6 @@ class Importer:
             if row not in work.lost:
                 work.lost[row] = not_found(batch.keys[0], row, True)
                 self._skip(Skipped(batch.origin(row), work.lost[row]))
-
-    def _send_halves(self, phase: int, place: int, work: _BatchWork, start: int, stop: int) -> None:
-        middle = (start + stop) // 2
-        self._send(phase, place, work, start, middle)
-        self._send(phase, place, work, middle, stop)
 
     def _count(self, record: dict[str, Any]) -> None:
         if record["phase"] == _NODES:

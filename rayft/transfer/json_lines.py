@@ -27,9 +27,8 @@ from rayft.transfer.column_texts import (
 )
 from rayft.transfer.entities import (
     EntityBlock,
-    NodeRow,
+    EntityRow,
     Origin,
-    RelationshipRow,
     Skipped,
     keep_id,
 )
@@ -39,12 +38,10 @@ from rayft.transfer.tables.native_values import rounded_member
 from rayft.transfer.text_files import TextFile
 from rayft.transfer.typed_lists import json_form, member_texts
 from rayft.transfer.typed_text import (
-    DEFAULT_READING,
     JSON,
     TEMPORALS,
     parse_json_form,
-    parse_list,
-    parse_scalar,
+    parse_typed,
     text_of,
     type_of,
 )
@@ -185,7 +182,7 @@ class JsonLinesSource:
     def relationships(self) -> Iterator[Batch]:
         return batches_of(self._rows(of_nodes=False))
 
-    def _rows(self, *, of_nodes: bool) -> Iterator[NodeRow | RelationshipRow | Skipped]:
+    def _rows(self, *, of_nodes: bool) -> Iterator[EntityRow | Skipped]:
         for number, value in JsonLines(self._file)():
             if (type(value) is dict and value.get("type") == "relationship") == of_nodes:
                 continue
@@ -195,7 +192,7 @@ class JsonLinesSource:
             except (GraphError, KeyError, TypeError, ValueError) as error:
                 yield Skipped(origin, f"this is neither a node nor a relationship: {error}")
 
-    def _row(self, value: Any, origin: Origin) -> NodeRow | RelationshipRow:
+    def _row(self, value: Any, origin: Origin) -> EntityRow:
         if isinstance(value, ValueError):
             raise value
         record: _Node | _Relationship = msgspec.convert(value, _ANY_RECORD)
@@ -203,21 +200,16 @@ class JsonLinesSource:
         if record.id is not None and not str(record.id).isdigit():  # an export only counts
             keep_id(properties, str(record.id), "json_id")
         if isinstance(record, _Node):
-            return NodeRow(str(value["id"]), record.labels or (), properties, origin)
-        start, end = (str(one.id) for one in (record.start, record.end))
-        return RelationshipRow(start, end, record.label, properties, origin)
+            return EntityRow([str(value["id"])], record.labels or (), properties, origin)
+        ends = str(record.start.id), str(record.end.id)
+        return EntityRow(ends, [record.label], properties, origin)
 
 
 def _properties(record: _Record, nested: bool) -> dict[str, Any]:
     values = record.properties or {}
     for name, kind in record.types.items():
-        value = values[name]
-        if kind == JSON:
-            values[name] = parse_json_form(value)
-        elif isinstance(value, list):
-            values[name] = parse_list(value, kind, DEFAULT_READING)
-        else:
-            values[name] = parse_scalar(value, kind, DEFAULT_READING)
+        old = values[name]
+        values[name] = parse_json_form(old) if kind == JSON else parse_typed(kind, old)
     for value in values.values():
         if not nested and (rounded := rounded_member(value)):
             raise ValueError(f"a list with floats would round {rounded}")

@@ -10,13 +10,12 @@ from rayft.graph.values.vector import IntArray
 from rayft.transfer.entities import Skipped
 from rayft.transfer.entity_batches import (
     GRAPH_IDS,
-    KEY_SEPARATOR,
     Batch,
     ImportInput,
     Keys,
     Matching,
     NodeIdentity,
-    id_text,
+    key_text,
 )
 from rayft.transfer.id_table import IdTable
 from rayft.transfer.sources.spool_file import SpoolFile
@@ -75,9 +74,7 @@ class KeyedRows:
                 continue
             rows = batch.take(np.isin(batch.kinds, kinds)).rows()
             values = (list(map(row.get, identity.properties)) for row in rows)
-            if texts := [
-                KEY_SEPARATOR.join(map(id_text, key)) for key in values if None not in key
-            ]:
+            if texts := [key_text(key) for key in values if None not in key]:
                 count = np.count_nonzero(table.add(Keys(space, texts), table.known))
                 table.add_graph_ids(_FIRST_PLACEHOLDER + table.known + np.arange(count))
 

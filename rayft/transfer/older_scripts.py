@@ -73,9 +73,8 @@ def modernized(statements: Iterable[ScriptStatement]) -> Iterator[ScriptStatemen
         text = text[len(dropped) :]
         for pattern, new in _COMPILED:
             if found := pattern.match(text):
-                text = (found.expand(new) if isinstance(new, str) else new(found)) + text[
-                    found.end() :
-                ]
+                start = found.expand(new) if isinstance(new, str) else new(found)
+                text = start + text[found.end() :]
         if text:
             line = statement.line + dropped.count("\n")
             yield ScriptStatement(_filled_in(text, parameters), line)

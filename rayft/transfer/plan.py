@@ -323,7 +323,7 @@ def carried_out(
         runs.insert(0, importer)
     for script in scripts:
         with show_progress(0) as progress:
-            report.statements[str(script.path)] = _run_script(script, progress)
+            report.statements[str(script.path)] = script.run(progress)
     try:
         yield report
     finally:
@@ -369,14 +369,4 @@ def import_rows(importer: Importer, rows: KeyedRows) -> ImportReport:
         raise ImportStopped(
             f"{error}. The import stopped. {advice}, or rayft import --undo to delete what was "
             "imported"
-        ) from None
-
-
-def _run_script(script: ScriptRunner, progress: Callable[..., None]) -> int:
-    try:
-        return script.run(progress)
-    except ImportStopped as error:
-        raise ImportStopped(
-            f"{error}\nThe script stopped; what it has committed stays. Correct it and run the "
-            "same command again to continue, or rayft import --forget to abandon it"
         ) from None

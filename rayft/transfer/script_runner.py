@@ -194,4 +194,8 @@ class ScriptRunner:
         run(_NOTE, self._note())
 
     def _failure(self, statement: ScriptStatement, error: QueryError) -> ImportStopped:
-        return ImportStopped(f"{self.path}:{statement.line}: {error.message}")
+        return ImportStopped(
+            f"{self.path}:{statement.line}: {error.message}\nThe script stopped; what it has "
+            "committed stays. Correct it and run the same command again to continue, or rayft "
+            "import --forget to abandon it"
+        )

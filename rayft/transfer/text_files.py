@@ -98,8 +98,6 @@ class TextFile:
             self.lines = self._look_through()
         except LookupError:
             raise FileProblem(f"there is no encoding {encoding}; try windows-1252") from None
-        except FileProblem:
-            raise
         except (OSError, EOFError, ValueError, zlib.error) as error:
             raise FileProblem(f"{path} cannot be read: {error}") from None
 

@@ -83,9 +83,5 @@ def list_text(value: Any, raw: bool) -> tuple[str, bool]:
                 "or only one empty element. Leave out --raw, or use --format jsonl"
             )
         return text, False
-    return DELIMITER.join(_escaped(members)) if members != [""] else "\\", True
-
-
-def _escaped(members: Iterable[str]) -> Iterable[str]:
-    for member in members:
-        yield member.replace("\\", "\\\\").replace(DELIMITER, f"\\{DELIMITER}")
+    escaped = (one.replace("\\", "\\\\").replace(DELIMITER, f"\\{DELIMITER}") for one in members)
+    return DELIMITER.join(escaped) if members != [""] else "\\", True

@@ -87,6 +87,11 @@ def text_of(value: Any) -> str:
     return text[len("point(") : -1] if isinstance(value, Point) else text
 
 
+def quoted(text: str) -> str:
+    """Put a text in double quotes, as a cell of CSV or a name of SQL."""
+    return '"' + text.replace('"', '""') + '"'
+
+
 # --- Reading --------------------------------------------------------------------------------------
 
 
@@ -138,11 +143,10 @@ _FALSE: Final = ("false", "no", "0", "f", "n")
 def _integer(text: str, reading: TextConventions) -> int:
     text = _GROUPS.sub("", text.strip()).replace("\u2212", "-")
     if not _INTEGER.fullmatch(text):
+        if _GROUPED.fullmatch(text):
+            return _grouped_integer(text, reading)
         # Accept "12.0", which spreadsheets and pandas write in columns with missing values.
-        whole = _WHOLE.fullmatch(text)
-        if whole is None or _GROUPED.fullmatch(text):
-            if _GROUPED.fullmatch(text):
-                return _grouped_integer(text, reading)
+        if (whole := _WHOLE.fullmatch(text)) is None:
             raise ValueError(f"{text!r} is not a whole number")
         text = whole[1]
     number = int(text)
@@ -277,7 +281,7 @@ def _typed(form: Any) -> Any:
         return {key: _typed(member) for key, member in form.items()}
     if form[TYPE_KEY] == PAIRS:
         return {key: _typed(member) for key, member in form[VALUE_KEY]}
-    return _any((form[TYPE_KEY], form[VALUE_KEY]), DEFAULT_READING)
+    return parse_typed(form[TYPE_KEY], form[VALUE_KEY])
 
 
 _PARSERS: Final[Mapping[str, Callable[[str, TextConventions], Any]]] = {
@@ -318,26 +322,22 @@ def parse_list(texts: Sequence[Any], name: str, reading: TextConventions) -> Any
     base, _, options = name.partition("{")
     if base == "vector":
         kind = options.removeprefix("type:").removesuffix("}") or "FLOAT"
-        whole = kind.startswith("INTEGER")
+        parse = _integer if kind.startswith("INTEGER") else _float
         if kind not in COORDINATE_TYPES:
             raise ValueError(f"{kind!r} is not a valid type for a vector's coordinates")
-        numbers = [_number(text, whole, reading) for text in texts]
+        numbers = [parse(text, reading) for text in texts]
         return NumberVector.of(numbers, COORDINATE_TYPES.index(kind))
     if base == "byte[]":
         return bytes(int(text) & 0xFF for text in texts)
     member = base.removesuffix("[]")
     if member == ANY:
-        return [_any(text, reading) for text in texts]
+        pairs = (json.loads(pair) if isinstance(pair, str) else pair for pair in texts)
+        return [parse_typed(kind, text, reading) for kind, text in pairs]
     return [parse_scalar(text, member, reading) for text in texts]
 
 
-def _number(text: str, whole: bool, reading: TextConventions) -> float:
-    return _integer(text, reading) if whole else _float(text, reading)
-
-
-def _any(pair: Any, reading: TextConventions) -> Any:
-    """Parse a value that is given as its type and its text, as the members of ``any[]`` are."""
-    name, text = json.loads(pair) if isinstance(pair, str) else pair
+def parse_typed(name: str, text: Any, reading: TextConventions = DEFAULT_READING) -> Any:
+    """Parse a value that is given as its type, and its text or the texts of its members."""
     if isinstance(text, list):
         return parse_list(text, name, reading)
     return parse_scalar(text, name, reading)

@@ -59,11 +59,6 @@ def other_databases(query: Query, done: str, flag: str) -> list[str]:
     return [f"only the home database is {done}, and not {others}: see {flag}"] if others else []
 
 
-def omission_notes(query: Query) -> list[str]:
-    """The notes for an export."""
-    return [f"the export does not include {text}" for text in omitted_automation(query)]
-
-
 def _rows(query: Query, statement: str) -> Sequence[Row]:
     try:
         return query(statement)

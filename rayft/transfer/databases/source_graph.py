@@ -26,7 +26,7 @@ from rayft.graph.storage.base.keys import NESTED_REMEDY, property_value
 from rayft.graph.storage.base.value_codec import decode_value, encode_value
 from rayft.transfer.databases.bolt_source import BoltSource, one_state, read_alone
 from rayft.transfer.driver_values import own_value, with_local_times
-from rayft.transfer.entities import NodeRow, Origin, RelationshipRow
+from rayft.transfer.entities import EntityRow, Origin
 from rayft.transfer.entity_batches import Batch, batches_of
 from rayft.transfer.sources.spool_file import SpoolFile
 
@@ -132,18 +132,10 @@ class SourceGraph(ExitStack):
         return problems
 
     def nodes(self) -> Iterator[Batch]:
-        for rows in self._blocks("node"):
-            yield from batches_of(
-                NodeRow(str(key), labels, properties, Origin("node", key))
-                for key, labels, properties in rows
-            )
+        return self._batches("node")
 
     def relationships(self) -> Iterator[Batch]:
-        for rows in self._blocks("relationship"):
-            yield from batches_of(
-                RelationshipRow(str(start), str(end), kind, properties, Origin("relationship", key))
-                for key, (kind,), properties, start, end in rows
-            )
+        return self._batches("relationship")
 
     def _rows(self, entity: str, records: Iterable[Any]) -> Iterator[bytes]:
         for record in records:
@@ -210,9 +202,13 @@ class SourceGraph(ExitStack):
         self.digest.update(data)
         self._places[entity].append(self._spool.add(zstandard.compress(data, 1)))
 
-    def _blocks(self, entity: str) -> Iterator[Iterator[Any]]:
+    def _batches(self, entity: str) -> Iterator[Batch]:
         for data in map(self._spool.get, self._places[entity]):
-            yield map(_decode_row, _decode_block(zstandard.decompress(data)))
+            rows = map(_decode_row, _decode_block(zstandard.decompress(data)))
+            yield from batches_of(
+                EntityRow([*map(str, ends or [key])], names, properties, Origin(entity, key))
+                for key, names, properties, *ends in rows
+            )
 
 
 def _extension(value: Any, nested: bool) -> msgpack.Ext:

@@ -86,31 +86,22 @@ class Applier:
     def new_changes(self) -> NetChanges:
         return NetChanges({oid: member.identity for oid, member in self.members.items()})
 
-    def difference(self, graph: ImportTarget, source: Any, changes: NetChanges) -> Difference:
+    def difference(
+        self, graph: ImportTarget, source: Any, changes: NetChanges, *, is_checked: bool
+    ) -> Difference:
         """Find the writes that the changes need, and note in ``set_aside`` what they leave out.
 
-        Raises ``RefreshNeeded``.
+        ``is_checked`` also leaves out the rows that break a constraint, which takes further round
+        trips. Raises ``RefreshNeeded``.
         """
-        found, refused = self._screened(source, changes)
-        return self._difference(graph, self._sorted_out(found, refused, changes), changes)[0]
-
-    def checked_difference(
-        self, graph: ImportTarget, source: Any, changes: NetChanges
-    ) -> Difference:
-        """Also leave out the rows that break a constraint, which takes further round trips."""
-        found, refused = self._screened(source, changes)
+        found = changed_rows(source, self._followed, changes)
+        refused = [self.screens[rows.table.mapped].refused_changes(rows) for rows in found]
         for _ in range(_CHECKS_MAX):
             kept = self._sorted_out(found, refused, changes)
-            difference, entities = self._difference(graph, kept, changes)
-            if not self._refuse_violations(graph, difference, entities, kept, refused):
+            difference, ids = self._difference(graph, kept, changes)
+            if not (is_checked and self._refuse_violations(graph, difference, ids, kept, refused)):
                 return difference
         raise RefreshNeeded("rows go on breaking constraints")
-
-    def _screened(
-        self, source: Any, changes: NetChanges
-    ) -> tuple[list[ChangedRows], list[dict[int, Refusal]]]:
-        found = changed_rows(source, self._followed, changes)
-        return found, [self.screens[rows.table.mapped].refused_changes(rows) for rows in found]
 
     def _sorted_out(
         self,

@@ -8,7 +8,7 @@ same way as the rows of a refresh.
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
@@ -23,8 +23,8 @@ from rayft.transfer.follow.net_changes import NetChange, NetChanges
 from rayft.transfer.follow.source_tables import Member
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.model import Reference, TableMapping
-from rayft.transfer.sources.postgresql import quoted
 from rayft.transfer.sources.sql_tables import SqlTable
+from rayft.transfer.typed_text import quoted
 
 
 class Link(NamedTuple):
@@ -36,6 +36,11 @@ class Link(NamedTuple):
 
     def __str__(self) -> str:
         return f"(:{self.labels[0]})-[:{self.type}]->(:{self.labels[1]})"
+
+
+def sql_table(mapped: MappedTable) -> SqlTable:
+    assert isinstance(mapped.table, SqlTable)
+    return mapped.table
 
 
 def links_of(mapping: TableMapping) -> Iterator[Link]:
@@ -73,18 +78,14 @@ class ChangedRows:
     # For some properties, a mask of the changes that left the value as it was, and did not send it.
     omitted: dict[str, BoolArray]
 
-    @property
-    def count(self) -> int:
-        return len(self.changes)
-
 
 class FollowedTable:
     """A mapped table, with those of its members that have the same columns and identity."""
 
     def __init__(self, mapped: MappedTable, members: Sequence[Member]) -> None:
-        assert isinstance(mapped.table, SqlTable)
         self.mapped, self.mapping, self.members = mapped, mapped.mapping, members
-        self._table, member = mapped.table, members[0]
+        self._table = sql_table(mapped)
+        member = members[0]
         self.identity = [name for name in member.identity if name in self._table.header]
         # Whether the source may have two rows with the key of one node.
         keys = (self._table.relation.primary_key, *self._table.relation.unique_keys)
@@ -137,9 +138,8 @@ class FollowedTable:
         new = [number for number, change in enumerate(changes) if change.new is not None]
         selected: list[Any] = [*(changes[n].old for n in old), *(changes[n].new for n in new)]
         header = self._table.header
-        columns = [*map(arrow.array, zip(*selected, strict=True))] or [arrow.array([])] * len(
-            header
-        )
+        cells = zip(*selected, strict=True) if selected else [()] * len(header)
+        columns = list(map(arrow.array, cells))
         columns = [one.cast(arrow.string()) if one.type == arrow.null() else one for one in columns]
         rows = arrow.Table.from_arrays(columns, header)
         return ChangedRows(
@@ -156,12 +156,10 @@ class FollowedTable:
         return self.mapped.with_table(self._table.with_rows(rows))
 
     def _omitted(self, changes: Sequence[SelectedChange]) -> dict[str, BoolArray]:
-        masks: dict[str, BoolArray] = {}
+        masks: dict[str, BoolArray] = defaultdict(lambda: np.zeros(len(changes), np.bool_))
         for number, change in enumerate(changes):
             if change.new is not None and change.unsent:
                 for name in self._omitted_properties(set(change.unsent)):
-                    if name not in masks:
-                        masks[name] = np.zeros(len(changes), np.bool_)
                     masks[name][number] = True
         return masks
 
@@ -213,10 +211,8 @@ def mapping_problems(
         links = list(links_of(mapping))
         is_labelled = (mapping.labels or mapping.ends) and all(all(one.labels) for one in links)
         if mapping.label_columns or mapping.type_column or not is_labelled:
-            yield (
-                mapped,
-                f"{name} needs fixed labels and types, also at the ends of its relationships",
-            )
+            needed = "fixed labels and types, also at the ends of its relationships"
+            yield mapped, f"{name} needs {needed}"
         if any(one.many for one in (*mapping.ends, *mapping.references)):
             yield mapped, f"{name} has an array of foreign keys, which cannot be followed"
         for link in links:
@@ -224,14 +220,9 @@ def mapping_problems(
                 yield mapped, f"{link} is mapped twice. Give each its own type"
         for member in members:
             if not _finds_entity(mapped, member):
-                yield (
-                    mapped,
-                    (
-                        f"the replica identity of {member.name} does not identify its "
-                        f"{'relationships' if mapping.ends else 'nodes'}. Run: "
-                        f"{member.full_identity_sql}"
-                    ),
-                )
+                entities = "relationships" if mapping.ends else "nodes"
+                problem = f"the replica identity of {member.name} does not identify its {entities}"
+                yield mapped, f"{problem}. Run: {member.full_identity_sql}"
         if not (mapping.ends or mapping.key):
             columns = (column for one in mapping.references for column in one.columns)
             if not all(mapping.column(column).name for column in columns):

@@ -15,7 +15,7 @@ import numpy as np
 from rayft.graph.storage.base.distinct import among, common, distinct
 from rayft.graph.storage.base.names import PART, ROWS
 from rayft.graph.values.vector import IntArray
-from rayft.transfer.entity_batches import KEY_SEPARATOR, Batch, Keys, id_text
+from rayft.transfer.entity_batches import Batch, Keys, key_text
 from rayft.transfer.existing import SEVERAL, Existing
 from rayft.transfer.follow.errors import RefreshNeeded
 from rayft.transfer.follow.followed_table import ChangedRows
@@ -135,7 +135,7 @@ class NodeChanges:
 
     def _old_nodes(self, tables: Sequence[ChangedRows]) -> list[IntArray]:
         """Return, for each table, the node of each change's old row, or ``NOWHERE``."""
-        found = [np.full(changes.count, NOWHERE, np.int64) for changes in tables]
+        found = [np.full(len(changes.changes), NOWHERE, np.int64) for changes in tables]
         keyed = []
         for changes, ids in zip(tables, found, strict=True):
             mapping, stored = changes.table.mapping, None
@@ -245,7 +245,7 @@ class NodeChanges:
                 columns = (rows.properties[name].to_list() for name in key[1])
                 for node, *values in zip(rows.ids.tolist(), *columns, strict=True):
                     if None not in values:
-                        found[KEY_SEPARATOR.join(map(id_text, values))] = node
+                        found[key_text(values)] = node
         return self._new_keys[key]
 
     def deleted_by_label(self) -> dict[str, list[int]]:

@@ -146,7 +146,8 @@ class OutdatedNames:
         lost = _stored_properties(entries) - _stored_properties(found)
         kept = []
         for entry in found:
-            unfit = [r for r in entry.all_references if not r.create and _keys_of(r) & lost]
+            needing = (one for one in entry.all_references if not one.create)
+            unfit = [one for one in needing if any((one.label, n) in lost for n in one.key)]
             self.notes += [
                 f"the mapping lets {entry.table} refer to :{one.label} by {', '.join(one.key)}, "
                 "which the source has dropped"
@@ -230,7 +231,3 @@ def _stored_properties(entries: Sequence[TableEntry]) -> set[tuple[str, str]]:
         for label in entry.labels
         for name in entry.columns
     }
-
-
-def _keys_of(reference: ReferenceEntry) -> set[tuple[str, str]]:
-    return {(reference.label, name) for name in reference.key}

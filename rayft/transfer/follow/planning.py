@@ -17,7 +17,7 @@ from rayft.transfer.follow import precedents
 from rayft.transfer.follow.applied import AppliedMapping, AppliedTable
 from rayft.transfer.follow.errors import Interrupted
 from rayft.transfer.follow.exposure import exposures, guarded_places
-from rayft.transfer.follow.followed_table import mapping_problems
+from rayft.transfer.follow.followed_table import mapping_problems, sql_table
 from rayft.transfer.follow.graph_names import read_graph_names
 from rayft.transfer.follow.lineage import Lineage
 from rayft.transfer.follow.migration import Migration, Succession, plan_migration
@@ -242,13 +242,13 @@ class Planner:
     ) -> list[tuple[MappedTable, Sequence[Member]]]:
         snapshot = self._snapshot
         tables: list[tuple[MappedTable, Sequence[Member]]]
-        tables = [(one, snapshot.members[_relation(one).oid]) for one in mapped]
+        tables = [(one, snapshot.members[sql_table(one).relation.oid]) for one in mapped]
         problems = list(mapping_problems(tables))
         if problems and snapshot.is_strict:
             raise unfit_tables([text for _, text in problems])
         for one, text in problems:
-            snapshot.unfit.setdefault(_relation(one), []).append(text)
-        return [pair for pair in tables if _relation(pair[0]) not in snapshot.unfit]
+            snapshot.unfit.setdefault(sql_table(one).relation, []).append(text)
+        return [pair for pair in tables if sql_table(pair[0]).relation not in snapshot.unfit]
 
     def _with_migration(
         self,
@@ -257,7 +257,7 @@ class Planner:
         records: list[AppliedTable],
     ) -> FollowPlan:
         lineage, outdated, snapshot = self._lineage, self._outdated, self._snapshot
-        relations = [_relation(mapped) for mapped in plan.tables]
+        relations = [sql_table(mapped).relation for mapped in plan.tables]
         records = [
             replace_fields(one, shape=self._shapes[r], aliases=outdated.column_aliases.get(r, {}))
             for one, r in zip(records, relations, strict=True)
@@ -265,9 +265,7 @@ class Planner:
         successions, frozen = self._successions(plan.tables, records)
         migration = plan_migration(successions, self._names.required_properties)
         records = migration.tables
-        opened = (
-            one.table.relation for one in plan.files.tables if isinstance(one.table, SqlTable)
-        )
+        opened = (t.table.relation for t in plan.files.tables if isinstance(t.table, SqlTable))
         known = {*relations, *map(lineage.successor, frozen)}
         skipped = [
             replace_fields(precedents.skipped_table(r), aliases=outdated.column_aliases.get(r, {}))
@@ -281,16 +279,14 @@ class Planner:
             outdated.table_aliases,
             frozenset(outdated.dropped),
         )
-        columns = [(one.table.selected, members) for one, members in tables]  # type: ignore[attr-defined]
+        columns = [(sql_table(one).selected, members) for one, members in tables]
         kept = [column for one in records for column in one.columns if not column.name]
-        text = (
-            f"{plan.meaning} {columns} {kept} {plan.files.nested} {snapshot.watch.version.followed}"
-        )
+        watch = snapshot.watch
+        text = f"{plan.meaning} {columns} {kept} {plan.files.nested} {watch.version.followed}"
         digest = hashlib.sha256(text.encode()).hexdigest()[:24]
         left_out = [problems[0] for problems in snapshot.unfit.values()]
         notes = [*plan.files.notes, *outdated.notes, *self._notes, *migration.notes]
         shown = list(dict.fromkeys(exposures(successions, self._guards)))
-        watch = snapshot.watch
         return FollowPlan(
             plan, tables, records, applied, migration, digest, watch, left_out, notes, shown
         )
@@ -301,12 +297,10 @@ class Planner:
         """Pair the earlier mappings with the new. Also returns those that are set aside."""
         lineage, found, frozen = self._lineage, [], []
         left = [old for old in lineage.earlier.tables if old.scope.name]
-        heirs = set(map(_relation, mapped))
+        heirs = {sql_table(one).relation for one in mapped}
         for one, new in zip(mapped, records, strict=True):
-            olds = [old for old in lineage.predecessors(_relation(one)) if old in left]
-            olds = sorted(
-                olds, key=lambda old: (old.scope != new.scope, bool(old.type) != bool(new.type))
-            )
+            olds = [old for old in lineage.predecessors(sql_table(one).relation) if old in left]
+            olds.sort(key=lambda old: (old.scope != new.scope, bool(old.type) != bool(new.type)))
             # Another table may take over the label or type of one that is no longer mapped.
             olds = olds or [
                 o for o in left if o.scope == new.scope and lineage.successor(o) not in heirs
@@ -316,7 +310,7 @@ class Planner:
                 continue
             left.remove(old := olds[0])
             columns = {column.name: column.name for column in new.columns}
-            if lineage.successor(old) is _relation(one):
+            if lineage.successor(old) is sql_table(one).relation:
                 columns = lineage.columns(old)
             found.append(
                 Succession(old, new, columns, frozenset(lineage.same_columns(old) or columns))
@@ -339,11 +333,6 @@ class Planner:
         is_moved = old.qualified_name.partition(".")[0] != relation.schema or relation.is_partition
         is_unchosen = relation not in self._shapes and relation.is_lockable
         return relation in self._outdated.ended or (is_moved and is_unchosen)
-
-
-def _relation(mapped: MappedTable) -> Relation:
-    assert isinstance(mapped.table, SqlTable)
-    return mapped.table.relation
 
 
 def _relabelled(table: AppliedTable, labels: dict[str, str]) -> AppliedTable:

@@ -156,12 +156,6 @@ class FencedGraph(ImportTarget):
         """Add the entities that a statement has changed to the size of its transaction."""
         self._bytes += entities * _ID_BYTES
 
-    def run_once(self, text: str) -> None:
-        self._target.run_once(text)
-
-    def transact(self, name: str, work: Callable[[Any], None]) -> None:
-        self._target.transact(name, work)
-
     @contextmanager
     def reading(self) -> Iterator[None]:
         """Put a block's reads into one transaction, so the leader confirms its role only once.

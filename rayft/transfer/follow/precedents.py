@@ -9,6 +9,7 @@ from dataclasses import replace
 from typing import Final
 
 from rayft.transfer.follow.applied import AppliedColumn, AppliedReference, AppliedTable
+from rayft.transfer.follow.followed_table import sql_table
 from rayft.transfer.follow.graph_names import GraphNames
 from rayft.transfer.follow.lineage import Lineage
 from rayft.transfer.mapping.declarations import declared_column
@@ -21,7 +22,7 @@ from rayft.transfer.mapping.options import (
     column_among,
 )
 from rayft.transfer.sources.catalog import Precedent, Relation
-from rayft.transfer.sources.cells import DECIMAL, OTHER, SourceType
+from rayft.transfer.sources.cells import DECIMAL, OTHER
 from rayft.transfer.sources.sql_tables import SqlTable
 from rayft.transfer.tables.csv_columns import GEOMETRY, NATIVE
 from rayft.transfer.tables.table import ForeignKey
@@ -107,9 +108,7 @@ def _precedent(
             relation.former_types[name] = column.former_type
     by_label = {one.labels[0]: one for one in lineage.earlier.tables if one.labels}
     foreign_keys, references = [], []
-    for one in (
-        one for one in old.references if one.is_guessed and columns.keys() >= {*one.columns}
-    ):
+    for one in (r for r in old.references if r.is_guessed and columns.keys() >= {*r.columns}):
         own = tuple(columns[name] for name in one.columns)
         if (target := by_label.get(one.label)) is None:
             references.append(Reference(own, one.label, one.key, type=one.type, create=one.create))
@@ -190,26 +189,17 @@ def with_renamed_keys(
     def rekeyed(one: Reference) -> Reference:
         return replace(one, key=tuple(renamed.get((one.label, name), name) for name in one.key))
 
-    return [
-        (
-            table,
-            replace(
-                mapping,
-                start=mapping.start and rekeyed(mapping.start),
-                end=mapping.end and rekeyed(mapping.end),
-                references=tuple(map(rekeyed, mapping.references)),
-            ),
-        )
-        for table, mapping in tables
-    ]
-
-
-def _type_name(kind: SourceType) -> str:
-    return (_WHOLE if kind.is_whole else kind.name) + "[]" * kind.is_array
+    found = []
+    for table, mapping in tables:
+        start, end = (one and rekeyed(one) for one in (mapping.start, mapping.end))
+        references = tuple(map(rekeyed, mapping.references))
+        found.append((table, replace(mapping, start=start, end=end, references=references)))
+    return found
 
 
 def _source_types(table: SqlTable) -> dict[str, str]:
-    return {column.name: _type_name(column.type) for column in table.selected}
+    kinds = ((column.name, column.type) for column in table.selected)
+    return {n: (_WHOLE if kind.is_whole else kind.name) + "[]" * kind.is_array for n, kind in kinds}
 
 
 def _saved_types(
@@ -265,8 +255,8 @@ def applied_table(
     options: MappingOptions,
 ) -> AppliedTable:
     """Record a table. ``unfitted`` is its mapping before the graph type, ``saved`` the file's."""
-    table, mapping = mapped.table, mapped.mapping
-    assert isinstance(table, SqlTable)
+    table = sql_table(mapped)
+    mapping = mapped.mapping
     relation, source_types = table.relation, _source_types(table)
     earlier = dict(_earlier_columns(lineage, table))
     saved_types = _saved_types(lineage, table, saved) if saved else {}
@@ -299,18 +289,12 @@ def applied_table(
     stated = {name for key in relation.foreign_keys for name in key.columns}
     targets = _flagged(relation, (*options.start, *options.end, *options.reference))
     stated.update(_flagged(relation, options.extract), filter(targets.get, targets))
-    applied_references = tuple(
-        AppliedReference(
-            r.columns,
-            r.label,
-            r.key,
-            r.type,
-            r.reverse,
-            r.create,
-            not (saved or stated & {*r.columns}),
+    links = []
+    for r in references:
+        is_guessed = not (saved or stated & {*r.columns})
+        links.append(
+            AppliedReference(r.columns, r.label, r.key, r.type, r.reverse, r.create, is_guessed)
         )
-        for r in references
-    )
     return AppliedTable(
         relation.oid,
         relation.name,
@@ -319,5 +303,5 @@ def applied_table(
         labels=mapping.labels,
         type=mapping.type,
         key=mapping.key,
-        references=applied_references,
+        references=tuple(links),
     )

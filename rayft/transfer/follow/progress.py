@@ -61,10 +61,8 @@ class FollowProgress:
         self._status = replace(self._status, waits_for=blockers)
 
     def set_aside(self, count: int, names: tuple[str, ...]) -> None:
-        before, self._status = (
-            self._status,
-            replace(self._status, set_aside=count, set_aside_names=names),
-        )
+        before = self._status
+        self._status = replace(before, set_aside=count, set_aside_names=names)
         for name in names:
             if name not in before.set_aside_names:
                 self.report(f"warning: set aside: {name}")

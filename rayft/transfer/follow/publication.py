@@ -14,10 +14,9 @@ from typing import Any, Final
 
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.follow.source_tables import Member
+from rayft.transfer.sources.postgresql import GONE, INSUFFICIENT_PRIVILEGE
 from rayft.transfer.sources.sql_tables import SourceChanged
 
-_INSUFFICIENT_PRIVILEGE: Final = "42501"
-_GONE: Final = ("42P01", "3F000")  # no such table, and no such schema
 # From this version on, generated columns count as a part of REPLICA IDENTITY FULL.
 _GENERATED_VERSION: Final = 180_000
 _ACTIONS: Final = "publish = 'insert, update, delete, truncate', publish_via_partition_root = false"
@@ -167,9 +166,9 @@ def _run(connection: Any, statement: str, remedy: str = "") -> None:
     try:
         connection.execute(statement)
     except connection.ProgrammingError as error:
-        if error.sqlstate in _GONE:
+        if error.sqlstate in GONE:
             raise SourceChanged("a table was renamed or dropped") from None
-        if error.sqlstate != _INSUFFICIENT_PRIVILEGE:
+        if error.sqlstate != INSUFFICIENT_PRIVILEGE:
             raise
         raise FileProblem(
             f"this user may not publish the tables ({error.diag.message_primary}). Run as a "

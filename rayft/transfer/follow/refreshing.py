@@ -5,6 +5,7 @@ Most are found before anything is written. If the servers refuse the writes all 
 trigger may, the rows are written in ever smaller parts until the refused ones are found.
 """
 
+from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any, Final
@@ -12,20 +13,20 @@ from typing import Any, Final
 import numpy as np
 
 from rayft.client.errors import QueryError
-from rayft.graph.errors import ErrorText, GraphError
+from rayft.graph.errors import GraphError
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.vector import IntArray
 from rayft.transfer.checked_writes import confirm
 from rayft.transfer.entities import FileProblem, Origin
 from rayft.transfer.existing import Existing
 from rayft.transfer.follow.applier import Applier
-from rayft.transfer.follow.followed_table import links_of
+from rayft.transfer.follow.followed_table import links_of, sql_table
 from rayft.transfer.follow.node_changes import NodeChanges
 from rayft.transfer.follow.position import FencedGraph
 from rayft.transfer.follow.relationship_changes import RelationshipChanges
 from rayft.transfer.follow.screening import refusal_for
 from rayft.transfer.follow.set_aside import Place, Refusal
-from rayft.transfer.import_target import ImportStopped
+from rayft.transfer.import_target import ImportStopped, first_reason
 from rayft.transfer.importer import OF_ROWS
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.refresh.comparison import TableComparison
@@ -41,26 +42,17 @@ from rayft.transfer.refresh.run import RefreshOptions, before_writing, too_many_
 from rayft.transfer.refresh.stored import joined_ids
 from rayft.transfer.refresh.summary import RefreshSummary
 from rayft.transfer.refresh.writer import DifferenceWriter
-from rayft.transfer.sources.sql_tables import SqlTable
 
 _OF_ROWS: Final = (*OF_ROWS, "Neo.ClientError.Transaction.TransactionHookFailed")
 _COMPARISONS_MAX: Final = 10  # a row that is set aside keeps its values, which others may need
 _ATTEMPTS_MAX: Final = 4  # nodes are written in parts first, and then relationships
 _PART_ROWS: Final = 2_000
 _REFUSED_ROWS_MAX: Final = 1_000  # beyond this, the servers refuse more than single rows
+_PARTLY: Final = Refusal("another row has other values for the node it refers to", is_written=True)
 
 
 def _is_of_rows(error: Exception) -> bool:
     return not isinstance(error, QueryError) or error.code.startswith(_OF_ROWS)
-
-
-def _reason(error: Exception) -> str:
-    return ErrorText.from_error(error).reason.partition("\n")[0].rstrip(".")
-
-
-def _table(mapped: MappedTable) -> SqlTable:
-    assert isinstance(mapped.table, SqlTable)
-    return mapped.table
 
 
 class TableRefresh:
@@ -79,9 +71,7 @@ class TableRefresh:
         self._former_keys, self._has_filled = former_keys, has_filled
         self._tables = list(applier.screens)
         # The refused rows of each table, by its origin and their lines.
-        self._refused: dict[str, dict[int, Refusal]] = {
-            one.table.origin: {} for one in self._tables
-        }
+        self._refused: dict[str, dict[int, Refusal]] = defaultdict(dict)
         for mapped, screen in applier.screens.items():
             self._refused[mapped.table.origin] |= screen.refusals(mapped.table)
         self._following: Following
@@ -114,14 +104,14 @@ class TableRefresh:
                 goes_on = _is_of_rows(error) and attempts < _ATTEMPTS_MAX
                 if not (goes_on and self._write_in_parts(self.compare(options))):
                     raise ImportStopped(
-                        f"{_reason(error)}. The refresh stopped, and its earlier writes stay. "
+                        f"{first_reason(error)}. The refresh stopped, and its earlier writes stay. "
                         "Remove the cause and start the subscriber again."
                     ) from None
             difference = self.compare(options)
 
     def _compare_once(self) -> Difference:
         tables = [
-            one.with_table(_table(one).without_lines(lines)) if lines else one
+            one.with_table(sql_table(one).without_lines(lines)) if lines else one
             for one in self._tables
             for lines in [self._refused[one.table.origin]]
         ]
@@ -146,16 +136,14 @@ class TableRefresh:
         lines = [line for line, refusal in refused.items() if not refusal.needs_refresh]
         if not lines or names.is_whole_row:
             return
-        rows = _table(mapped).with_lines(lines)
+        rows = sql_table(mapped).with_lines(lines)
         columns = {n: mapping.column(n) for n in rows.header}
         columns |= {n: replace(columns[n], name="") for n in columns if n not in names.columns}
         found = RelationshipChanges(self._graph, NodeChanges(self._graph), is_stream=False)
         if mapping.ends:
             named = MappedTable(rows, replace(mapping, columns=columns))
-            yield (
-                np.arange(0),
-                joined_ids([ids[ids >= 0] for _, ids in found.of_rows(named, names.columns)]),
-            )
+            stored = [ids[ids >= 0] for _, ids in found.of_rows(named, names.columns)]
+            yield np.arange(0), joined_ids(stored)
             return
         links = list(links_of(mapping))
         for batch in MappedTable(rows, replace(mapping, references=(), columns=columns)).nodes():
@@ -202,14 +190,10 @@ class TableRefresh:
         set_aside, following = self._applier.set_aside, self._following
         for mapped, screen in self._applier.screens.items():
             origin = mapped.table.origin
-            partly = Refusal(
-                "another row has other values for the node it refers to", is_written=True
-            )
-            refused = {
-                row.origin.line: partly for row in following.bad_rows if row.origin.file == origin
-            }
-            if refused := refused | self._refused[origin]:
-                for line, name in screen.names.of_table(_table(mapped).with_lines(refused)).items():
+            lines = (row.origin.line for row in following.bad_rows if row.origin.file == origin)
+            if refused := dict.fromkeys(lines, _PARTLY) | self._refused[origin]:
+                rows = sql_table(mapped).with_lines(refused)
+                for line, name in screen.names.of_table(rows).items():
                     set_aside.add(Place(screen.names, name), refused[line])
             types = {link.type for link in links_of(mapped.mapping)}
             for batch in following.unlinked:
@@ -257,7 +241,7 @@ class TableRefresh:
             if not _is_of_rows(error):
                 raise
             if len(rows.ids) == 1:
-                refused[rows.ids.item()] = Refusal(_reason(error))
+                refused[rows.ids.item()] = Refusal(first_reason(error))
             for half in np.array_split(np.arange(len(rows.ids)), 2) if len(rows.ids) > 1 else ():
                 self._write_halves(whole, rows.take(half), refused)
 

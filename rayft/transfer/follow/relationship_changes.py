@@ -219,7 +219,7 @@ class RelationshipChanges:
         self._kept.update(found[found >= 0].tolist())
 
     def _old_relationships(self, changes: ChangedRows) -> IntArray:
-        ids = np.full(changes.count, NOWHERE, np.int64)
+        ids = np.full(len(changes.changes), NOWHERE, np.int64)
         for batch, found in self.of_rows(changes.old, changes.table.identity):
             if batch.skipped:
                 raise RefreshNeeded(f"a former row of {changes.old.table.name} cannot be imported")

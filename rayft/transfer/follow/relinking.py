@@ -8,12 +8,12 @@ has that key. Meanwhile a node has its foreign key as a property, as after a fre
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 import numpy as np
 
 from rayft.graph.values.vector import IntArray, Vector
-from rayft.transfer.entity_batches import KEY_SEPARATOR, Keys, NodeIdentity, id_text
+from rayft.transfer.entity_batches import Keys, NodeIdentity, key_text
 from rayft.transfer.follow.errors import RefreshNeeded
 from rayft.transfer.follow.followed_table import ChangedRows, Link
 from rayft.transfer.follow.node_changes import NodeChanges
@@ -26,9 +26,10 @@ from rayft.transfer.follow.set_aside import (
     reference_place,
 )
 from rayft.transfer.import_target import ImportTarget
-from rayft.transfer.mapping.model import Reference
 from rayft.transfer.refresh.difference import NEW, RefreshRows
 from rayft.transfer.refresh.stored import read_pages
+
+_FORMER_KEY: Final = "rows of {} still refer to a former key"
 
 
 class _Loose(NamedTuple):
@@ -96,7 +97,8 @@ class Relinking:
             for end, reference in enumerate(link.ends):
                 if reference is None:
                     continue
-                lost = [*deleted.get(reference.label, ()), *nodes.rekeyed(_node_key(reference))]
+                rekeyed = nodes.rekeyed((reference.label, reference.key))
+                lost = [*deleted.get(reference.label, ()), *rekeyed]
                 if lost and reference.label in self._set_aside.ambiguous_labels:
                     raise RefreshNeeded(f"a key of :{reference.label} may be unique again")
                 for one, ends in relationships.at_nodes(link, end, lost).items():
@@ -104,9 +106,7 @@ class Relinking:
                     if not (goes_with_row or relationships.is_decided(one)):
                         found[one] = ends
             if len(found) > rows_max or (found and any(one and one.create for one in link.ends)):
-                raise RefreshNeeded(
-                    f"rows of {names.mapped.table.name} still refer to a former key"
-                )
+                raise RefreshNeeded(_FORMER_KEY.format(names.mapped.table.name))
             if found:
                 relationships.deleted.update(found)
                 yield from self._read_orphans(link, names, found)
@@ -119,7 +119,7 @@ class Relinking:
         for end, reference in enumerate(link.ends):
             key = reference.key if reference else mapping.key_properties
             values.append(self._read([ends[end] for ends in found.values()], key, of_nodes=True))
-        keys = [(_key_text(start), _key_text(end)) for start, end in zip(*values, strict=True)]
+        keys = [(key_text(start), key_text(end)) for start, end in zip(*values, strict=True)]
         if None in link.ends:
             own = link.ends.index(None)
             for ends, key, lost in zip(found.values(), keys, values[1 - own], strict=True):
@@ -129,9 +129,7 @@ class Relinking:
         stored = [mapping.column(n).name for n in mapping.own_columns(names.mapped.table.header)]
         for key, row in zip(keys, self._read([*found], stored, of_nodes=False), strict=True):
             if names.is_whole_row and any(isinstance(value, list | dict) for value in row):
-                raise RefreshNeeded(
-                    f"rows of {names.mapped.table.name} still refer to a former key"
-                )
+                raise RefreshNeeded(_FORMER_KEY.format(names.mapped.table.name))
             properties = dict(zip(stored, row, strict=True))
             place = Place(names, names.of_relationship(key, properties))
             yield _Loose(place, Unlinked(link, key, 0, properties))
@@ -182,11 +180,3 @@ class Relinking:
                 raise RefreshNeeded(f"rows of {mapped.table.name} have lost or found a key")
             rows = RefreshRows((), ids, (), {key: values}, {key: ids >= 0})
             self._relationships.foreign_keys.append(rows)
-
-
-def _node_key(reference: Reference) -> tuple[str, tuple[str, ...]]:
-    return reference.label, reference.key
-
-
-def _key_text(values: Sequence[Any]) -> str:
-    return KEY_SEPARATOR.join(map(id_text, values))

@@ -12,7 +12,7 @@ import selectors
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import wait
-from contextlib import ExitStack, closing, contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
 from typing import Any, Final
 
@@ -170,7 +170,8 @@ class Replication:
             try:
                 while not wait([outcome], _WAITING_SECONDS).done:
                     if observer is None:
-                        observer = stack.enter_context(closing(self._observer()))
+                        observer = _driver().connect(libpq_url(self.address), autocommit=True)
+                        stack.callback(observer.close)
                     on_wait(", ".join(text for (text,) in observer.execute(_BLOCKERS, [process])))
             finally:
                 while not outcome.done():
@@ -180,9 +181,6 @@ class Replication:
                 self.is_sql_busy = False
         on_wait("")
         return outcome.result()
-
-    def _observer(self) -> Any:
-        return _driver().connect(libpq_url(self.address), autocommit=True)
 
     def blocks_others(self, process: int) -> bool:
         """Whether some session waits for a table that a server process has locked."""

@@ -39,12 +39,13 @@ class _Reports:
         detail = f"{status.state}: {status.reason}" if status.reason else status.state
         if status.waits_for:
             detail = f"the refresh waits for {status.waits_for}"
+        is_unusual = status.waits_for or status.state not in ("following", "stopped")
         lag = min(max(status.lag_seconds, 0.0), SECONDS_MAX)
         return JobReport(
             JobKind.POSTGRESQL,
             status.slot,
             self._state(status),
-            detail=memory.address.without_secrets(detail) if _is_unusual(status) else "",
+            detail=memory.address.without_secrets(detail) if is_unusual else "",
             error=memory.address.without_secrets(status.last_error),
             success_seconds=lag if status.state == "following" else None,
             lag_seconds=lag,
@@ -58,10 +59,6 @@ class _Reports:
         if status.state == "reconnecting" and status.lag_seconds >= PATIENCE_SECONDS:
             return JobState.FAILING
         return JobState.WAITING if status.waits_for else JobState.RUNNING
-
-
-def _is_unusual(status: FollowStatus) -> bool:
-    return bool(status.waits_for) or status.state not in ("following", "stopped")
 
 
 @contextmanager

@@ -8,7 +8,7 @@ from decimal import Decimal
 
 from rayft.graph.storage.base.value_codec import encode_value
 from rayft.transfer.follow.errors import RefreshNeeded
-from rayft.transfer.follow.followed_table import ChangedRows, SelectedChange
+from rayft.transfer.follow.followed_table import ChangedRows, SelectedChange, sql_table
 from rayft.transfer.follow.row_names import RowName, RowNames
 from rayft.transfer.follow.set_aside import Entry, Place, Refusal, SetAside
 from rayft.transfer.follow.source_tables import Member
@@ -48,8 +48,8 @@ class RowScreen:
     def __init__(
         self, mapped: MappedTable, members: Sequence[Member], integers: Collection[str]
     ) -> None:
-        table, mapping = mapped.table, mapped.mapping
-        assert isinstance(table, SqlTable)
+        table = sql_table(mapped)
+        mapping = mapped.mapping
         self.names, self._mapping = RowNames(mapped, members), mapping
         references = (*mapping.ends, *mapping.references)
         used = {*mapping.key, *(name for one in references for name in one.columns)}
@@ -77,9 +77,8 @@ class RowScreen:
                 cells = block.columns[table.header.index(name)]
                 for row in (n for n, cell in enumerate(cells) if type(cell) is Decimal):
                     found.setdefault(block.lines.item(row), refusal)
-        if self._doubtful or self._nullable_key:
-            for line, refusal in self._misfits(table):
-                found.setdefault(line, refusal)
+        for line, refusal in self._misfits(table):
+            found.setdefault(line, refusal)
         return found
 
     def _large_values(self, table: SqlTable) -> dict[int, dict[str, int]]:
@@ -97,7 +96,7 @@ class RowScreen:
         return found
 
     def _misfits(self, table: Table) -> Iterator[tuple[int, Refusal]]:
-        for block in table.blocks():
+        for block in table.blocks() if self._doubtful or self._nullable_key else ():
             for name in dict.fromkeys([*self._doubtful, *self._nullable_key]):
                 column = self._mapping.column(name)
                 cells = column.cleaned(block.columns[table.header.index(name)])
@@ -110,9 +109,8 @@ class RowScreen:
                 yield from ((block.lines.item(row), refusal) for row in sorted(rows))
                 if name in self._nullable_key:
                     refusal = Refusal(f"its key {name} is null", name)
-                    yield from (
-                        (line, refusal) for line in block.lines[vector.null_mask()].tolist()
-                    )
+                    for line in block.lines[vector.null_mask()].tolist():
+                        yield line, refusal
 
     def refused_changes(self, rows: ChangedRows) -> dict[int, Refusal]:
         """Find the changes whose new row is refused, by their numbers."""
@@ -145,7 +143,8 @@ class RowScreen:
         }
         changes = list(rows.changes)
         for number, change in enumerate(changes):
-            left_out = [one for one in earlier.get(number, ()) if not _is_written(one)]
+            entries = earlier.get(number, ())
+            left_out = [one for one in entries if not (isinstance(one, Refusal) and one.is_written)]
             refusal = refused.get(number)
             if left_out:
                 refusal = refusal or self._lasting(rows, change, left_out)
@@ -182,7 +181,3 @@ class RowScreen:
         cells = zip(rows.old.table.header, change.old, strict=True)
         old = tuple(cell if column in columns else None for column, cell in cells)
         return change._replace(old=old, is_retry=True)
-
-
-def _is_written(entry: Entry) -> bool:
-    return isinstance(entry, Refusal) and entry.is_written

@@ -216,7 +216,7 @@ class Session:
                     graph.forget()
             raise
         memory.refresh_reason, memory.has_slot, memory.failed_readings = "", True, 0
-        memory.unreadable.end_refresh()
+        memory.unreadable = UnreadableTables()
         self._progress.count_refresh()
         stream = self._stream(position)
         stream.start()
@@ -250,10 +250,8 @@ class Session:
     def _apply(self, plan: FollowPlan, followed: FollowedPlan, position: int) -> None:
         graph, progress, tables = self._graph, self._progress, plan.plan.tables
         if not self._stored.history:
-            shows = progress.shows_values
-            progress.report_once(
-                [line for one in tables for line in describe(one, shows_values=shows)]
-            )
+            for one in tables:
+                progress.report_once(describe(one, shows_values=progress.shows_values))
         progress.report_once([f"note: {note}" for note in (*plan.plan.notes, *plan.catalog_notes)])
         if plan.exposures:
             cause = "the source has changed, and following it would show what a denial hides:"

@@ -85,7 +85,6 @@ class SetAside:
     def __init__(self) -> None:
         self._entries: dict[Place, tuple[Entry, ...]] = {}  # rows without a key may be equal
         self._counts: dict[RowNames, int] = defaultdict(int)
-        self._refusal_count = 0
         self._conflicts: dict[Place, Violation] = {}
         self._waiting: dict[NodeKey, dict[str, set[Place]]] = defaultdict(dict)
         self.ambiguous_labels: set[str] = set()
@@ -101,21 +100,18 @@ class SetAside:
         self._counts[place.table] += len(entries) - len(old)
         self._conflicts.pop(place, None)
         for one in old:
-            if isinstance(one, Refusal):
-                self._refusal_count -= 1
-            elif places := (texts := self._waiting[one.missing[0]]).get(one.missing[1]):
-                places.discard(place)
-                if not places:
-                    del texts[one.missing[1]]
+            if isinstance(one, Unlinked):
+                key, text = one.missing
+                self._waiting[key].get(text, set()).discard(place)
+                if not self._waiting[key].get(text):
+                    self._waiting[key].pop(text, None)
         for one in entries:
             self._entries[place] = entries
             if isinstance(one, Unlinked):
                 self._waiting[one.missing[0]].setdefault(one.missing[1], set()).add(place)
                 self.ambiguous_labels.update([one.missing[0][0]] * one.is_ambiguous)
-            else:
-                self._refusal_count += 1
-                if one.conflict:
-                    self._conflicts[place] = one.conflict
+            elif one.conflict:
+                self._conflicts[place] = one.conflict
 
     def _change(self, place: Place, entries: tuple[Entry, ...]) -> None:
         self._before.setdefault(place, self.at(place))
@@ -128,7 +124,7 @@ class SetAside:
         return bool(self._counts.get(table))
 
     def has_refusals(self) -> bool:
-        return bool(self._refusal_count)
+        return any(isinstance(one, Refusal) for found in self._entries.values() for one in found)
 
     def add(self, place: Place, *entries: Entry) -> None:
         self._change(place, (*self.at(place), *entries))
@@ -256,9 +252,5 @@ def _shown(place: Place, entry: Entry) -> str:
     if not isinstance(place.row, int):
         return f"{table.shown(place.row)}: {entry.reason}"
     assert isinstance(entry, Unlinked)
-    key = (
-        shown_key(table.columns, entry.keys[1 - entry.end])
-        if table.has_key
-        else "a row without a key"
-    )
-    return f"{table.mapped.table.name} ({key}): {entry.reason}"
+    key = shown_key(table.columns, entry.keys[1 - entry.end]) if table.has_key else ""
+    return f"{table.mapped.table.name} ({key or 'a row without a key'}): {entry.reason}"

@@ -28,7 +28,7 @@ from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.sources.address import SourceAddress, SourceLogin, reading
 from rayft.transfer.sources.catalog import Relation
 from rayft.transfer.sources.external import ExternalSources
-from rayft.transfer.sources.postgresql import PostgresConnection, session_settings
+from rayft.transfer.sources.postgresql import TABLE_CHANGED, PostgresConnection, session_settings
 from rayft.transfer.sources.sql_tables import SourceChanged, SourceTables, TableRequest
 
 ONLY_POSTGRESQL: Final = (
@@ -36,7 +36,6 @@ ONLY_POSTGRESQL: Final = (
     "as the source of a mapping, and name no files. Nothing was done"
 )
 _YIELD_SECONDS: Final = 0.1  # how often a copy looks for sessions that wait for its locks
-_CHANGED: Final = "the definition of a table has changed"
 
 
 class Reading(Enum):
@@ -223,7 +222,7 @@ class SourceSnapshot(ExternalSources):
         warnings = publish(sql, publication, fit) if self.mode is Reading.NEW_SLOT else []
         self.watch = CatalogWatch(self.source, list(self.members))
         if read_members(sql, oids) != described:
-            raise SourceChanged(_CHANGED)
+            raise SourceChanged(TABLE_CHANGED)
         self.watch.version = self.watch.version._replace(rest=self._rest)
         return warnings
 
@@ -231,7 +230,7 @@ class SourceSnapshot(ExternalSources):
         """Raise ``SourceChanged`` if the tables, which are locked now, are not the planned ones."""
         with self._within_copy():
             if self.watch.read(self.source).followed != self.watch.version.followed:
-                raise SourceChanged(_CHANGED)
+                raise SourceChanged(TABLE_CHANGED)
 
     def on_rows(self, process: int) -> None:
         """Look after the job and the source, while the server's ``process`` sends rows."""

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from rayft.client.errors import QueryError
-from rayft.graph.errors import ErrorText, GraphError
+from rayft.graph.errors import GraphError
 from rayft.transfer.checked_writes import confirm
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.follow.applier import Applier
@@ -26,10 +26,11 @@ from rayft.transfer.follow.publication import withdraw_unsafe
 from rayft.transfer.follow.replication import Replication, source_errors
 from rayft.transfer.follow.snapshot import CatalogWatch
 from rayft.transfer.follow.transactions import TransactionBatch, TransactionGatherer
-from rayft.transfer.import_target import ImportStopped
+from rayft.transfer.import_target import ImportStopped, first_reason
 from rayft.transfer.importer import OF_ROWS
 from rayft.transfer.refresh.difference import Difference
 from rayft.transfer.refresh.writer import DifferenceWriter
+from rayft.transfer.sources.postgresql import TABLE_CHANGED
 
 # The least time from the start of one write to the start of the next. Transactions also gather
 # during a write, so a slow write is followed by no pause. If only the position has advanced, the
@@ -41,7 +42,6 @@ _READ_SECONDS_MAX: Final = 2.0
 _POLL_SECONDS: Final = 0.05
 _CHECK_SECONDS: Final = 2.0  # how often a subscriber looks at the graph's constraints and its claim
 _DRAIN_SECONDS_MAX: Final = 5.0  # how long a refresh waits for the stream's next transaction
-_CHANGED: Final = "the definition of a table has changed"
 
 
 @dataclass(slots=True)
@@ -159,7 +159,7 @@ class ChangeStream:
             return
         version = plan.watch.read(self._source)
         if version.followed != plan.watch.version.followed:
-            self.drain(_CHANGED)
+            self.drain(TABLE_CHANGED)
         elif version != plan.watch.version and not self._is_current():
             self.drain("the source has new tables or keys")
         elif time.monotonic() - self._checked_at > _CHECK_SECONDS:
@@ -188,12 +188,9 @@ class ChangeStream:
                     raise
                 difference = self._commit(batch, is_checked=True)
         except (FileProblem, GraphError, ImportStopped, QueryError) as error:
-            reason = ErrorText.from_error(error).reason.partition("\n")[0].rstrip(".")
-            # The reason may quote a value.
-            reason = f": {reason}" if self._progress.shows_values else ""
-            raise RefreshNeeded(
-                self._refresh_reason or f"a transaction was refused{reason}"
-            ) from None
+            cause = f": {first_reason(error)}" * self._progress.shows_values  # it may quote a value
+            reason = self._refresh_reason or f"a transaction was refused{cause}"
+            raise RefreshNeeded(reason) from None
         self.position, self._write_ended_at = batch.position, time.monotonic()
         self._check_conflicts(difference)
         if self.position >= self._last_position:
@@ -206,10 +203,10 @@ class ChangeStream:
     def _commit(self, batch: TransactionBatch, *, is_checked: bool = False) -> Difference:
         applier, graph, difference = self._plan.applier, self._graph, Difference()
         set_aside = applier.set_aside
+        sql = self._source.sql
         if batch.transactions:
-            find = applier.checked_difference if is_checked else applier.difference
             with source_errors(self._source.address), graph.reading():
-                difference = find(graph, self._source.sql, batch.changes)
+                difference = applier.difference(graph, sql, batch.changes, is_checked=is_checked)
         values: dict[str, Any] = {"position": 0 if self._refresh_reason else batch.position}
         values |= {"last_commit": batch.last_commit} if batch.last_commit else {}
         with graph.writing():

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from rayft.transfer.follow.applied import AppliedMapping
 from rayft.transfer.sources.catalog import Relation
-from rayft.transfer.sources.postgresql import quoted
+from rayft.transfer.typed_text import quoted
 
 _SAMPLE_ROWS: Final = 100
 # The query locks two tables, so it must not wait for a lock. Nor may it hold them for long.

@@ -35,7 +35,3 @@ class UnreadableTables:
             f"the source fails to send the rows of {relation.name}; see the last error. Remove the "
             "cause, and restart the subscriber"
         ]
-
-    def end_refresh(self) -> None:
-        self._failures.clear()
-        self._latest = 0

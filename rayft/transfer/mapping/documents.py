@@ -6,7 +6,7 @@ changes no mapping by itself.
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
-from functools import cached_property
+from functools import cache, cached_property
 from typing import Final
 
 import numpy as np
@@ -65,7 +65,7 @@ class Documents:
     ) -> None:
         self._drafts = drafts
         self._options = options
-        self._splits: dict[MappingDraft, Flags] = {}
+        self.split_flags = cache(self._split_flags)
         self._evidence = evidence
 
     @cached_property
@@ -223,13 +223,8 @@ class Documents:
         verdict = judge_foreign_key(evidence, self.with_pools(evidence, targets))
         return (verdict.target,) if verdict.target else verdict.candidates
 
-    def split_flags(self, draft: MappingDraft) -> Flags:
-        """The flag that splits a table, if its objects have other members by a column's value."""
-        if draft not in self._splits:
-            self._splits[draft] = self._split_flags(draft)
-        return self._splits[draft]
-
     def _split_flags(self, draft: MappingDraft) -> Flags:
+        """The flag that splits a table, if its objects have other members by a column's value."""
         profile = draft.profile
         table = profile.table
         if not isinstance(table, JsonTable) or table.split_by or table.is_numbered:

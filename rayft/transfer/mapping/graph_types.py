@@ -9,7 +9,7 @@ value has the same type.
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
-from functools import cached_property
+from functools import cache, cached_property
 from typing import Final
 
 from rayft.frames.text_cells import TextCells
@@ -48,7 +48,7 @@ class GraphTypes:
 
     def __init__(self, database: ImportTarget) -> None:
         self._database = database
-        self._known: dict[tuple[str, str, bool], str] = {}
+        self.type_of = cache(self._type_of)
         self._properties: dict[str, set[str]] = {"": set()}
 
     @cached_property
@@ -102,15 +102,10 @@ class GraphTypes:
         )
         return bool(name and self._database.run(query, self._first_imported_ids))
 
-    def type_of(self, owner: str, name: str, *, of_nodes: bool) -> str:
+    def _type_of(self, owner: str, name: str, *, of_nodes: bool) -> str:
         """The type of the property ``name`` of a label or type; empty if the graph has none."""
         if not name or owner not in (self.labels if of_nodes else self.relationship_types):
             return ""
-        if (owner, name, of_nodes) not in self._known:
-            self._known[owner, name, of_nodes] = self._look_up(owner, name, of_nodes)
-        return self._known[owner, name, of_nodes]
-
-    def _look_up(self, owner: str, name: str, of_nodes: bool) -> str:
         for one in self.constraints:
             is_meant = (one.owner, one.properties, one.of_nodes) == (owner, (name,), of_nodes)
             if is_meant and one.types in COLUMN_TYPES:

@@ -6,6 +6,7 @@ the source has gained, and whatever the command's flags state.
 
 from collections.abc import Collection, Sequence
 from copy import deepcopy
+from dataclasses import fields
 from typing import Final
 
 from msgspec.structs import replace
@@ -15,23 +16,12 @@ from rayft.transfer.mapping.mapping_entries import (
     ReferenceEntry,
     TableEntry,
 )
+from rayft.transfer.mapping.model import TableMapping
 from rayft.transfer.mapping.options import MappingOptions, NamedTable, column_in
 from rayft.transfer.mapping.targets import ANY_LABEL
 
 # The fields that say what a table's rows are.
-_SHAPE: Final = [
-    "labels",
-    "type",
-    "key",
-    "unique",
-    "space",
-    "joined",
-    "start",
-    "end",
-    "references",
-    "label_columns",
-    "type_column",
-]
+_SHAPE: Final = [f.name for f in fields(TableMapping) if f.name not in ("columns", "skip_footer")]
 # Maps each flag for reading cells to the field of a column that it sets.
 _CONVENTIONS: Final = {
     "decimal": "decimal",

@@ -31,7 +31,7 @@ from rayft.transfer.mapping.mapping_entries import (
     MappingDocument,
     TableEntry,
 )
-from rayft.transfer.mapping.model import Reference, TableMapping
+from rayft.transfer.mapping.model import TableMapping
 from rayft.transfer.mapping.options import MappingOptions, NamedTable
 from rayft.transfer.sources.address import SourceAddress, is_address
 from rayft.transfer.sources.catalog import Relation
@@ -49,6 +49,8 @@ from rayft.transfer.tables.type_guess import nulls_among_text
 from rayft.transfer.typed_text import JSON, UNKNOWN_DECIMAL, TextConventions
 
 _SAVE_AGAIN: Final = "Saving it again from the source, without --mapping, adds what is new"
+# The fields of a file that are flags, too.
+_OPTIONS: Final = {f.name for f in fields(MappingOptions)} & {*MappingDocument.__struct_fields__}
 
 
 class MappingFile:
@@ -74,17 +76,7 @@ class MappingFile:
             entry.files = entry.files or tuple(filter(None, [document.source]))
         if {document.dialect, *(entry.dialect for entry in self.document.tables)} - {"", *DIALECTS}:
             raise FileProblem(f"{path}: the dialect must be one of {', '.join(DIALECTS)}")
-        self.options = MappingOptions(
-            document.delimiter,
-            document.encoding,
-            document.dialect,
-            document.ignore_extra_columns,
-            unnest=document.unnest,
-            split=document.split,
-            convention=document.convention,
-            leave_out=document.leave_out,
-            part=document.part,
-        )
+        self.options = MappingOptions(**{name: getattr(document, name) for name in _OPTIONS})
 
     def open_files(
         self,
@@ -128,9 +120,8 @@ class MappingFile:
         for location in given:
             own = [entry for entry in self.document.tables if entry.files == (str(location),)]
             yield [location], own or self.document.tables
-        for names in (
-            () if given else dict.fromkeys(e.files for e in self.document.tables if e.files)
-        ):
+        saved = dict.fromkeys(entry.files for entry in self.document.tables if entry.files)
+        for names in () if given else saved:
             folder = self._path.parent
             group = [SourceAddress.parse(n) if is_address(n) else folder / n for n in names]
             yield group, [entry for entry in self.document.tables if entry.files == names]
@@ -263,14 +254,7 @@ class MappingFile:
         return all(is_address(name) or (self._path.parent / name).exists() for name in entry.files)
 
     def _mapping(self, entry: TableEntry, table: Table) -> TableMapping:
-        values = {field.name: getattr(entry, field.name) for field in fields(TableMapping)}
-        values["start"], values["end"] = (
-            end and Reference(**msgspec.structs.asdict(end)) for end in (entry.start, entry.end)
-        )
-        values["references"] = tuple(
-            Reference(**msgspec.structs.asdict(one)) for one in entry.references
-        )
-        values["columns"] = columns = {}
+        columns: dict[str, ImportColumn] = {}
         self.rounding[table] = {
             name for name, one in entry.columns.items() if not isinstance(one, str) and one.round
         }
@@ -323,7 +307,8 @@ class MappingFile:
                 self.unlisted[f"{table.name}.{name}"] = (
                     f"{table.origin}: {self._path} lacks the column {name!r}. {_SAVE_AGAIN}"
                 )
-        mapping = TableMapping(**values)
+        shape = msgspec.to_builtins(msgspec.structs.replace(entry, columns={}))
+        mapping = replace(msgspec.convert(shape, TableMapping), columns=columns)
         mapping.validate(table.origin, table.header)
         return mapping
 
@@ -403,9 +388,8 @@ def save_mapping(
         path.write_text(_text(document), "utf-8")
         return
     before, old = _text(earlier.document), path.read_bytes()
-    if (
-        text := _text(earlier.updated(document, [named for named, _ in tables], options))
-    ) != before:
+    text = _text(earlier.updated(document, [named for named, _ in tables], options))
+    if text != before:
         if re.search(rb"(?m)(^|\s)#", old):
             earlier.notes.append(f"the comments of {path} are kept only in {_back_up(path)}")
         path.write_text(text, "utf-8")
@@ -445,19 +429,8 @@ def _entries(
 def _document(
     entries: list[TableEntry], options: MappingOptions, seen_tables: tuple[str, ...]
 ) -> MappingDocument:
-    return MappingDocument(
-        tables=entries,
-        delimiter=options.delimiter,
-        encoding=options.encoding,
-        dialect=options.dialect,
-        ignore_extra_columns=options.ignore_extra_columns,
-        unnest=options.unnest,
-        split=options.split,
-        convention=options.of_files().convention,
-        leave_out=options.leave_out,
-        part=options.part,
-        seen_tables=seen_tables,
-    )
+    saved = {name: getattr(options.of_files(), name) for name in _OPTIONS}
+    return MappingDocument(tables=entries, seen_tables=seen_tables, **saved)
 
 
 def _text(given: MappingDocument) -> str:

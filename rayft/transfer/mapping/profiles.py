@@ -89,9 +89,8 @@ class TableProfile:
         self.members: dict[str, str] = {}
         self._member_counts: Counter[str] = Counter()
         self._is_read = False
-        self._guesses: dict[
-            str, tuple[TypeGuess, ImportColumn]
-        ] = {}  # each column's guess, and the column as its header declares it
+        # Each column's guess, and the column as its header declares it.
+        self._guesses: dict[str, tuple[TypeGuess, ImportColumn]] = {}
         # The decimal separators and date orders that some column shows unambiguously.
         self._settled: set[str] = set()
         self._type_notes: dict[str, str] = {}
@@ -106,11 +105,8 @@ class TableProfile:
             (self.columns[name],) = parse_header([new], table.origin, options.reading)
         for name, column in self.columns.items():
             kind = column.type if column.declared or table.is_text else NATIVE
-            if (
-                column.role == "ID"
-                and not column.declared
-                and options.id_type not in ("", "string")
-            ):
+            is_untyped_id = column.role == "ID" and not column.declared
+            if is_untyped_id and options.id_type not in ("", "string"):
                 kind = "long"
             trimmed = table.trims(keeps_blanks=self.is_neo4j and not options.trim_strings)
             stored = "" if table.is_numbered and name in table.primary_key else column.name

@@ -755,10 +755,7 @@ class _Proposer:
             raise FileProblem(f"{profile.table.origin}: --from and --to must name two columns")
         if draft.subject[-1] in names.EDGE_TABLES and not (draft.named.names or _is_derived(draft)):
             for name in draft.plain_columns:  # Gephi's Type says whether an edge is directed
-                kinds = {text.lower() for text in profile.samples[name]} - {
-                    "directed",
-                    "undirected",
-                }
+                kinds = {*map(str.lower, profile.samples[name])} - {"directed", "undirected"}
                 if name.lower() in ("type", "relation") and kinds and profile.is_filled(name):
                     draft.type_column = name
 

@@ -18,12 +18,11 @@ from rayft.graph.values.vector import BoolArray, IntArray
 from rayft.transfer.checked_writes import key_rule
 from rayft.transfer.entities import Origin, Skipped
 from rayft.transfer.entity_batches import (
-    KEY_SEPARATOR,
     Batch,
     Keys,
     Matching,
     NodeIdentity,
-    id_text,
+    key_text,
 )
 from rayft.transfer.existing import SEVERAL, Existing
 from rayft.transfer.id_table import NOWHERE, IdTable
@@ -350,7 +349,7 @@ class TableComparison:
                 columns = (rows.properties[name].to_list() for name in identity.properties)
                 for node, *key in zip(rows.ids.tolist(), *columns, strict=True):
                     if None not in key:
-                        text = KEY_SEPARATOR.join(map(id_text, key))
+                        text = key_text(key)
                         written[text] = node if written.get(text, node) == node else SEVERAL
         return written, distinct(joined_ids(outdated))
 

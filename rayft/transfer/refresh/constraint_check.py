@@ -10,8 +10,9 @@ from typing import Any
 import numpy as np
 
 from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.base.keys import key_of
 from rayft.graph.values.vector import IntArray
-from rayft.transfer.constraints import Constraint, checkable_constraints, unique_key
+from rayft.transfer.constraints import Constraint, checkable_constraints
 from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.mapping.model import TableMapping
 from rayft.transfer.refresh.difference import NEW, Difference, RefreshRows, Violation
@@ -120,7 +121,7 @@ class _ConstraintCheck:
         constraint, difference, handovers = self._constraint, self._difference, self._handovers
         claims: dict[Hashable, int] = {}
         for entity, cells in values.items():
-            key = unique_key(cells)
+            key = key_of(cells)  # a null exempts the entity
             if key is not None and claims.setdefault(key, entity) != entity:
                 yield entity
         claimants = list(claims.values())

@@ -9,13 +9,13 @@ from itertools import islice
 from typing import Final
 
 from rayft.client.errors import QueryError
-from rayft.graph.errors import ErrorText, GraphError
+from rayft.graph.errors import GraphError
 from rayft.graph.library.procedures.key_checks import OUTDATED
 from rayft.graph.values.vector import Kind
 from rayft.transfer.checked_writes import ATTEMPTS_MAX
 from rayft.transfer.declared_schema import fitted_to_graph_type
 from rayft.transfer.entities import FileProblem
-from rayft.transfer.import_target import ImportStopped, ImportTarget
+from rayft.transfer.import_target import ImportStopped, ImportTarget, first_reason
 from rayft.transfer.importer import OF_ROWS, SHOWN_MAX
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.model import Reference
@@ -239,9 +239,7 @@ def _writing(state: str) -> Iterator[None]:
     except (FileProblem, GraphError, ImportStopped, QueryError) as error:
         if isinstance(error, QueryError) and not error.code.startswith(_REFUSALS):
             raise
-        # Use only the error's reason. Its outcome, such as "Nothing was done", holds for only one
-        # batch.
-        reason = ErrorText.from_error(error).reason.partition("\n")[0].rstrip(".")
+        reason = first_reason(error)  # its outcome holds for only one batch
         raise ImportStopped(
             f"{reason}. The refresh stopped: its earlier writes stay, and {state}. Remove the "
             "cause and refresh again."

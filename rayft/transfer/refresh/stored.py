@@ -120,13 +120,6 @@ def check_readable(
         )
 
 
-def read_pages(
-    database: ImportTarget, ids: IntArray, keys: Sequence[str], *, of_nodes: bool
-) -> Pages:
-    """Read the properties ``keys`` of entities in pages."""
-    return _pages(database, ids, keys, of_nodes, None)
-
-
 def read_each(
     database: ImportTarget, reads: Sequence[tuple[IntArray, Sequence[str]]], *, of_nodes: bool
 ) -> Iterator[Pages]:
@@ -142,13 +135,18 @@ def read_each(
         rows = database.run(_READ_EACH, parameters) if calls else []
         first_pages = {number: page for number, (page,) in zip(calls, rows, strict=True)}
         for number, (ids, keys) in enumerate(some):
-            yield _pages(database, ids, keys, of_nodes, first_pages.get(number))
+            yield read_pages(database, ids, keys, of_nodes=of_nodes, page=first_pages.get(number))
 
 
-def _pages(
-    database: ImportTarget, ids: IntArray, keys: Sequence[str], of_nodes: bool, page: bytes | None
+def read_pages(
+    database: ImportTarget,
+    ids: IntArray,
+    keys: Sequence[str],
+    *,
+    of_nodes: bool,
+    page: bytes | None = None,
 ) -> Pages:
-    """Yield all pages. ``page`` is the first one, if it has been read already."""
+    """Read the properties ``keys`` of entities in pages. ``page`` is the first, if it was read."""
     if not keys:
         yield slice(0, len(ids)), []
         return

@@ -8,7 +8,7 @@ import mimetypes
 import shutil
 import tempfile
 import weakref
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from email.message import Message
 from functools import cached_property
@@ -31,12 +31,17 @@ class Downloads:
     """The temporary folder of one import, which ``close`` deletes."""
 
     def __init__(self) -> None:
-        self._folder = Path(tempfile.mkdtemp(prefix="rayft-import-")).resolve()
-        self.close = weakref.finalize(self, shutil.rmtree, self._folder, ignore_errors=True)
-        self._buckets = self._folder / "s3"
-        self._addresses = {f"{self._buckets}/": "s3://"}  # maps local paths to their URLs
+        self.close: Callable[[], object] = lambda: None
+        self._addresses: dict[str, str] = {}  # maps local paths to their URLs
         self._listed: set[Path] = set()
         self._pending: set[Path] = set()
+
+    @cached_property
+    def _folder(self) -> Path:
+        folder = Path(tempfile.mkdtemp(prefix="rayft-import-")).resolve()
+        self.close = weakref.finalize(self, shutil.rmtree, folder, ignore_errors=True)
+        self._addresses[f"{folder / 's3'}/"] = "s3://"
+        return folder
 
     def shown(self, text: str) -> str:
         """Replace the paths of downloaded files in a message with their URLs, without secrets."""
@@ -45,7 +50,7 @@ class Downloads:
         return text
 
     def local_path(self, address: SourceAddress) -> Path:
-        """The path of the local copy of a remote file or folder. Raises ``FileProblem``."""
+        """The local path of a remote file or folder, for ``fetch``. Raises ``FileProblem``."""
         with reading(str(address), address):
             return self._list(address) if address.scheme == "s3" else self._from_web(address)
 
@@ -101,7 +106,7 @@ class Downloads:
     def _path_of(self, key: str) -> Path:
         if {"", ".", ".."} & set(key.split("/")):
             raise FileProblem(f"s3://{key} cannot be imported: its name has //, /./ or /../")
-        return self._buckets / key
+        return self._folder / "s3" / key
 
     def _from_web(self, address: SourceAddress) -> Path:
         target = f"{address.path}?{address.query}" if address.query else address.path

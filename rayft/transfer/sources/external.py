@@ -53,7 +53,7 @@ class ExternalSources:
         self._shows_values = shows_values
         self._login = login
         self._database = database
-        self._downloads: Downloads | None = None
+        self.downloads = Downloads()
         self._spool: Spool | None = None
 
     def __enter__(self) -> Self:
@@ -61,35 +61,19 @@ class ExternalSources:
 
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
         if isinstance(error, FileProblem | ImportStopped):
-            error.args = (self.shown(str(error)),)
-        for copies in (self._downloads, self._spool):
-            if copies:
-                copies.close()
+            error.args = (self.downloads.shown(str(error)),)
+        self.downloads.close()
+        if self._spool:
+            self._spool.close()
 
     @property
     def digest(self) -> str:
         """A digest of the rows of all databases and lake tables; empty if there are none."""
         return self._spool.digest.hexdigest() if self._spool else ""
 
-    def shown(self, text: str) -> str:
-        """Replace the temporary paths of downloaded files in a message with their URLs."""
-        return self._downloads.shown(text) if self._downloads else text
-
-    def local_path(self, address: SourceAddress) -> Path:
-        """Return the local path for a remote file or folder.
-
-        Call ``fetch`` before reading a file.
-        """
-        self._downloads = self._downloads or Downloads()
-        return self._downloads.local_path(address)
-
-    def fetch(self, paths: list[Path]) -> None:
-        if self._downloads:
-            self._downloads.fetch(paths)
-
     def show_addresses(self, table: Table) -> None:
         """Let messages and mappings name a downloaded table by its address."""
-        shown = self.shown
+        shown = self.downloads.shown
         table.origin = shown(table.origin)
         table.ends = tuple(replace(end, table=shown(end.table)) for end in table.ends)
         table.addresses = {str(path): shown(str(path)) for path in table.paths}
@@ -153,12 +137,13 @@ class ExternalSources:
         if not is_metadata and lake_format(path) not in (DELTA, ICEBERG):
             return None
         folder = path.resolve().parents[1] if is_metadata else path.resolve()
-        reader, location = LakeReader(self._opened_spool(), nested), self.shown(str(folder))
+        reader = LakeReader(self._opened_spool(), nested)
+        location = self.downloads.shown(str(folder))
         if lake_format(path) == DELTA:
             table = reader.delta(folder.name, location)
         else:
             file, notes = (path.resolve(), []) if is_metadata else current_metadata(folder)
-            table = reader.iceberg(folder.name, location, self.shown(str(file)))
+            table = reader.iceberg(folder.name, location, self.downloads.shown(str(file)))
             table.notes += notes
         table.origin, table.sources = str(path), [path]
         return table

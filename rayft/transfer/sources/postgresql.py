@@ -37,7 +37,7 @@ from rayft.transfer.sources.cells import (
 from rayft.transfer.sources.sql_tables import FORBIDDEN, OTHER_SCHEMAS, SourceChanged
 from rayft.transfer.tables.csv_columns import GEOMETRY
 from rayft.transfer.tables.table import ForeignKey
-from rayft.transfer.typed_text import JSON
+from rayft.transfer.typed_text import JSON, quoted
 
 _BATCH_BYTES: Final = 2**19
 _DEFAULTS: Final = {
@@ -65,8 +65,9 @@ _TIMEOUTS: Final = {
     "transaction_timeout": 170_000,
 }
 _LOCK_NOT_AVAILABLE: Final = "55P03"
-_INSUFFICIENT_PRIVILEGE: Final = "42501"
-_GONE: Final = ("42P01", "3F000")  # no such table, and no such schema
+INSUFFICIENT_PRIVILEGE: Final = "42501"
+GONE: Final = ("42P01", "3F000")  # no such table, and no such schema
+TABLE_CHANGED: Final = "the definition of a table has changed"
 # Maps each PostgreSQL type to (the casts applied when selecting it, import type).
 _TYPES: Final = {
     "bool": ("bool", "boolean"),
@@ -242,11 +243,11 @@ class PostgresConnection:
             if locked := [_with_members(one) for one in relations if one.is_lockable]:
                 self._run(f"LOCK TABLE {', '.join(locked)} IN ACCESS SHARE MODE NOWAIT")
         except self._error as error:
-            if error.sqlstate not in _GONE:
+            if error.sqlstate not in GONE:
                 raise
             raise SourceChanged("a table was renamed or dropped") from None
         if _rows_about(self._read_catalog(), oids) != _rows_about(self._catalog, oids):
-            raise SourceChanged("the definition of a table has changed")
+            raise SourceChanged(TABLE_CHANGED)
         self.check_snapshot()
 
     def check_snapshot(self) -> None:
@@ -282,7 +283,7 @@ class PostgresConnection:
             try:
                 self._run(f"SELECT FROM {relation.sql} AS q LIMIT 0")
             except self._error as error:
-                if error.sqlstate != _INSUFFICIENT_PRIVILEGE:
+                if error.sqlstate != INSUFFICIENT_PRIVILEGE:
                     raise
                 self._run("ROLLBACK TO probe")
                 return True
@@ -365,7 +366,3 @@ def _with_members(relation: Relation) -> str:
 
 def _oids(relation: Relation) -> str:
     return ", ".join(str(one.oid) for one in (relation, *relation.members))
-
-
-def quoted(name: str) -> str:
-    return '"' + name.replace('"', '""') + '"'

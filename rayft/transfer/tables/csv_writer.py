@@ -26,7 +26,7 @@ from rayft.transfer.column_texts import (
 from rayft.transfer.entities import EntityBlock
 from rayft.transfer.tables.csv_columns import ESCAPED
 from rayft.transfer.typed_lists import DELIMITER, json_notes, list_text
-from rayft.transfer.typed_text import TEMPORALS, text_of, type_of
+from rayft.transfer.typed_text import TEMPORALS, quoted, text_of, type_of
 
 HEADER_END: Final = ".header.csv"
 OPEN_FILES_MAX: Final = 100
@@ -70,7 +70,7 @@ class _ExportedCsvFile:
             self.escaped |= names != [guarded(name.strip()) for name in names]
             names = [guarded(name) for name in names]
         cells = [*self.beginning, *names, *([ESCAPED] if self.escaped else [])]
-        return ",".join(_quoted(cell) if set(cell) & set('",\n\r') else cell for cell in cells)
+        return ",".join(quoted(cell) if set(cell) & set('",\n\r') else cell for cell in cells)
 
 
 def _fit(one: str, other: str) -> bool:
@@ -78,10 +78,6 @@ def _fit(one: str, other: str) -> bool:
     if "[]" in (one, other):
         return all(kind.endswith("[]") and kind != "byte[]" for kind in (one, other))
     return one == other
-
-
-def _quoted(text: str) -> str:
-    return '"' + text.replace('"', '""') + '"'
 
 
 class CsvWriter:
@@ -103,17 +99,14 @@ class CsvWriter:
 
     def blocks(self, blocks: Sequence[EntityBlock]) -> None:
         for block in blocks:
-            self._add_block(block)
-
-    def _add_block(self, block: EntityBlock) -> None:
-        table = self._table_for(block.key, block.types)
-        parts = [part for ids in block.ids for part in (scalar_texts(ids), ",")]
-        parts.append(table.names_cell)
-        for name in table.places:
-            parts.append(",")
-            if (values := block.properties.get(name)) is not None:
-                parts.append(self._cells(values, block.types[name], table).fill_null(""))
-        self._file(table.path).write(whole_text(joined(*parts, "\n")))
+            table = self._table_for(block.key, block.types)
+            parts = [part for ids in block.ids for part in (scalar_texts(ids), ",")]
+            parts.append(table.names_cell)
+            for name in table.places:
+                parts.append(",")
+                if (values := block.properties.get(name)) is not None:
+                    parts.append(self._cells(values, block.types[name], table).fill_null(""))
+            self._file(table.path).write(whole_text(joined(*parts, "\n")))
 
     def _cells(self, values: Array, kind: str, table: _ExportedCsvFile) -> Array:
         """Apply ``_cell`` to the values of a block's property. Nulls stay."""
@@ -154,18 +147,21 @@ class CsvWriter:
         notes = json_notes(
             kind for tables in self._tables.values() for t in tables for kind in t.types.values()
         )
-        if not escaped:
-            return notes
-        return [
-            *notes,
-            "some text would be a formula in a spreadsheet, or has a delimiter in a list. It was "
-            "marked with ' or \\, which rayft import undoes. Neo4j does not: use --raw for "
-            "it",
-        ]
+        if escaped:
+            notes.append(
+                "some text would be a formula in a spreadsheet, or has a delimiter in a list. It "
+                "was marked with ' or \\, which rayft import undoes. Neo4j does not: use --raw "
+                "for it"
+            )
+        return notes
 
     def _table_for(self, key: tuple[str, ...], types: Mapping[str, str]) -> _ExportedCsvFile:
         """Find or begin a file for properties of these types, and add their columns."""
-        table = self._table(key, types)
+        tables = self._tables.setdefault(key, [])
+        if (table := next((one for one in tables if one.takes(types)), None)) is None:
+            self._table_count += 1
+            path = new_path(self._folder, key, self._table_count, "csv")
+            tables.append(table := _ExportedCsvFile(path, ID_COLUMNS[key[0]]))
         for name, kind in types.items():
             if table.types.get(name, "[]") == "[]":
                 table.types[name] = kind
@@ -198,17 +194,7 @@ class CsvWriter:
             escaped |= safe != text
             text = safe
         table.escaped |= escaped
-        return _quoted(text)
-
-    def _table(self, key: tuple[str, ...], types: Mapping[str, str]) -> _ExportedCsvFile:
-        tables = self._tables.setdefault(key, [])
-        for table in tables:
-            if table.takes(types):
-                return table
-        self._table_count += 1
-        path = new_path(self._folder, key, self._table_count, "csv")
-        tables.append(_ExportedCsvFile(path, ID_COLUMNS[key[0]]))
-        return tables[-1]
+        return quoted(text)
 
     def _file(self, path: Path) -> IO[str]:
         """Return the open file for ``path``, closing another one if too many are open."""

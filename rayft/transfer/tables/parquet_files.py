@@ -72,16 +72,13 @@ class ParquetWriter:
 
     def blocks(self, blocks: Sequence[EntityBlock]) -> None:
         for block in blocks:
-            self._add_block(block)
-
-    def _add_block(self, block: EntityBlock) -> None:
-        file = self._file(block.key, block.types)
-        names = list(block.key[1:]) if block.is_of_nodes else block.key[1]
-        kind = arrow.list_(arrow.string()) if block.is_of_nodes else arrow.string()
-        ids = [*block.ids, arrow.repeat(arrow.scalar(names, kind), len(block))]
-        arrays = {_column(n, block.types[n]): array for n, array in block.properties.items()}
-        file.blocks.append((len(file.rows), dict(zip(file.ids, ids, strict=True)) | arrays))
-        self._added(file, len(block))
+            file = self._file(block.key, block.types)
+            names = list(block.key[1:]) if block.is_of_nodes else block.key[1]
+            kind = arrow.list_(arrow.string()) if block.is_of_nodes else arrow.string()
+            ids = [*block.ids, arrow.repeat(arrow.scalar(names, kind), len(block))]
+            arrays = {_column(n, block.types[n]): array for n, array in block.properties.items()}
+            file.blocks.append((len(file.rows), dict(zip(file.ids, ids, strict=True)) | arrays))
+            self._added(file, len(block))
 
     def finish(self) -> Sequence[str]:
         for file in self._all:

@@ -12,6 +12,7 @@ from rayft.transfer.entities import FileProblem
 from rayft.transfer.tables.csv_blocks import TableBlock
 from rayft.transfer.tables.table import ForeignKey, Table, blocks_of
 from rayft.transfer.text_files import UnknownEncoding
+from rayft.transfer.typed_text import quoted
 
 _TABLES: Final = """
 SELECT name, sql FROM sqlite_master WHERE type = 'table' AND substr(name, 1, 7) <> 'sqlite_'
@@ -36,7 +37,7 @@ class _SqliteTable(Table):
         self, path: Path, name: str, database: sqlite3.Connection, encoding: str, query: str = ""
     ) -> None:
         self.query = query
-        rows_of = f"(\n{query.strip().rstrip(';')}\n)" if query else _quoted(name)
+        rows_of = f"(\n{query.strip().rstrip(';')}\n)" if query else quoted(name)
         columns = database.execute(_COLUMNS, [name]).fetchall()
         if query:
             result = database.execute(f"SELECT * FROM {rows_of} LIMIT 0")  # noqa: S608
@@ -45,7 +46,7 @@ class _SqliteTable(Table):
         super().__init__(name, f"{path}[{name}]", [row[0] for row in columns], count, [path])
         self.part = name
         self._encoding = encoding
-        cells = {_folded(row[0]): f"own.{_quoted(row[0])}" for row in columns}
+        cells = {_folded(row[0]): f"own.{quoted(row[0])}" for row in columns}
         self._booleans = [n for n, row in enumerate(columns) if row[1].upper().startswith("BOOL")]
         keyed = sorted((row[2], header) for row, header in zip(columns, self.header, strict=True))
         self.primary_key = tuple(header for place, header in keyed if place)
@@ -99,10 +100,10 @@ def _as_the_key_is_spelled(
     if len(key) != len(columns) or {*map(_folded, key)} - {_folded(row[0]) for row in there}:
         return {}
     pairs = {
-        _folded(name): (f"other.{_quoted(part)}", f"own.{_quoted(name)}")
+        _folded(name): (f"other.{quoted(part)}", f"own.{quoted(name)}")
         for name, part in zip(columns, key, strict=True)
     }
-    row = f"FROM {_quoted(table)} AS other WHERE " + " AND ".join(map(" = ".join, pairs.values()))
+    row = f"FROM {quoted(table)} AS other WHERE " + " AND ".join(map(" = ".join, pairs.values()))
     return {
         name: f"coalesce((SELECT {other} {row}), {own})" for name, (other, own) in pairs.items()
     }
@@ -111,10 +112,6 @@ def _as_the_key_is_spelled(
 def _folded(name: str) -> str:
     """A name as SQLite compares it: only ASCII letters lose their case."""
     return name.encode().lower().decode()
-
-
-def _quoted(name: str) -> str:
-    return '"' + name.replace('"', '""') + '"'
 
 
 def sqlite_tables(

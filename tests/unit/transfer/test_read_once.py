@@ -19,7 +19,7 @@ from rayft.frames.text_cells import BLANKS, Quoted, TextCells
 from rayft.frames.typed_cells import TypedCells
 from rayft.graph.values.vector import Vector
 from rayft.transfer import id_table, importer
-from rayft.transfer.entities import NodeRow, Origin, Skipped
+from rayft.transfer.entities import EntityRow, Origin, Skipped
 from rayft.transfer.entity_batches import batches_of
 from rayft.transfer.importer import Importer
 from rayft.transfer.keyed_rows import KeyedRows
@@ -57,7 +57,7 @@ def plain(value):
 
 
 def batch(maps):
-    rows = [NodeRow(str(n), ["A"], one, Origin("\udc80.csv", n)) for n, one in enumerate(maps)]
+    rows = [EntityRow([str(n)], ["A"], one, Origin("\udc80.csv", n)) for n, one in enumerate(maps)]
     (found,) = batches_of([*rows, Skipped(Origin("a", 9), "why")])
     return found
 
