@@ -384,7 +384,8 @@ def read_password(name: str, file: str | None, file_flag: str, variable: str) ->
         raise click.UsageError(
             f"there is no password for {name}: use {file_flag} or the variable {variable}"
         )
-    meta, typed = click.get_current_context().meta, f"{__name__}.typed.{variable}"
+    meta = click.get_current_context().meta
+    typed = f"{__name__}.typed.{variable}"
     whose = name if variable == PASSWORD_VARIABLE else f"{name} on the source"
     try:
         if typed not in meta:  # a command that connects again does not ask again

@@ -139,7 +139,8 @@ class _DeclaredSchema:
 
     def declared_part(self, table: MappedTable) -> TableMapping | None:
         """Drop a mapping's undeclared columns and references. None: its rows are undeclared."""
-        mapping, types = table.mapping, self._types[RELATIONSHIP]
+        mapping = table.mapping
+        types = self._types[RELATIONSHIP]
         entity, names, keys = list(_destinations(table))[-1]
         if not all(name in self._types[entity] for name in names):
             return None

@@ -71,9 +71,9 @@ class FileImport(ExitStack):
             plan = plan.save(options.save_mapping, saved)
         # The headers of neo4j-admin state the mapping already, and an export may have hundreds of
         # files.
-        for table in plan.tables:
-            if not any(":" in name for name in table.table.header) or proposal.is_guessed:
-                output.note("\n".join(describe(table, shows_values=output.shows_values)))
+        for mapped in plan.tables:
+            if not any(":" in name for name in mapped.table.header) or proposal.is_guessed:
+                output.note("\n".join(describe(mapped, shows_values=output.shows_values)))
         for note in (*plan.notes, *(doubt.as_note(self._spell) for doubt in proposal.doubts)):
             output.note(f"note: {note}")
         for offer in proposal.offers:

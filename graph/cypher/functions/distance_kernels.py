@@ -118,7 +118,7 @@ def _by_width(
 def dice(context: Context, first: _Texts, second: _Texts) -> Array | None:
     if (counts := _by_width(context, _shared_bigrams, first, second)) is None:
         return None
-    return np.divide(2 * counts[0], np.maximum(counts[1] + counts[2], 1))
+    return np.asarray(2 * counts[0] / np.maximum(counts[1] + counts[2], 1))
 
 
 def _shared_bigrams(ours: Array, is_ours: Array, theirs: Array, is_theirs: Array) -> list[Array]:

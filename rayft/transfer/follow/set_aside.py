@@ -149,9 +149,11 @@ class SetAside:
         for key, nodes, properties in zip(keys, ends, batch.rows(), strict=True):
             end = int(nodes[0] >= 0)
             if batch.own_end is None:
-                place, values = Place(table, table.of_relationship(key, properties)), properties
+                place = Place(table, table.of_relationship(key, properties))
+                values = properties
             else:
-                place, values = reference_place(table, link, nodes[batch.own_end]), None
+                place = reference_place(table, link, nodes[batch.own_end])
+                values = None
             self.add(place, Unlinked(link, key, end, values, nodes[end] == SEVERAL))
 
     def awaited(self) -> list[NodeKey]:

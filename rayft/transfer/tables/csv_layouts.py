@@ -39,7 +39,8 @@ def find_layout(lines: Iterable[str], delimiter: str = "") -> CsvLayout:
     sample = list(islice(lines, 4 * _SAMPLE))
     declared = _SEPARATOR.fullmatch(sample[0].strip()) if sample else None
     if declared:  # Excel's "sep=;" line names the delimiter
-        delimiter, sample[0] = declared[1], "\n"
+        delimiter = declared[1]
+        sample[0] = "\n"
     if not delimiter:
         delimiter = max(DELIMITERS, key=lambda one: _regularity(sample, one))
     found = _sampled(sample, delimiter)

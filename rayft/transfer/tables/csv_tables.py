@@ -125,7 +125,7 @@ class CsvTable(Table):
                 f"{', '.join(filter(None, own.header))}. Give it a --nodes or --relationships of "
                 "its own, or the same names"
             )
-        return replace(self._layout, header_line=0, above=())
+        return replace(self._layout, header_line=0, above="")
 
     def _declare(self, types: dict[str, str]) -> None:
         """Read the file as a query's export, in which nothing was typed by hand."""

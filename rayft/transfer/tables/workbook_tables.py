@@ -107,12 +107,14 @@ def _cells_without_values(path: Path) -> tuple[dict[str, _Errors], dict[str, str
 
     Returns the errors of each sheet, and omissions for what cannot be recovered.
     """
-    errors, omissions = {}, {}
+    errors = {}
+    omissions = {}
     with suppress(zipfile.BadZipFile), zipfile.ZipFile(path) as archive:
         files = archive.namelist()
         book, links = (archive.read(name) if name in files else b"<none/>" for name in _BOOK_FILES)
         # Expat limits the expansion of entities and fetches no external ones.
-        sheets, targets = fromstring(book), fromstring(links)  # noqa: S314
+        sheets = fromstring(book)  # noqa: S314
+        targets = fromstring(links)  # noqa: S314
         files_by_id = {link.get("Id"): link.get("Target", "") for link in targets}
         names = {
             Path(files_by_id[value]).name: sheet.get("name", "")
@@ -121,7 +123,8 @@ def _cells_without_values(path: Path) -> tuple[dict[str, _Errors], dict[str, str
             if key.endswith("}id") and value in files_by_id
         }
         for file in filter(_SHEET_FILE.fullmatch, files):
-            sheet, name = archive.read(file), names.get(Path(file).name)
+            sheet = archive.read(file)
+            name = names.get(Path(file).name)
             if count := len(_ERROR_CELL.findall(sheet)):
                 errors[name or ""] = placed = _PLACED_ERROR.findall(sheet) if name else []
                 if len(placed) < count:
@@ -142,7 +145,8 @@ def _rows(book: Any, name: str, errors: _Errors) -> list[tuple[int, list[Any]]]:
         sheet = book.get_sheet_by_name(name, load_merged_cells=True)
         merged = sheet.merged_cell_ranges
     except python_calamine.MergedCellsNotSupported:
-        sheet, merged = book.get_sheet_by_name(name, load_merged_cells=False), []
+        sheet = book.get_sheet_by_name(name, load_merged_cells=False)
+        merged = []
     cells = sheet.to_python(skip_empty_area=False)
     for letters, number, text in errors:
         column = reduce(lambda before, letter: before * 26 + letter - ord("@"), letters, 0)

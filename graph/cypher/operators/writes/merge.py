@@ -93,7 +93,8 @@ class MergeOperator(WriteOperator, kw_only=True):
         self, execution: Execution, joined: Chunk, created: BoolArray, values: _Values
     ) -> Iterator[Finding]:
         """Say what the rows have matched, and how they would have known what they have created."""
-        nodes, relationships = self.blueprint.nodes, self.blueprint.relationships
+        nodes = self.blueprint.nodes
+        relationships = self.blueprint.relationships
         for node, wanted in zip(nodes, values, strict=False):
             groups = {node.labels: arange(joined.length)}
             if node.names:
