@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace as replace_fields
 
+from rayft.backup.remote_directory import listed
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.follow.applied import AppliedMapping
 from rayft.transfer.follow.applier import Applier
@@ -33,7 +34,7 @@ from rayft.transfer.mapping.description import describe
 from rayft.transfer.plan import goes_on
 from rayft.transfer.refresh.run import RefreshOptions
 from rayft.transfer.sources.address import SourceAddress
-from rayft.transfer.sources.sql_tables import SourceChanged, listed
+from rayft.transfer.sources.sql_tables import SourceChanged
 from rayft.transfer.table_import import constrain_keys
 
 _READINGS_MAX: Final = 3  # how often in a row the source's tables may be unreadable

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field, replace
 from decimal import Decimal
 from typing import Any, Final, NamedTuple, Protocol
 
+from rayft.backup.remote_directory import listed
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.sources.address import SourceAddress, reading
 from rayft.transfer.sources.catalog import Relation, SelectedColumn, link_tables
@@ -21,7 +22,6 @@ from rayft.transfer.tables.table import Table
 
 OTHER_SCHEMAS: Final = "tables outside the search path"
 FORBIDDEN: Final = "tables that this user may not read"
-_NAMES_SHOWN: Final = 10
 
 
 class SourceChanged(FileProblem):
@@ -238,9 +238,3 @@ def _chosen(
         raise FileProblem("\n".join([f"{shown} has no tables to import", *(t for _, t in texts)]))
     notes = [text for name, text in texts if not name]
     return chosen, SourceTables((), notes, {name: text for name, text in texts if name})
-
-
-def listed(names: Sequence[str]) -> str:
-    """Join names for a message, and only count those after the first few."""
-    more = len(names) - _NAMES_SHOWN
-    return ", ".join(names[:_NAMES_SHOWN]) + (f" and {more:,} more" if more > 0 else "")
