@@ -17,7 +17,7 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from rayft.actors.database.auth.identities import moved_homes
-from rayft.actors.database.auth.role_changes import refused, without_dropped_databases
+from rayft.actors.database.auth.role_changes import without_dropped_databases
 from rayft.actors.database.auth.roles import (
     HOME_DATABASE,
     PUBLIC,
@@ -28,6 +28,7 @@ from rayft.actors.database.auth.roles import (
 from rayft.actors.database.auth.saved_access import denials_of, denials_on_names, placed
 from rayft.actors.database.auth.user_changes import ROLES_BYTES_MAX
 from rayft.actors.database.auth.users import UserChange, Users
+from rayft.actors.database.databases.changes import refused
 from rayft.actors.database.databases.directory import (
     DEFAULT_DATABASE,
     DatabaseDirectory,

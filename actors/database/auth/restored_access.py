@@ -16,7 +16,7 @@ from msgspec import Struct, structs
 
 from rayft.actors.database.auth.mirrored_access import losing, mirroring
 from rayft.actors.database.auth.permissions import Allowed, Permissions
-from rayft.actors.database.auth.role_changes import ROLES_MAX, refused
+from rayft.actors.database.auth.role_changes import ROLES_MAX
 from rayft.actors.database.auth.roles import (
     BUILT_IN,
     EVERY_DATABASE,
@@ -43,6 +43,7 @@ from rayft.actors.database.auth.users import (
     is_stored_name,
     name_problem,
 )
+from rayft.actors.database.databases.changes import refused
 from rayft.actors.database.databases.directory import (
     DEFAULT_DATABASE,
     DatabaseDirectory,
@@ -314,10 +315,8 @@ class _AccessMerge:
 
     def _give(self, name: str, privileges: Iterable[RolePrivilege]) -> bool:
         """Add privileges to a role, and return whether it lacked any."""
-        change, held = (
-            self._roles.get(name, RoleChange(name)),
-            self._present.roles.get(name, UserRole()),
-        )
+        change = self._roles.get(name, RoleChange(name))
+        held = self._present.roles.get(name, UserRole())
         lacking = (one for one in privileges if one not in held.privileges)
         added = tuple(dict.fromkeys((*change.added, *lacking)))
         if name in BUILT_IN or added == change.added:

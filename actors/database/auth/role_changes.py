@@ -27,6 +27,7 @@ from rayft.actors.database.auth.roles import (
 )
 from rayft.actors.database.auth.saved_access import placed
 from rayft.actors.database.auth.users import User, UserChange, Users, name_problem
+from rayft.actors.database.databases.changes import refused
 from rayft.actors.database.databases.directory import SYSTEM_DATABASE, DatabaseDirectory
 from rayft.bolt import status as codes
 from rayft.graph.cypher.syntax.privileges import (
@@ -87,11 +88,6 @@ class ChangePrivileges(Struct, frozen=True):
 
 RoleRequest = CreateRole | RenameRole | DropRole | ChangePrivileges
 type _Privileges = tuple[RolePrivilege, ...]
-
-
-def refused(what: str, code: str = codes.STATEMENT_ARGUMENT_ERROR) -> GraphError:
-    """Build the error for a refused change. ``what`` is a sentence without its full stop."""
-    return GraphError(f"{what}. Nothing was changed.", code=code)
 
 
 def role_named(users: Users, name: str) -> UserRole:

@@ -61,11 +61,8 @@ def denials_of(role: UserRole, places: Iterable[int]) -> list[RolePrivilege]:
     """A role's denials on the databases with these numbers, without those on the DBMS."""
     held = (one for place in places for one in role.by_database.get(place, ()) if one.denied)
     held = (one for one in held if one != NO_DEFAULT_DATABASE)  # only a marker; it denies nothing
-    return [
-        one
-        for one in held
-        if DEFINITIONS[one.action].scope in (PrivilegeScope.DATABASE, PrivilegeScope.GRAPH)
-    ]
+    scopes = PrivilegeScope.DATABASE, PrivilegeScope.GRAPH
+    return [one for one in held if DEFINITIONS[one.action].scope in scopes]
 
 
 def denials_on_names(role: UserRole, names: Collection[str]) -> list[RolePrivilege]:

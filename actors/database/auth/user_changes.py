@@ -16,9 +16,10 @@ from msgspec import Struct, structs
 
 from rayft.actors.database.auth import identities, role_changes
 from rayft.actors.database.auth.passwords import is_hash
-from rayft.actors.database.auth.role_changes import RoleRequest, refused, role_named
+from rayft.actors.database.auth.role_changes import RoleRequest, role_named
 from rayft.actors.database.auth.roles import PUBLIC
 from rayft.actors.database.auth.users import USERS_MAX, User, UserChange, Users, name_problem
+from rayft.actors.database.databases.changes import refused
 from rayft.actors.database.databases.directory import DatabaseDirectory
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 
@@ -230,8 +231,7 @@ def _with_room(
 
 
 def _create(change: CreateUser, users: Users, asker: User | None) -> UserChange | None:
-    problem = name_problem(change.name)
-    if problem:
+    if problem := name_problem(change.name):
         raise refused(f"{problem[:1].upper()}{problem[1:]}")
     if users.named(change.name) is not None and not change.replaces:
         if change.if_absent:
@@ -269,8 +269,7 @@ def _rename(change: RenameUser, users: Users, asker: User | None) -> UserChange 
     before = _find(users, change.name, change.if_there)
     if before is None or change.name == change.new_name:
         return None
-    problem = name_problem(change.new_name)
-    if problem:
+    if problem := name_problem(change.new_name):
         raise refused(f"{problem[:1].upper()}{problem[1:]}")
     if users.named(change.new_name) is not None:
         raise refused(f"There is a user '{change.new_name}' already")

@@ -16,6 +16,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+import psutil
 from ray.exceptions import ActorUnavailableError
 
 from rayft.actors.platform import driver_without_pandas  # noqa: F401  # before neo4j
@@ -357,10 +358,8 @@ class Gateway:
         for known in (*view.introductions(), *view.gateway_processes.values()):
             if known.life == foreigner.life:
                 self._lose(known)
-        if (
-            foreigner.kind == "gateway"
-            and view.addresses.get(foreigner.server_id) == foreigner.address
-        ):
+        is_listed = view.addresses.get(foreigner.server_id) == foreigner.address
+        if foreigner.kind == "gateway" and is_listed:
             del view.addresses[foreigner.server_id]
 
     def _leave(self, group: int) -> None:
@@ -595,12 +594,8 @@ class Gateway:
                 self._note_certificate()
             self._note_groups()
             self._review()
-            try:
-                os.kill(self._supervisor_pid, 0)
-            except ProcessLookupError:
+            if not psutil.pid_exists(self._supervisor_pid):
                 os._exit(0)
-            except PermissionError:
-                pass
 
 
 def _is_on_loopback(server: Introduction) -> bool:

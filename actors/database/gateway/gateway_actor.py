@@ -7,7 +7,6 @@ An asyncio actor, whose loop Ray owns, would cost about twice as much per call. 
 """
 
 import asyncio
-import sys
 import threading
 from collections.abc import Coroutine
 from functools import partial
@@ -38,11 +37,13 @@ class GatewayActor:
         transport: str = "sockets",
         command: str = "",
     ) -> None:
+        import uvloop
+
         from rayft.actors.database.gateway.gateway import Gateway
         from rayft.actors.platform import preloaded  # noqa: F401
 
         self._stopping = threading.Event()
-        self._loop = _new_event_loop()
+        self._loop: asyncio.AbstractEventLoop = uvloop.new_event_loop()
         self._gateway = Gateway(
             home,
             directory,
@@ -185,12 +186,3 @@ class GatewayActor:
 def _sender(named: Named) -> tuple[int, ClusterName, Verdicts | None]:
     """The group, the cluster and the verdicts of an announcement's sender."""
     return *split_named(named), verdicts_in(named)
-
-
-def _new_event_loop() -> asyncio.AbstractEventLoop:
-    if sys.platform == "win32":
-        return asyncio.new_event_loop()
-    import uvloop
-
-    loop: asyncio.AbstractEventLoop = uvloop.new_event_loop()
-    return loop

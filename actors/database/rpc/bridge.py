@@ -98,7 +98,9 @@ class _Method:
 
     def remote(self, *arguments: Any) -> BridgedCall:
         message = pickle.dumps((self.actor.key, self.name, arguments))
-        return BridgedCall(_line_to(self.actor.endpoint).call(message))
+        with _lines_lock:
+            line = _lines.setdefault(self.actor.endpoint, _Line(self.actor.endpoint))
+        return BridgedCall(line.call(message))
 
 
 class BridgedCall:
@@ -198,11 +200,6 @@ def _settle(future: Future[Any], outcome: Any) -> None:
 
 _lines: dict[str, _Line] = {}
 _lines_lock = threading.Lock()
-
-
-def _line_to(endpoint: str) -> _Line:
-    with _lines_lock:
-        return _lines.setdefault(endpoint, _Line(endpoint))
 
 
 def _unavailable(reason: str) -> ActorUnavailableError:

@@ -18,6 +18,7 @@ import threading
 import time
 from collections import deque
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import Protocol
 
@@ -247,8 +248,6 @@ class Channels:
     def listen(self, host: str, port: int, switchboard: Bridge | None = None) -> None:
         """Listen for processes on this host, and on ``port`` for other hosts unless it is 0."""
         self._switchboard = switchboard
-        if not hasattr(select, "poll"):  # on Windows, Ray calls are used instead
-            return
         if HAS_UNIX_SOCKETS:
             name = f"rayft-{self._server_id}-{secrets.token_hex(8)}"
             listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
@@ -296,8 +295,7 @@ class Channels:
         poll = select.poll()
         poll.register(listener, select.POLLIN)
         while True:
-            wait = ACCEPT_SECONDS if self._strangers else None
-            if poll.poll(None if wait is None else wait * 1000):
+            if poll.poll(ACCEPT_SECONDS * 1000 if self._strangers else None):
                 try:
                     accepted, _ = listener.accept()
                 except OSError:  # the peer has disconnected, or no file descriptors are left
@@ -322,7 +320,8 @@ class Channels:
             while self._strangers and (
                 len(self._strangers) > STRANGERS_MAX or self._strangers[0][0] < oldest
             ):
-                _cut(self._strangers.popleft()[1])
+                with suppress(OSError):  # the socket's thread sees the end, and closes it
+                    self._strangers.popleft()[1].shutdown(socket.SHUT_RDWR)
 
     def _serve(self, stranger: tuple[float, socket.socket]) -> None:
         """Authenticate an accepted connection, and pass it to the handler for its kind of peer."""
@@ -419,14 +418,6 @@ def frame_cutter(take: Callable[[ChannelFrame], None]) -> Callable[[bytes], bool
         return True
 
     return take_bytes
-
-
-def _cut(accepted: socket.socket) -> None:
-    """Shut a socket down, so that its thread sees the end and closes it."""
-    try:
-        accepted.shutdown(socket.SHUT_RDWR)
-    except OSError:
-        pass
 
 
 def _in_thread(name: str, work: Callable[[], None]) -> None:

@@ -24,7 +24,7 @@ import struct
 import sys
 import threading
 from collections import deque
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 
 from rayft.actors.base.addresses import parse_address
 from rayft.actors.base.certificates import HostCertificate
@@ -356,10 +356,8 @@ class Connection:
         self._closed = True
         self._backlog.clear()
         self._more.notify()
-        try:
+        with suppress(OSError):
             self._socket.shutdown(socket.SHUT_RDWR)
-        except OSError:
-            pass
 
     def release(self) -> None:
         """Close the socket's descriptor, after ``receive`` has ended."""

@@ -229,7 +229,6 @@ def _path(name: str) -> str:
 
 def _read(path: str) -> str:
     try:
-        with open(path, encoding="utf-8") as file:
-            return file.read().strip()
+        return Path(path).read_text("utf-8").strip()
     except OSError, ValueError:
         return ""

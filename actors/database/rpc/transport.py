@@ -276,10 +276,8 @@ class Transport:
     def refuse(self, newcomer: Introduction, kind: str, reason: str) -> None:
         """Tell a server why it must not take part; see ``ServerActor.refused``."""
         log.warning("refused", id=newcomer.server_id, life=newcomer.incarnation, reason=reason)
-        try:
+        with suppress(RayError):
             newcomer.handle.refused.remote(self._named(self._server_id), kind, reason)
-        except RayError:
-            return
 
     def dismiss(self, peer: int, reason: str) -> None:
         """Tell a server that is known here that it was removed."""
@@ -318,11 +316,9 @@ class Transport:
             self._look_again()
             with self._lock:
                 self._kept.sweep()
-            try:
-                wait = LOOK_AGAIN_SECONDS if self._out_of_sight else SWEEP_SECONDS
+            wait = LOOK_AGAIN_SECONDS if self._out_of_sight else SWEEP_SECONDS
+            with suppress(queue.Empty):
                 self._ended(self._ended_calls.get(timeout=wait))
-            except queue.Empty:
-                continue
 
     def _ended(self, call: Future[Any]) -> None:
         """Handle the completion of a ``watch`` call, or of a probe of a peer."""

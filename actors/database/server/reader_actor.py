@@ -31,7 +31,6 @@ from rayft.actors.database.rpc.connection import Connection
 from rayft.actors.database.rpc.dial import dial
 from rayft.actors.database.rpc.frames import (
     CallerKind,
-    ChannelFrame,
     FrameKind,
     Greeting,
     encode_frame,
@@ -150,7 +149,8 @@ class _ReaderLoop:
         DECODED.bytes_max = DECODED_BYTES_MAX
         self._threads.start()
         self._channels.listen("", 0)
-        self._poller.add(self._server, frame_cutter(self._receive), partial(os._exit, 0))
+        receive = frame_cutter(lambda frame: self._reader.receive(frame.message))
+        self._poller.add(self._server, receive, partial(os._exit, 0))
         mailbox, ended = self._mailbox, threading.Event()
         ServerLoop(mailbox, self._poller, self._turn, self._tick, _fail, ended).start()
 
@@ -167,9 +167,6 @@ class _ReaderLoop:
 
     def reply(self, gateway: int, replies: Sequence[Reply]) -> None:
         self._channels.reply(gateway, replies)
-
-    def _receive(self, frame: ChannelFrame) -> None:
-        self._reader.receive(frame.message)
 
     def _tick(self) -> None:
         self._channels.sweep()

@@ -14,7 +14,6 @@ from rayft.actors.database.server.environment import (
 from rayft.actors.database.server.keeper import ServerKeeper
 from rayft.actors.database.server.mailbox import Mailbox
 from rayft.actors.database.server.server_settings import ServerSettings
-from rayft.actors.database.state_machine.divergence import Divergence
 from rayft.actors.database.state_machine.failed_entry import (
     note_awaits_leader,
     note_failed_index,
@@ -47,14 +46,14 @@ class ServerHost:
         self.post = mailbox.post
         self.post_applied = mailbox.post_applied
         self.submit = mailbox.machine.submit
-        self._send_image = send_image
+        self.send_image = send_image
+        self.new_id = surroundings.new_cluster_id
+        self.diverged = keeper.open_case
         self._directory = directory
         self._clock = surroundings.clock
-        self._new_id = surroundings.new_cluster_id
         self._is_in_process = surroundings.is_in_process
         self._core = core
         self._sender = sender
-        self._keeper = keeper
 
     def leased_index(self) -> int:
         return self._core.leased_index(int(self._clock() * 1000))
@@ -74,9 +73,6 @@ class ServerHost:
     def free_bytes(self) -> int:
         return self._directory.disk.free_bytes()
 
-    def new_id(self) -> str:
-        return self._new_id()
-
     def cluster_changed(self, cluster_id: str, log_format: int) -> None:
         if cluster_id:
             self._directory.join(cluster_id)
@@ -84,13 +80,7 @@ class ServerHost:
         self._sender.format_in_force = log_format
         log.info("member of cluster", cluster_id=cluster_id, log_format=log_format)
 
-    def diverged(self, divergence: Divergence) -> None:
-        self._keeper.open_case(divergence)
-
     def entry_failed(self, index: int, awaits_leader: str) -> None:
         note_failed_index(self._directory.disk, index)
         if awaits_leader and not self._is_in_process:
             note_awaits_leader(self._directory.disk, awaits_leader)
-
-    def send_image(self, peer: int, wanted: ImageWanted) -> None:
-        self._send_image(peer, wanted)

@@ -293,7 +293,7 @@ class ServerProcess:
             self._actor.watch.remote()
         switchboard = Switchboard(
             self._actor,
-            lambda: self._description() if self._incarnation else None,
+            self.describe,
             self._transport.gateways,
             lambda: list(self._beside.values()),
         )
@@ -644,10 +644,8 @@ class ServerProcess:
         """The server's status for the supervisor and the handle; ``None`` unless it runs."""
         if not self._incarnation or self._verdict is not None:
             return None
-        status, catalog = (
-            server_status(self._assembly, self._refused_by),
-            self._catalog_file.catalog,
-        )
+        status = server_status(self._assembly, self._refused_by)
+        catalog = self._catalog_file.catalog
         status["stopping"] = self._is_asked_to_stop or self._restart_wanted.is_set()
         is_due = self._secrets.needs_restart and not self._start_problem()
         status["needs_restart"] = is_due or bool(self._host_report.get("wants_restart"))

@@ -303,7 +303,7 @@ class MachineThread:
         )
         self._last = threading.Event()  # set once the shutdown snapshot is done or not needed
         self._ending = False
-        self._saving = False
+        self.saving = False  # whether a snapshot is being written
         self._awaits_whole = False  # a snapshot is due, and the replica is amid a transaction
         self._snapshot_did_not_fit = False  # the last snapshot that was due did not fit on the disk
         self._wanted = 0  # a snapshot of at least this log index is wanted
@@ -391,11 +391,6 @@ class MachineThread:
     # ----------------------------------------------------------------- snapshots
 
     @property
-    def saving(self) -> bool:
-        """Whether a snapshot is being written."""
-        return self._saving
-
-    @property
     def takes_snapshots(self) -> bool:
         return self._compaction.is_enabled
 
@@ -421,7 +416,7 @@ class MachineThread:
         compaction = self._compaction
         is_idle = self._clock() - self._applied_at >= IDLE_SECONDS
         compaction.is_in_burst &= not is_idle
-        if compaction.incremental and not self._saving:
+        if compaction.incremental and not self.saving:
             self._note_built_indexes()
             self._note_deferred_merges()
             is_time = self.is_short or is_idle
@@ -440,7 +435,7 @@ class MachineThread:
     def _note_built_indexes(self) -> None:
         """Schedule a checkpoint for indexes built in the background, which no log entry shows."""
         replica, progress = self.machine.replica, BUILDING.progress
-        if self._compaction.incremental and progress != self._building_seen and not self._saving:
+        if self._compaction.incremental and progress != self._building_seen and not self.saving:
             self._building_seen = progress
             for database in list(replica.databases.open):
                 if has_unstored_searches(database.head):
@@ -449,7 +444,7 @@ class MachineThread:
 
     def _note_deferred_merges(self) -> None:
         """Schedule a checkpoint for the merges that were deferred, once there is time for them."""
-        if not self._saving and self._merges.mark_due(list(self.machine.replica.databases.open)):
+        if not self.saving and self._merges.mark_due(list(self.machine.replica.databases.open)):
             self._is_owed = True
 
     def _is_busy(self) -> bool:
@@ -469,7 +464,7 @@ class MachineThread:
         self._maybe_save()
         awaits_entry = not self._compaction.lacks(self.machine.replica.applied_index)
         is_alone = not self.may_have_followers and self._compaction.incremental
-        return self._saving or (
+        return self.saving or (
             self._is_owed and awaits_entry and is_alone and self._snapshots.has_room()
         )
 
@@ -496,7 +491,7 @@ class MachineThread:
             replays = not isinstance(self.machine, WitnessMachine)
             # A server without followers takes a snapshot even for a short log. One entry after the
             # last snapshot would keep a whole log segment on disk, which each start reads.
-            frees_log = not self.may_have_followers and (self.saved_count or self._saving)
+            frees_log = not self.may_have_followers and (self.saved_count or self.saving)
             if self._compaction.leaves_much or frees_log:
                 self._wanted = self.machine.replica.applied_index
             if not (self._save_once_more() and replays):
@@ -515,12 +510,12 @@ class MachineThread:
             return
         self._wanted = max(self._wanted, replica.upgrade.migrated_past_index)
         has_blocks = replica.restore_parts.wants_checkpoint or replica.arrivals.wants_checkpoint
-        if has_blocks or (self._is_owed and not self._saving):
+        if has_blocks or (self._is_owed and not self.saving):
             self._wanted = self._needed = max(self._wanted, replica.applied_index)
             if self._is_owed and not compaction.lacks(replica.applied_index):
                 self.machine.ask_for_entry(replica.applied_index + 1)
         wanted = self._wanted <= replica.applied_index and compaction.lacks(self._wanted)
-        if self._saving or not (wanted or self._compaction.due):
+        if self.saving or not (wanted or self._compaction.due):
             return
         is_needed = compaction.is_overdue or self.is_short or compaction.lacks(self._needed)
         if self.upkeep.repairer.holds_checkpoint(is_needed=is_needed):
@@ -532,7 +527,8 @@ class MachineThread:
             return
         self._snapshot_did_not_fit = False
         if isinstance(self.machine, WitnessMachine):
-            self._saving, self._is_owed = True, False
+            self.saving = True
+            self._is_owed = False
             self._compaction.begin()
             self.machine.fetch(max(self._compaction.halfway, self._wanted), self._fetched)
             return
@@ -540,7 +536,8 @@ class MachineThread:
         if captured is None:
             self._awaits_whole = True
             return
-        self._saving, self._is_owed = True, False
+        self.saving = True
+        self._is_owed = False
         self._compaction.begin()
         self._dropped_count = replica.databases.dropped_count
         self._spawn("snapshot", partial(self._save, *captured))
@@ -571,13 +568,14 @@ class MachineThread:
     @confined_to(MACHINE)
     def _given_up(self, wanted: int) -> None:
         """Record that a snapshot has failed, and retry for index ``wanted`` once there is room."""
-        self._saving, self._wanted = False, wanted
+        self.saving = False
+        self._wanted = wanted
         if self._ending:
             self._last.set()
 
     def _fetched(self, meta: SnapshotMeta | None) -> None:
         if meta is None:  # Raft has installed another snapshot
-            self._saving = False
+            self.saving = False
         else:
             self._saved(meta)
 
@@ -589,11 +587,12 @@ class MachineThread:
         # ``frees_space`` means that an erasure or a full disk is waiting.
         is_awaited = self._ending or self._snapshots.blocks.frees_space
         lacks_room = self.is_short or bool(self.machine.room.disk_trouble)
-        return is_awaited or lacks_room or (self._saving and self._compaction.is_outrun)
+        return is_awaited or lacks_room or (self.saving and self._compaction.is_outrun)
 
     @confined_to(MACHINE)
     def _saved(self, meta: SnapshotMeta) -> None:
-        self._saving, self._has_image = False, not meta.is_checkpoint
+        self.saving = False
+        self._has_image = not meta.is_checkpoint
         self.saved_count += 1
         self.machine.replica.restore_parts.adopt(self._snapshots.blocks.base)
         self.machine.replica.arrivals.blocks.adopt(self._snapshots.blocks.base)

@@ -122,7 +122,8 @@ class DigestWatch:
         self._found: dict[int, bytes] = {}  # this server's digests, keyed by log index
         # The next state to digest.
         self._root: tuple[int, Sequence[Root | StoredRoot]] | None = None
-        self._busy = False
+        # Whether a digest is being taken, which keeps an earlier state and its files in use.
+        self.is_busy = False
         self._turn = 0
         self._stretch = 1.0  # the factor by which the interval is lengthened
         # Only the state machine's thread uses these fields.
@@ -134,18 +135,8 @@ class DigestWatch:
         self._agreed: dict[int, tuple[bytes, int]] = {}
         self._reports: dict[int, dict[int, bytes]] = {}  # the voters' digests, by log index
         self._spoke_when = 0.0
-        self._undecided = 0  # index of a comparison without a majority
+        self.undecided = 0  # the log index as of which the voters differ without a majority, or 0
         self.compared = 0  # the number of comparisons in which this server matched the majority
-
-    @property
-    def undecided(self) -> int:
-        """Log index as of which the voters differ and no majority agrees; 0 for none."""
-        return self._undecided
-
-    @property
-    def is_busy(self) -> bool:
-        """Whether a digest is being taken, which keeps an earlier state and its files in use."""
-        return self._busy
 
     @any_thread
     def started_with(self, stored_bytes: int) -> None:
@@ -164,9 +155,9 @@ class DigestWatch:
         self._asked_at, self._asked_when = index, self._clock()
         with self._lock:
             self._root = (index, roots)
-            if self._busy:
+            if self.is_busy:
                 return
-            self._busy = True
+            self.is_busy = True
         self._run(self._take)
 
     def _take(self) -> None:
@@ -177,7 +168,7 @@ class DigestWatch:
         while True:
             with self._lock:
                 if self._root is None:
-                    self._busy = False
+                    self.is_busy = False
                     return
                 (index, roots), self._root = self._root, None
                 self._turn += 1
@@ -200,7 +191,7 @@ class DigestWatch:
     def agreed(self, verdict: DigestAgreed, at: int) -> None:
         """Record the digest that a majority agreed on, which is in the log at index ``at``."""
         self._closed = max(self._closed, verdict.index)
-        self._undecided = 0
+        self.undecided = 0
         self._reports = {i: r for i, r in self._reports.items() if i > self._closed}
         self._agreed[verdict.index] = (verdict.digest, at)
         while len(self._agreed) > KEPT_MAX:
@@ -263,7 +254,7 @@ class DigestWatch:
             applied_index - self._asked_at >= self._entries
             and waited >= self._seconds * self._stretch
             and (now - self._bulk_when >= self._seconds or waited >= self._seconds * STRETCH_MAX)
-            and (not open_ or (waited >= PATIENCE_SECONDS and not self._busy))
+            and (not open_ or (waited >= PATIENCE_SECONDS and not self.is_busy))
         )
 
     def verdict(self, voters: Collection[int]) -> DigestAgreed | None:
@@ -281,8 +272,8 @@ class DigestWatch:
                 return None
             self._spoke_when = now
             return DigestAgreed(index, digest)
-        if sum(counts.values()) == len(voters) and self._undecided != index:
-            self._undecided = index
+        if sum(counts.values()) == len(voters) and self.undecided != index:
+            self.undecided = index
             log.critical(
                 "the servers' graphs differ, and no majority agrees: restore from a backup, or "
                 "remove the server that you distrust",

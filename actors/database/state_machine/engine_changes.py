@@ -53,8 +53,9 @@ def engine_change(context: RequestContext, replica: Replica, settings: QuerySett
             code=codes.STATEMENT_ARGUMENT_ERROR,
         )
     try:
-        if runs_code:
-            registration = _with_stored_code(request.name, registration, replica)
+        if runs_code and request.name in replica.functions:
+            # The stored record keeps the function's code for other versions of Python.
+            registration = joined_registration(replica.functions[request.name], registration)
         _check(request.name, registration, replica)
         if runs_code:
             read_registration(registration).load()
@@ -64,13 +65,6 @@ def engine_change(context: RequestContext, replica: Replica, settings: QuerySett
         return b""
     change = FunctionChanged(request.name, registration, identity)
     return log_commands.encode(change)
-
-
-def _with_stored_code(name: str, registration: bytes, replica: Replica) -> bytes:
-    """The record to store, which keeps the function's code for other versions of Python."""
-    if name not in replica.functions:
-        return registration
-    return joined_registration(replica.functions[name], registration)
 
 
 def _check(name: str, registration: bytes, replica: Replica) -> None:

@@ -197,12 +197,8 @@ class JobBoard:
     def _report(self, request: ReportJob) -> JobsChange:
         report, guard = decode_report(request.report), self._guard
         record, group = self._authorize(request, report), self._databases.directory.group
-        identity = (
-            report.kind,
-            report.name,
-            record.number if record else None,
-            guard.identity(request),
-        )
+        number = record.number if record else None
+        identity = report.kind, report.name, number, guard.identity(request)
         id = job_id(*identity, group)
         current = {job.id: job for job in self._current()}
         dropped = self._jobs.keys() - current.keys() - {id}

@@ -67,6 +67,7 @@ RECOVERING = "recovering"
 _PLAN = f"{RECOVERING}/plan.json"
 _IDENTITY = "identity.json"
 _PARTS = ("raft", "snapshots")
+_NO_SNAPSHOT = SnapshotMark(0, 0)
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,16 +76,16 @@ class Findings:
 
     server_id: int
     cluster_id: str  # empty if the server never learned it
-    term: int
-    vote: int
-    snapshot: SnapshotMark
-    last_index: int
-    last_term: int
-    entries: int  # the number of log entries after the snapshot
-    torn_bytes: int
+    term: int = 0
+    vote: int = 0
+    snapshot: SnapshotMark = _NO_SNAPSHOT
+    last_index: int = 0
+    last_term: int = 0
+    entries: int = 0  # the number of log entries after the snapshot
+    torn_bytes: int = 0
     # The newest membership; None if only the configuration files list the members.
-    membership: Membership | None
-    interrupted: bool  # an earlier recovery was begun and not finished
+    membership: Membership | None = None
+    interrupted: bool = False  # an earlier recovery was begun and not finished
     damage: str = ""  # describes damage to the log that may have lost later entries
 
 
@@ -143,19 +144,7 @@ class Recovery:
         """Inspect the data directory without changing it."""
         identity = self._identity
         if self._plan() is not None:
-            return Findings(
-                identity.server_id,
-                identity.cluster_id,
-                0,
-                0,
-                SnapshotMark(0, 0),
-                0,
-                0,
-                0,
-                0,
-                None,
-                interrupted=True,
-            )
+            return Findings(identity.server_id, identity.cluster_id, interrupted=True)
         recovered, restored = self._read()
         entries, mark = restored.entries, restored.snapshot
         return Findings(
@@ -169,7 +158,6 @@ class Recovery:
             len(entries),
             recovered.torn_bytes,
             _newest_membership(restored),
-            interrupted=False,
             damage=recovered.damage if recovered.has_lost_entries else "",
         )
 
@@ -201,7 +189,8 @@ class Recovery:
         disk = OverlayDisk(self._disk.root)
         stored = WriteAheadLog(disk).read()
         snapshots = SnapshotStore(disk)
-        mark, membership = SnapshotMark(0, 0), None
+        mark = _NO_SNAPSHOT
+        membership = None
         name = snapshots.newest()
         try:
             if name is not None:

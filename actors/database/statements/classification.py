@@ -118,9 +118,8 @@ def runs_on_system(text: str) -> bool:
     return (
         bool(start.command)
         or start.words[:1] == ("SHOW",)
-        or start.procedure.startswith(("dbms.", "rayft.cluster."))
+        or start.procedure.startswith(("dbms.", "rayft.cluster.", "rayft.handle."))
         or start.procedure in ("db.ping", "mg.procedures")
-        or start.procedure.startswith("rayft.handle.")
     )
 
 
@@ -158,9 +157,8 @@ def transaction_use(text: str) -> TransactionUse:
     except CypherError:
         return TransactionUse.OWN
     if not isinstance(statement, s.Query):
-        return (
-            TransactionUse.OWN if isinstance(statement, s.SchemaCommand) else TransactionUse.SHARED
-        )
+        is_schema = isinstance(statement, s.SchemaCommand)
+        return TransactionUse.OWN if is_schema else TransactionUse.SHARED
     clauses = [clause for part in statement.parts for clause in part.clauses]
     calls = [clause.name.lower() for clause in clauses if isinstance(clause, s.CallProcedure)]
     if _has_batches(statement):
@@ -202,9 +200,8 @@ def _has_batches(query: s.Query) -> bool:
     clauses = [clause for part in query.parts for clause in part.clauses]
     if any(isinstance(each, s.CallSubquery) and each.transactions for each in clauses):
         return True
-    if not any(isinstance(each, s.CallProcedure) for each in clauses):
-        return False
-    return periodic.has_periodic_call(query)
+    has_calls = any(isinstance(each, s.CallProcedure) for each in clauses)
+    return has_calls and periodic.has_periodic_call(query)
 
 
 def _classify(text: str) -> Command | None:

@@ -59,14 +59,10 @@ class StatementRule(Struct, frozen=True):
     event: str = ""  # the command's name in the audit log; by default its first keywords
 
 
-def _change(
-    executor: ExecutedBy, need: Need, transaction: InTransaction, event: str = ""
-) -> StatementRule:
-    return StatementRule(executor, need, transaction, read_mode=False, audited=True, event=event)
-
-
-_ALONE: Final = _change(ExecutedBy.LEADER, Right.ADMINISTER, InTransaction.REFUSED)
-_DEFERRED: Final = _change(ExecutedBy.LEADER, Right.ADMINISTER, InTransaction.DEFERRED)
+_ALONE: Final = StatementRule(
+    ExecutedBy.LEADER, Right.ADMINISTER, InTransaction.REFUSED, read_mode=False, audited=True
+)
+_DEFERRED: Final = replace(_ALONE, transaction=InTransaction.DEFERRED)
 _OF_SERVERS: Final = replace(_ALONE, need=_P.SERVER_MANAGEMENT)
 _RESTORES: Final = replace(_ALONE, need=_P.DROP_DATABASE)  # also needs CREATE DATABASE
 _FOR_ADMINISTRATORS: Final = StatementRule(ExecutedBy.LEADER, Right.ADMINISTER)
@@ -190,12 +186,8 @@ PROCEDURE_RULES: Final[Mapping[str, StatementRule]] = {
     "rayft.handle.access": StatementRule(ExecutedBy.GATEWAY, OpenTo.CLUSTER),
     "rayft.handle.clients": StatementRule(ExecutedBy.GATEWAY, Right.READ),
     "rayft.handle.servers": StatementRule(ExecutedBy.GATEWAY, Right.READ),
-    "rayft.handle.register": StatementRule(
-        ExecutedBy.LEADER,
-        OpenTo.CLUSTER,
-        InTransaction.REFUSED,
-        audited=True,
-        event="REGISTER FUNCTION",
+    "rayft.handle.register": replace(
+        _ALONE, need=OpenTo.CLUSTER, read_mode=True, event="REGISTER FUNCTION"
     ),
     "rayft.handle.restorefunction": StatementRule(
         ExecutedBy.LEADER, OpenTo.CLUSTER, audited=True, event="RESTORE FUNCTION"

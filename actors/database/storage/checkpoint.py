@@ -110,11 +110,8 @@ class Checkpoint:
 
     @cached_property
     def catalog(self) -> CheckpointCatalog:
-        return (
-            CheckpointCatalog.read(self.manifest.top, self)
-            if self.manifest.top
-            else CheckpointCatalog()
-        )
+        top = self.manifest.top
+        return CheckpointCatalog.read(top, self) if top else CheckpointCatalog()
 
     @property
     def size(self) -> int:

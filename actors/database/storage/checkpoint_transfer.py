@@ -188,10 +188,8 @@ class BlockReceiver:
             )
         self._table.finish(self._file.add)
         files = {**self._base.files, **self._file.finish()}
-        manifest, damage = (
-            CheckpointManifest.of(self._manifest.top, self._table, files),
-            self._blocks.damage,
-        )
+        manifest = CheckpointManifest.of(self._manifest.top, self._table, files)
+        damage = self._blocks.damage
         if damage.keeper.may_have_last_copy() and Checkpoint(manifest, files).catalog.suspended:
             raise CorruptionError(
                 "the received checkpoint lacks a database, and installing it could delete the "

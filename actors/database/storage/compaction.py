@@ -88,7 +88,7 @@ class Compaction:
     ) -> None:
         self._copies = copies
         self._threshold = threshold
-        self._snapshot_index = snapshot_index
+        self.snapshot_index = snapshot_index
         self._index = snapshot_index  # last entry seen
         # After a restart, Raft sends followers no entry before this index, even if it is on disk.
         self._first_sendable = snapshot_index + 1
@@ -129,7 +129,7 @@ class Compaction:
         """Whether a snapshot should be taken now."""
         if self._threshold < 0:
             return False
-        entries = self._index - self._snapshot_index
+        entries = self._index - self.snapshot_index
         if self._copies:
             size = self._bytes + entries * ENTRY_OVERHEAD_BYTES
             is_long = entries >= self._due or size >= limits.LOG_REPLAYED_BYTES
@@ -157,7 +157,7 @@ class Compaction:
     @property
     def is_overdue(self) -> bool:
         """Whether the log has become too large for a snapshot to be put off."""
-        overhead = (self._index - self._snapshot_index) * ENTRY_OVERHEAD_BYTES
+        overhead = (self._index - self.snapshot_index) * ENTRY_OVERHEAD_BYTES
         return self._bytes + overhead >= limits.LOG_REPLAYED_BYTES
 
     @property
@@ -168,15 +168,11 @@ class Compaction:
     @property
     def halfway(self) -> int:
         """The index halfway between the newest snapshot and the last applied entry."""
-        return (self._snapshot_index + self._index) // 2
-
-    @property
-    def snapshot_index(self) -> int:
-        return self._snapshot_index
+        return (self.snapshot_index + self._index) // 2
 
     def lacks(self, index: int) -> bool:
         """Whether no snapshot covers the log up to ``index``."""
-        return self._snapshot_index < index
+        return self.snapshot_index < index
 
     def begin(self) -> None:
         """Reset the counts, because a snapshot is being written."""
@@ -187,7 +183,7 @@ class Compaction:
     def at(self, index: int, size: int = 0) -> None:
         """Record a snapshot of ``index`` that was saved, or came from the leader."""
         self._snapshot_bytes = size
-        self._snapshot_index = max(self._snapshot_index, index)
+        self.snapshot_index = max(self.snapshot_index, index)
         if index > self._index:
             self._index = index
             self._bytes, self._loaded_bytes, self.work_seconds = 0, 0, 0.0

@@ -27,8 +27,8 @@ import json
 import os
 import secrets
 import threading
-from collections.abc import Mapping
-from contextlib import suppress
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import Annotated, Any
@@ -124,10 +124,8 @@ class DataDirectory:
             raise DirectoryRefused(
                 f"{path} is not a directory. Name another --durability_directory."
             )
-        try:
+        with _refused_if_unusable(path):
             names = set(own_names(path)).difference(_PASSING)
-        except OSError as error:
-            raise _unusable(path, error) from error
         if not names:
             return None
         if _IDENTITY not in names:
@@ -161,10 +159,8 @@ class DataDirectory:
         """
         # Check first, so that no lock file is created in a foreign directory.
         DataDirectory.inspect(path, server_id)
-        try:
+        with _refused_if_unusable(path):
             make_directories(path)
-        except OSError as error:
-            raise _unusable(path, error) from error
         root, lock = DataDirectory.open_locked(path)
         try:
             found = DataDirectory.inspect(path, server_id)
@@ -177,10 +173,8 @@ class DataDirectory:
                 )
             check_not_rolled_back(path, server_id)
             if found is not None:
-                try:
+                with _refused_if_unusable(path):
                     remove_leftovers(root)
-                except OSError as error:
-                    raise _unusable(path, error) from error
             if found is not None and durable:
                 _sync_found_files(root)
             before = found or ServerIdentity(FORMAT_VERSION, server_id, "", 0)
@@ -267,10 +261,8 @@ class DataDirectory:
     @staticmethod
     def open_locked(path: Path) -> tuple[OpenDirectory, int]:
         """Lock a data directory, and return its open handle and the lock's descriptor."""
-        try:
+        with _refused_if_unusable(path):
             root = OpenDirectory(path)
-        except OSError as error:
-            raise _unusable(path, error) from error
         try:
             return root, _take_lock(root)
         except DirectoryRefused:
@@ -352,11 +344,15 @@ def check_not_rolled_back(path: Path, server_id: int) -> None:
     )
 
 
-def _unusable(path: Path, error: OSError) -> DirectoryRefused:
-    return DirectoryRefused(
-        f"{path} cannot be used: {error.strerror}. Make it readable and writable for this user, or "
-        "name another --durability_directory."
-    )
+@contextmanager
+def _refused_if_unusable(path: Path) -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        raise DirectoryRefused(
+            f"{path} cannot be used: {error.strerror}. Make it readable and writable for this "
+            "user, or name another --durability_directory."
+        ) from error
 
 
 def _sync_found_files(root: OpenDirectory) -> None:
@@ -382,10 +378,8 @@ def check_in_place(root: OpenDirectory) -> None:
 
 def _take_lock(root: OpenDirectory) -> int:
     path = root.path
-    try:
+    with _refused_if_unusable(path):
         lock = root.descriptor(_LOCK, os.O_RDWR | os.O_CREAT)
-    except OSError as error:
-        raise _unusable(path, error) from error
     try:
         fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except OSError as error:

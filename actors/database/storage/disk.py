@@ -12,7 +12,7 @@ import os
 import sys
 import weakref
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import Protocol
 
@@ -341,12 +341,9 @@ class FileDisk:
 
     def replace(self, path: str, data: bytes) -> None:
         temporary = path + ".tmp"
-        file = self._create_temporary(temporary)
-        try:
+        with closing(self._create_temporary(temporary)) as file:
             file.write(data)
             file.sync()
-        finally:
-            file.close()
         self.rename(temporary, path)
 
     def _create_temporary(self, path: str) -> AppendFile:

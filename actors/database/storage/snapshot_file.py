@@ -15,6 +15,7 @@ import struct
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import fields
+from itertools import accumulate
 from typing import Any
 
 from zlib_ng.zlib_ng import crc32
@@ -108,9 +109,7 @@ class FileReader:
 
 def read_parts(parts: Sequence[bytes | memoryview]) -> tuple[Callable[[int, int], bytes], int]:
     """The ``read`` function and the size for a ``FileReader`` over consecutive parts."""
-    starts = [0]
-    for part in parts:
-        starts.append(starts[-1] + len(part))
+    starts = list(accumulate(map(len, parts), initial=0))
 
     def read(offset: int, size: int) -> bytes:
         found: list[bytes | memoryview] = []

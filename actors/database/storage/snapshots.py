@@ -17,7 +17,7 @@ are written.
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import dataclass, field, fields, replace
 from functools import partial
 from typing import Any
@@ -122,7 +122,7 @@ class SnapshotStore:
         keeper: Keeper | None = None,
     ) -> None:
         self.directory = directory
-        self._disk = disk
+        self.disk = disk
         self._clock = clock
         self._lock = threading.RLock()
         self._leases: dict[int, tuple[str, float]] = {}  # (snapshot name, expiry time) by peer
@@ -142,13 +142,9 @@ class SnapshotStore:
         if has_graphs:
             self.blocks.spares.mend_snapshot(self.newest() or "")
 
-    @property
-    def disk(self) -> Disk:
-        return self._disk
-
     def names(self) -> list[str]:
         """Names of the snapshots, the oldest first."""
-        return [n for n in self._disk.names(self.directory) if n.endswith(".snapshot")]
+        return [n for n in self.disk.names(self.directory) if n.endswith(".snapshot")]
 
     def newest(self) -> str | None:
         """Name of the newest snapshot."""
@@ -166,7 +162,8 @@ class SnapshotStore:
 
     def size(self, name: str) -> int:
         """The size in bytes of a snapshot when it is sent to another server."""
-        checkpoint, size = self._checkpoint(name), self._disk.size(self._path(name))
+        checkpoint = self._checkpoint(name)
+        size = self.disk.size(self._path(name))
         return size if checkpoint is None else sent_bytes(size, checkpoint.manifest)
 
     # ----------------------------------------------------------------- writing
@@ -227,9 +224,8 @@ class SnapshotStore:
         """Write a snapshot's file durably, remove the older ones, and return its name."""
         name = _name(meta.index, meta.term)
         temporary = self._path(name + ".tmp")
-        self._disk.remove(temporary)
-        file = self._disk.append(temporary)
-        try:
+        self.disk.remove(temporary)
+        with closing(self.disk.append(temporary)) as file:
             unsynced = 0
             for piece in file_pieces(SNAPSHOT_MAGIC, meta.fields(), stream):
                 file.write(piece)
@@ -238,9 +234,7 @@ class SnapshotStore:
                     file.sync()
                     unsynced = 0
             file.sync()
-        finally:
-            file.close()
-        self._disk.rename(temporary, self._path(name))
+        self.disk.rename(temporary, self._path(name))
         self._remove_older_files(name)
         return name
 
@@ -279,16 +273,14 @@ class SnapshotStore:
             if name not in self._checkpoints:
                 meta, stream = self.load(name)
                 may_lack = self._has_graphs or self._read_only
+                checkpoint = None
                 try:
-                    self._checkpoints[name] = (
-                        self.blocks.open(
-                            CheckpointManifest.decode(b"".join(stream)), may_lack=may_lack
-                        )
-                        if meta.is_checkpoint
-                        else None
-                    )
+                    if meta.is_checkpoint:
+                        manifest = CheckpointManifest.decode(b"".join(stream))
+                        checkpoint = self.blocks.open(manifest, may_lack=may_lack)
                 except CorruptionError as error:
                     raise _damaged(self._path(name), error) from error
+                self._checkpoints[name] = checkpoint
             return self._checkpoints[name]
 
     # ----------------------------------------------------------------- to followers
@@ -330,7 +322,7 @@ class SnapshotStore:
             if checkpoint is not None and outgoing is None:
                 outgoing = self._outgoing[name] = Outgoing(self._verified_file(name), checkpoint)
         if outgoing is None:
-            return self._disk.read(self._path(name), offset, size)
+            return self.disk.read(self._path(name), offset, size)
         try:
             return outgoing.read(offset, size, self.blocks.damage.lost)
         except CorruptionError:
@@ -341,10 +333,10 @@ class SnapshotStore:
 
     def _verified_file(self, name: str) -> bytes:
         with suppress(CorruptionError):
-            return verified(self._disk.read(self._path(name)))
+            return verified(self.disk.read(self._path(name)))
         self.blocks.spares.mend_snapshot(name)
         try:
-            return verified(self._disk.read(self._path(name)))
+            return verified(self.disk.read(self._path(name)))
         except CorruptionError as error:
             self.blocks.damage.keeper.on_damage(f"{self._path(name)} is damaged: {error.message}")
 
@@ -385,7 +377,7 @@ class SnapshotStore:
     def begin_incoming(self, directory: str) -> Incoming:
         """Start receiving a snapshot, whose file is stored in ``directory``."""
         self.remove_unused_blocks()  # an abandoned transfer may have left many blocks
-        return Incoming(self._disk, f"{directory}/{_INCOMING}", self.blocks)
+        return Incoming(self.disk, f"{directory}/{_INCOMING}", self.blocks)
 
     def finish_incoming(self, incoming: Incoming, directory: str) -> str:
         """Like ``finish``, for a transfer from ``begin_incoming``. The caller must close it."""
@@ -398,7 +390,7 @@ class SnapshotStore:
             pass
         name = _name(meta.index, meta.term)
         with self._lock:
-            self._disk.rename(incoming.path, f"{directory}/{name}")
+            self.disk.rename(incoming.path, f"{directory}/{name}")
             if directory == self.directory:
                 self._forget(name)
         return name
@@ -406,7 +398,7 @@ class SnapshotStore:
     def adopt(self, path: str, name: str) -> None:
         """Make a file that was received elsewhere on the disk the newest snapshot."""
         with self._lock:
-            self._disk.rename(path, self._path(name))
+            self.disk.rename(path, self._path(name))
             self._forget(name)
         if (checkpoint := self._checkpoint(name)) is not None:
             self.blocks.build_on(name, checkpoint)
@@ -417,7 +409,7 @@ class SnapshotStore:
     def remove(self, name: str) -> None:
         """Remove a snapshot that cannot be used."""
         with self._lock:
-            self._disk.remove(self._path(name))
+            self.disk.remove(self._path(name))
             self._forget(name)
         self.blocks.forget(name)
 
@@ -429,9 +421,9 @@ class SnapshotStore:
 
     def set_aside(self, folder: str) -> None:
         """Move all files to another folder, because the state in them is wrong."""
-        self._disk.make_directory(folder)
-        for name in self._disk.names(self.directory):
-            self._disk.rename(self._path(name), f"{folder}/{name}")
+        self.disk.make_directory(folder)
+        for name in self.disk.names(self.directory):
+            self.disk.rename(self._path(name), f"{folder}/{name}")
             self._forget(name)
             self.blocks.forget(name)
 
@@ -440,7 +432,7 @@ class SnapshotStore:
             kept = self._lent()
             for other in self.names():
                 if other < name and other not in kept:
-                    self._disk.remove(self._path(other))
+                    self.disk.remove(self._path(other))
                     self._forget(other)
 
     def remove_unused_blocks(self) -> None:
@@ -464,7 +456,7 @@ class SnapshotStore:
         return f"{self.directory}/{name}"
 
     def _open(self, path: str) -> tuple[SnapshotMeta, FileReader]:
-        reader = FileReader(partial(self._disk.read, path), self._disk.size(path), SNAPSHOT_MAGIC)
+        reader = FileReader(partial(self.disk.read, path), self.disk.size(path), SNAPSHOT_MAGIC)
         try:
             head = reader.head()
         except CorruptionError as error:

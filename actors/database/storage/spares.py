@@ -10,7 +10,7 @@ strings, each of which has its own checksum::
 
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import suppress
+from contextlib import closing, suppress
 from functools import partial
 
 from msgspec import DecodeError, msgpack
@@ -105,12 +105,9 @@ class Spares:
     def _write(self, name: str, data: bytes) -> None:
         if name in self._names():
             self._disk.remove(self._path(name))
-        file = self._disk.append(self._path(name))
-        try:
+        with closing(self._disk.append(self._path(name))) as file:
             file.write(data)
             file.sync()
-        finally:
-            file.close()
 
     def _path(self, name: str) -> str:
         return f"{self._directory}/{name}{SUFFIX}"

@@ -4,7 +4,7 @@ Both are files of their own, since the last release refuses an ``identity.json``
 ``rayft forget-refusal`` deletes them.
 """
 
-from contextlib import suppress
+from contextlib import closing, suppress
 from pathlib import Path
 
 from rayft.actors.base.errors import DiskFailure
@@ -57,10 +57,7 @@ def _write(directory: Path, name: str, text: str) -> None:
     if _read(directory / name) == text:
         return
     try:
-        root = OpenDirectory(directory)
-        try:
+        with closing(OpenDirectory(directory)) as root:
             FileDisk(root).replace(name, text.encode())
-        finally:
-            root.close()
     except (OSError, DiskFailure) as error:
         log.warning("a record cannot be written", path=str(directory / name), error=str(error))

@@ -20,6 +20,7 @@ from rayft.actors.database.rpc.requests import (
     Settle,
     StateRequest,
 )
+from rayft.bolt import status as codes
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
 from rayft.graph.errors import GraphError
@@ -140,6 +141,19 @@ class Caller:
         if _checked(reply).status is not Status.DONE:
             raise ServerLost
         return value_of(reply)
+
+    async def try_ask(
+        self, server: int, request: Request, seconds: float = limits.INFORMATION_SECONDS_MAX
+    ) -> Any:
+        """Like ``ask``, but return None if the server is lost, late or unavailable."""
+        try:
+            return await self.ask(server, request, seconds)
+        except ServerLost, TimeoutError:
+            return None
+        except GraphError as error:
+            if error.code != codes.DATABASE_UNAVAILABLE:
+                raise
+            return None
 
     async def settle(self, request: Settle) -> Reply:
         """Ask the leader of the caller's database for the outcome of a transaction.

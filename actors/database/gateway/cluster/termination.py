@@ -28,24 +28,20 @@ def stop_retries(router: Router, names: Collection[str], user: str | None) -> di
     Only requests of ``user`` are found, unless that is None.
     """
     found: dict[str, int] = {}
-    for of_group in list(router.routers.values()):
-        found |= _stop_in_group(of_group, set(names), user)
-    return found
-
-
-def _stop_in_group(router: Router, wanted: set[str], user: str | None) -> dict[str, int]:
-    delivery, found = router.delivery, {}
-    for request in delivery.under_way():
-        server = router.server_of(request)
-        name = transaction_name(router.view.key, _transaction_of(request, server))
-        client = router.clients.get(request.connection)
-        if name in wanted and (user is None or (client and user and client.login.name == user)):
-            delivery.terminate(request)
-            found[name] = IN_DOUBT if request.id in delivery.in_doubt else max(server, NOWHERE)
-            if server < 0:
-                router.notify(Cancel(connection=request.connection), server)
-                error = GraphError(error_texts.TERMINATED, code=codes.TRANSACTION_TERMINATED)
-                router.fail(request, error)
+    wanted = set(names)
+    for group in list(router.routers.values()):
+        delivery = group.delivery
+        for request in delivery.under_way():
+            server = group.server_of(request)
+            name = transaction_name(group.view.key, _transaction_of(request, server))
+            client = group.clients.get(request.connection)
+            if name in wanted and (user is None or (client and user and client.login.name == user)):
+                delivery.terminate(request)
+                found[name] = IN_DOUBT if request.id in delivery.in_doubt else max(server, NOWHERE)
+                if server < 0:
+                    group.notify(Cancel(connection=request.connection), server)
+                    error = GraphError(error_texts.TERMINATED, code=codes.TRANSACTION_TERMINATED)
+                    group.fail(request, error)
     return found
 
 

@@ -77,9 +77,8 @@ class ClusterView:
         self._events: deque[tuple[float, str, int, int]] = deque(maxlen=EVENTS_MAX)
         self._lost_incarnations: dict[int, int] = {}  # by server id
         self._home_leads = False  # according to the home server's own announcement
-        self._deposed_at: float | None = (
-            None  # when ``home`` stepped down, if no leader is in reach
-        )
+        # When ``home`` stepped down, if no leader is in reach.
+        self._deposed_at: float | None = None
 
     def for_another_group(self) -> ClusterView:
         """A view without servers, which shares this one's knowledge of gateways."""

@@ -117,7 +117,7 @@ def _lifetime_ms(context: CommandContext, action: c.CreateBranch) -> int:
 
 
 def _state(context: CommandContext, given: c.Text, source: str) -> str:
-    state = context.value(given) if isinstance(given, Parameter) else given
+    state = context.value(given)
     if not (isinstance(state, str) and state.isascii() and 0 < len(state) <= _STATE_CHARS_MAX):
         raise changes.refused(f"AT STATE needs the column `state` of {source}, not {state!r:.100}")
     return state

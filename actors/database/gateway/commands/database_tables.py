@@ -29,13 +29,10 @@ from rayft.actors.database.gateway.cluster.view import ClusterView
 from rayft.actors.database.gateway.commands.context import CommandContext
 from rayft.actors.database.gateway.commands.tables import Table
 from rayft.actors.database.rpc import requests
-from rayft.bolt import status as codes
 from rayft.graph.cypher.syntax import commands as c
 from rayft.graph.cypher.syntax.expressions import Binary, Expression, Literal, Parameter, Variable
 from rayft.graph.cypher.syntax.server_tables import MORE_COLUMNS, SHOWN_COLUMNS
-from rayft.graph.errors import GraphError
 from rayft.graph.storage.cdc.change_log import OFF
-from rayft.graph.values.driver_types import DateTime
 
 _ALIAS_COLUMNS: Final = ["name", "composite", "database", "location", "url", "user"]
 
@@ -52,16 +49,8 @@ class DatabaseListing:
 async def default_language(caller: Caller) -> int | None:
     """Fetch the default version of Cypher in the caller's database; None if no server answers."""
     caller = await caller.in_group_of(caller.database)
-    try:
-        version: int = await caller.ask(
-            caller.view.serving_leader or caller.own_or_member(), requests.ShowLanguage()
-        )
-    except ServerLost, TimeoutError:
-        return None
-    except GraphError as error:
-        if error.code != codes.DATABASE_UNAVAILABLE:
-            raise
-        return None
+    server = caller.view.serving_leader or caller.own_or_member()
+    version: int | None = await caller.try_ask(server, requests.ShowLanguage())
     return version
 
 
@@ -160,7 +149,8 @@ def database_rows(
 def _details(record: DatabaseRecord, listing: DatabaseListing) -> list[Any]:
     """The trailing columns of SHOW DATABASES, which are the same for all servers."""
     language = f"CYPHER {record.language}" if record.language else None
-    return [None, None, _created(record), *[None] * 5, language, _options(record, listing)]
+    created = datetime_of(record.created_ms) if record.created_ms else None
+    return [None, None, created, *[None] * 5, language, _options(record, listing)]
 
 
 def _places(caller: Caller) -> dict[int, list[Any]]:
@@ -182,10 +172,6 @@ def _place(view: ClusterView, server: int) -> list[Any]:
         "primary" if view.may_read(server) else "secondary",
         server == view.serving_leader,
     ]
-
-
-def _created(record: DatabaseRecord) -> DateTime | None:
-    return datetime_of(record.created_ms) if record.created_ms else None
 
 
 def _options(record: DatabaseRecord, listing: DatabaseListing) -> dict[str, Any]:

@@ -46,16 +46,14 @@ def _options(
     context: CommandContext, given: tuple[c.DatabaseOption, ...] | Parameter
 ) -> DatabaseOptions:
     if not isinstance(given, Parameter):
-        options = read_options(
+        return read_options(
             (key, context.value(value) if isinstance(value, Parameter) else value)
             for key, value in given
         )
-    elif isinstance(values := context.value(given), dict):
-        options = read_options(values.items())
-    else:
+    if not isinstance(values := context.value(given), dict):
         text = f"The parameter ${given.name} must be a map. Nothing was changed."
         raise GraphError(text, code=codes.STATEMENT_TYPE_ERROR)
-    return options
+    return read_options(values.items())
 
 
 def request_for(change: Change) -> requests.Request:

@@ -1,12 +1,10 @@
 """The procedures that list, forget and report jobs (``jobs/DESIGN.md``)."""
 
 import asyncio
-from contextlib import suppress
 from typing import Any
 
 from rayft.actors.database.databases.catalog import FIRST_GROUP
 from rayft.actors.database.gateway.cluster.caller import Caller, value_of
-from rayft.actors.database.gateway.cluster.steps import ServerLost
 from rayft.actors.database.gateway.commands.context import CommandContext
 from rayft.actors.database.jobs.rows import JOB_COLUMNS
 from rayft.actors.database.rpc import requests
@@ -34,12 +32,8 @@ async def list_jobs(context: CommandContext) -> list[list[Any]]:
 async def _jobs_of_group(caller: Caller) -> Any:
     """Ask the leader or, without waiting for one, the nearest server. None if neither answers."""
     for server in filter(None, dict.fromkeys((caller.view.serving_leader, caller.view.nearest))):
-        try:
-            with suppress(ServerLost, TimeoutError):
-                return await caller.ask(server, requests.ShowJobs())
-        except GraphError as error:
-            if error.code != codes.DATABASE_UNAVAILABLE:
-                raise
+        if (jobs := await caller.try_ask(server, requests.ShowJobs())) is not None:
+            return jobs
     return None
 
 

@@ -178,9 +178,8 @@ async def _access(context: CommandContext) -> Rows:
 
 
 async def _register(context: CommandContext, name: str, registration: bytes) -> Rows:
-    reply = await context.caller.write(
-        requests.Register(name=name, registration=bytes(registration))
-    )
+    request = requests.Register(name=name, registration=bytes(registration))
+    reply = await context.caller.write(request)
     await catch_up(context.caller, reply.index)
     return [[reply.index]]
 

@@ -30,18 +30,9 @@ async def ask_all(
     ``GraphError`` if the client is not authorized.
     """
 
-    async def ask(server: int) -> Any:
-        try:
-            return await caller.ask(server, request(**fields), seconds)
-        except ServerLost, TimeoutError:
-            return None
-        except GraphError as error:
-            if error.code != codes.DATABASE_UNAVAILABLE:
-                raise
-            return None
-
     servers = sorted(caller.view.servers)
-    return dict(zip(servers, await asyncio.gather(*map(ask, servers)), strict=True))
+    asked = (caller.try_ask(server, request(**fields), seconds) for server in servers)
+    return dict(zip(servers, await asyncio.gather(*asked), strict=True))
 
 
 async def ask_all_groups(

@@ -15,8 +15,8 @@ from rayft.actors.database.auth import role_changes
 from rayft.actors.database.auth import user_changes as changes
 from rayft.actors.database.auth.password_worker import hash_aside, matches_aside
 from rayft.actors.database.auth.passwords import PASSWORD_BYTES_MAX, is_allowed, is_own_hash
-from rayft.actors.database.auth.role_changes import refused
 from rayft.actors.database.auth.user_changes import Change, change_record
+from rayft.actors.database.databases.changes import refused
 from rayft.actors.database.gateway.cluster.caller import Caller
 from rayft.actors.database.gateway.commands.context import CommandContext
 from rayft.actors.database.gateway.commands.property_rules import stored_condition
@@ -31,15 +31,12 @@ from rayft.graph.errors import GraphError
 _PACKER = Packer()
 
 
-async def _change_users(context: CommandContext, action: c.Action) -> Table | None:
-    return await _apply(context, await _change(context, action))
-
-
-async def _apply(context: CommandContext, change: Change) -> Table | None:
+async def _apply(context: CommandContext, action: c.Action) -> Table | None:
     """Change users or roles, now or at COMMIT.
 
     Returns an empty table if the change has no effect, and otherwise None.
     """
+    change = await _change(context, action)
     has_effect = context.step.held is None or await _would_have_effect(context.caller, change)
 
     async def send() -> int:
@@ -67,7 +64,7 @@ async def _would_have_effect(caller: Caller, change: Change) -> bool:
 
 
 async def _change(context: CommandContext, action: c.Action) -> Change:
-    """Turn a command into a change of users, with parameters resolved and passwords hashed."""
+    """Turn a command into a change of users or roles: resolve parameters, hash passwords."""
     string = context.string
     match action:
         case c.CreateUser(name, settings, replaces, if_not_exists):
@@ -98,19 +95,9 @@ async def _change(context: CommandContext, action: c.Action) -> Change:
             return changes.DropUser(string(name), if_exists)
         case c.SetRoles(name, roles):
             return changes.SetRoles(string(name), tuple(map(string, roles)))
-    assert isinstance(action, c.GrantRoles | c.RevokeRoles)
-    kind = changes.GrantRoles if isinstance(action, c.GrantRoles) else changes.RevokeRoles
-    return kind(tuple(map(string, action.roles)), tuple(map(string, action.users)))
-
-
-async def _change_roles(context: CommandContext, action: c.Action) -> Table | None:
-    return await _apply(context, await _role_change(context, action))
-
-
-async def _role_change(context: CommandContext, action: c.Action) -> Change:
-    """Turn a command into a change of roles, with parameters resolved."""
-    string = context.string
-    match action:
+        case c.GrantRoles() | c.RevokeRoles():
+            kind = changes.GrantRoles if isinstance(action, c.GrantRoles) else changes.RevokeRoles
+            return kind(tuple(map(string, action.roles)), tuple(map(string, action.users)))
         case c.CreateRole(name, original, replaces, if_not_exists):
             copied = None if original is None else string(original)
             return role_changes.CreateRole(string(name), copied, replaces, if_not_exists)
@@ -221,16 +208,16 @@ async def catch_up(caller: Caller, index: int) -> None:
 
 
 FUNCTIONS: Final[dict[type, Any]] = {
-    c.CreateUser: _change_users,
-    c.AlterUser: _change_users,
-    c.ChangeOwnPassword: _change_users,
-    c.RenameUser: _change_users,
-    c.DropUser: _change_users,
-    c.GrantRoles: _change_users,
-    c.RevokeRoles: _change_users,
-    c.SetRoles: _change_users,
-    c.CreateRole: _change_roles,
-    c.RenameRole: _change_roles,
-    c.DropRole: _change_roles,
-    c.ChangePrivileges: _change_roles,
+    c.CreateUser: _apply,
+    c.AlterUser: _apply,
+    c.ChangeOwnPassword: _apply,
+    c.RenameUser: _apply,
+    c.DropUser: _apply,
+    c.GrantRoles: _apply,
+    c.RevokeRoles: _apply,
+    c.SetRoles: _apply,
+    c.CreateRole: _apply,
+    c.RenameRole: _apply,
+    c.DropRole: _apply,
+    c.ChangePrivileges: _apply,
 }

@@ -17,6 +17,7 @@ Each connection takes a file descriptor, so the limit of open files bounds both 
 import ipaddress
 from collections import Counter
 from collections.abc import Callable
+from itertools import takewhile
 from typing import TYPE_CHECKING
 
 from rayft.actors.base import limits
@@ -141,13 +142,8 @@ class Admission:
 
     def late(self, before: float) -> list[Visitor]:
         """The connections that arrived before the time ``before`` and have not logged in."""
-        found = []
-        for from_address in self._strangers.values():
-            for visitor in from_address:
-                if visitor.since >= before:
-                    break
-                found.append(visitor)
-        return found
+        queues = self._strangers.values()
+        return [one for queue in queues for one in takewhile(lambda v: v.since < before, queue)]
 
     def counts(self) -> tuple[int, int]:
         """The number of connections that have not logged in, and of those that have."""

@@ -28,7 +28,6 @@ from rayft.actors.database.gateway.connections.cohort import Cohort, Member
 from rayft.actors.database.gateway.security.audit import AuditLog, AuditTrail
 from rayft.actors.database.gateway.security.authentication import Authenticator
 from rayft.actors.database.gateway.session.events import (
-    AnsweredRequest,
     ApplyDeferred,
     Drain,
     Execute,
@@ -172,8 +171,10 @@ class BoltProtocol(asyncio.Protocol):
             transport.write(b"".join(ready.output))
         for request, server in ready.notices:
             self._router.notify(request, server)
-        if self._trail is not None:
-            _audit(self._trail, ready.answered)
+        if (trail := self._trail) is not None:
+            for answered in ready.answered:
+                trail.impersonated = answered.impersonated
+                trail.answered(answered.request, answered.code, answered.user, answered.database)
         if ready.step is not None:
             self._start(ready.step)
         if ready.close:
@@ -276,12 +277,6 @@ class BoltProtocol(asyncio.Protocol):
 async def _execute(caller: Caller, step: Execute) -> Any:
     """Load the commands inside the task, so that a failed import is reported to the client."""
     return await commands.execute(caller, step)
-
-
-def _audit(trail: AuditTrail, answers: list[AnsweredRequest]) -> None:
-    for answered in answers:
-        trail.impersonated = answered.impersonated
-        trail.answered(answered.request, answered.code, answered.user, answered.database)
 
 
 def _address(name: Any) -> str:

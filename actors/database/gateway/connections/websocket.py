@@ -116,8 +116,7 @@ class WebSocket(asyncio.Transport, asyncio.Protocol):
                 break
             if event.opcode in (Opcode.BINARY, Opcode.CONT):
                 payloads.append(bytes(event.data))
-        payload = b"".join(payloads)
-        if payload:
+        if payload := b"".join(payloads):
             self._session.data_received(payload)
         self._flush(asked=False)
 
@@ -157,9 +156,6 @@ class WebSocket(asyncio.Transport, asyncio.Protocol):
     def is_closing(self) -> bool:
         return self._transport.is_closing()
 
-    def is_reading(self) -> bool:
-        return self._transport.is_reading()
-
     def pause_reading(self) -> None:
         self._transport.pause_reading()
 
@@ -168,9 +164,6 @@ class WebSocket(asyncio.Transport, asyncio.Protocol):
 
     def set_write_buffer_limits(self, high: int | None = None, low: int | None = None) -> None:
         self._transport.set_write_buffer_limits(high, low)
-
-    def get_write_buffer_size(self) -> int:
-        return self._transport.get_write_buffer_size()
 
     def get_extra_info(self, name: str, default: Any = None) -> Any:
         return self._transport.get_extra_info(name, default)

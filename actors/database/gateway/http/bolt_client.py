@@ -13,6 +13,7 @@ from typing import Any, Final
 from rayft.actors.base import limits
 from rayft.actors.database.gateway.cluster.client import Login
 from rayft.actors.database.gateway.connections.bolt_protocol import BoltProtocol
+from rayft.actors.database.gateway.session.failures import RequestFailed
 from rayft.bolt.framing import Deframer
 from rayft.bolt.handshake import MAGIC
 from rayft.bolt.hydration import packer_for
@@ -33,13 +34,8 @@ _pack = packer_for(DIALECT).pack
 _PULL_ALL = encode_request(RequestTag.PULL, _pack({"n": -1}))
 
 
-class BoltFailure(Exception):
+class BoltFailure(RequestFailed):
     """A Bolt request of the Query API failed, or its session has ended."""
-
-    def __init__(self, code: str, message: str) -> None:
-        super().__init__(message)
-        self.code = code
-        self.message = message
 
 
 class BoltClient(asyncio.Transport):
@@ -176,9 +172,6 @@ class BoltClient(asyncio.Transport):
         """Ignore the limits, because this transport has a fixed one."""
 
     # Requests are sent one at a time, so reading needs no flow control.
-
-    def is_reading(self) -> bool:
-        return True
 
     def pause_reading(self) -> None:
         pass

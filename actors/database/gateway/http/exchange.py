@@ -17,6 +17,7 @@ import h11
 from rayft.actors.base import limits
 from rayft.actors.base.logs import log
 from rayft.actors.database.gateway.connections.admission import Visitor
+from rayft.bolt import status as codes
 
 
 class HttpRefusal(Exception):
@@ -30,6 +31,11 @@ class HttpRefusal(Exception):
         self.code = code
         self.message = message
         self.headers = headers or {}
+
+
+def invalid_request(status: int, message: str) -> HttpRefusal:
+    """The response to a request that is at fault itself."""
+    return HttpRefusal(status, codes.REQUEST_INVALID, message)
 
 
 class HttpExchange(asyncio.Protocol):
@@ -93,14 +99,13 @@ class HttpExchange(asyncio.Protocol):
                 async with asyncio.timeout_at(deadline):
                     event = await self._next()
             except TimeoutError:
-                late = "The body did not arrive in time."
-                raise HttpRefusal(408, "Neo.ClientError.Request.Invalid", late) from None
+                raise invalid_request(408, "The body did not arrive in time.") from None
             if not isinstance(event, h11.Data):
                 return
             size += len(event.data)
             if size > bytes_max:
                 message = f"The body is longer than {bytes_max} bytes. {remedy}"
-                raise HttpRefusal(413, "Neo.ClientError.Request.Invalid", message)
+                raise invalid_request(413, message)
             yield bytes(event.data)
 
     def start(self, status: int, headers: Mapping[str, str]) -> None:
@@ -130,7 +135,7 @@ class HttpExchange(asyncio.Protocol):
     def switch(self, protocol: asyncio.Protocol, headers: Mapping[str, str]) -> None:
         """Grant the request's upgrade, and give the connection to ``protocol``."""
         if not isinstance(self._http.next_event(), h11.EndOfMessage):
-            raise HttpRefusal(400, "Neo.ClientError.Request.Invalid", "An upgrade has no body.")
+            raise invalid_request(400, "An upgrade has no body.")
         if self._transport.is_closing():
             return  # ``protocol`` might never hear that the connection is lost
         fields = list(headers.items())
@@ -164,9 +169,6 @@ class HttpExchange(asyncio.Protocol):
             self._transport.pause_reading()  # until the handler wants more
             self._arrived.set()
 
-    def eof_received(self) -> bool:
-        return False
-
     def connection_lost(self, exc: Exception | None) -> None:
         if self._task is not None:
             self._task.cancel()
@@ -187,7 +189,7 @@ class HttpExchange(asyncio.Protocol):
                 await self._handler(self)
             except h11.RemoteProtocolError as error:
                 status = 431 if error.error_status_hint == 431 else 400
-                raise HttpRefusal(status, "Neo.ClientError.Request.Invalid", f"{error}.") from None
+                raise invalid_request(status, f"{error}.") from None
         except HttpRefusal as refusal:
             if not self.started:
                 await self._refuse(refusal)
@@ -204,9 +206,7 @@ class HttpExchange(asyncio.Protocol):
     async def _read_head(self) -> None:
         request = await self._next()
         if not isinstance(request, h11.Request):
-            raise HttpRefusal(
-                400, "Neo.ClientError.Request.Invalid", "This is not a valid HTTP request."
-            )
+            raise invalid_request(400, "This is not a valid HTTP request.")
         self.method = request.method.decode("ascii")
         self.target = request.target.decode("ascii", "replace")
         for name, value in request.headers:
@@ -246,6 +246,5 @@ class HttpExchange(asyncio.Protocol):
         self._transport.abort()
 
     def _write(self, event: Any) -> None:
-        data = self._http.send(event)
-        if data:
+        if data := self._http.send(event):
             self._transport.write(data)

@@ -12,7 +12,7 @@ from datetime import UTC, datetime, timedelta
 from rayft.actors.base import limits
 from rayft.actors.database.databases.directory import DEFAULT_ALIAS, DEFAULT_DATABASE
 from rayft.actors.database.gateway.http.bolt_client import BoltClient
-from rayft.actors.database.gateway.http.exchange import HttpRefusal
+from rayft.actors.database.gateway.http.exchange import HttpRefusal, invalid_request
 from rayft.actors.database.rpc.requests import TokenUser
 from rayft.bolt import status as codes
 
@@ -59,17 +59,15 @@ class HttpTransactions:
         """
         opened = self._open.get(transaction_id)
         if opened is None or _user_of(opened.client) != _user_of(asker):
-            raise HttpRefusal(
+            raise invalid_request(
                 404,
-                codes.REQUEST_INVALID,
                 f'Transaction with Id: "{transaction_id:.40}" was not found. It has ended, was not '
                 "used for too long and was rolled back, or was begun at another server: send all "
                 "requests of a transaction to the same one, as the same user with the same roles.",
             )
         if _plain(database) != _plain(opened.database):
-            raise HttpRefusal(
+            raise invalid_request(
                 404,
-                codes.REQUEST_INVALID,
                 f"This transaction was begun in the database '{opened.database}'. Send its "
                 "requests to the path with that name. Nothing was done.",
             )

@@ -30,11 +30,11 @@ from rayft.actors.database.gateway.http.answers import (
     summary_of,
 )
 from rayft.actors.database.gateway.http.bolt_client import BoltClient, BoltFailure
-from rayft.actors.database.gateway.http.exchange import HttpExchange, HttpRefusal
+from rayft.actors.database.gateway.http.exchange import HttpExchange, HttpRefusal, invalid_request
 from rayft.actors.database.gateway.http.open_transactions import HttpTransaction, HttpTransactions
 from rayft.actors.database.gateway.http.origins import OriginPolicy
 from rayft.actors.database.gateway.http.query_body import QueryBody, read_body
-from rayft.actors.database.gateway.http.transfers import Downloads, Uploads
+from rayft.actors.database.gateway.http.transfers import download, upload
 from rayft.actors.database.statements.classification import classify
 from rayft.bolt import status as codes
 from rayft.graph.cypher.syntax.commands import TransactionControl
@@ -64,28 +64,28 @@ class QueryApi:
     ) -> None:
         self._new_session = new_session
         self._origins = origins
-        self._uploads = Uploads()
-        self._downloads = Downloads()
+        # Each of these may take much memory, so only one of a kind runs at a time.
+        self._uploading = asyncio.Lock()
+        self._downloading = asyncio.Lock()
         self._transactions = HttpTransactions()
 
     async def answer(self, exchange: HttpExchange) -> None:
         """Route and answer one HTTP request. Raises ``HttpRefusal`` for an error response."""
         path = _PATH.fullmatch(exchange.path)
         if path is None:
-            raise _invalid(
-                404,
-                "This path does not exist. Queries go to /db/neo4j/query/v2.",
+            raise invalid_request(
+                404, "This path does not exist. Queries go to /db/neo4j/query/v2."
             )
         database, is_upload, explicit, transaction_id, commits = path.groups()
         rolls_back = exchange.method == "DELETE" and transaction_id and not commits
         if exchange.method != "POST" and not rolls_back:
-            raise _invalid(405, f"{exchange.method} is not allowed here. Use POST.")
+            raise invalid_request(405, f"{exchange.method} is not allowed here. Use POST.")
         if reason := self._origins.refusal(exchange.header("Origin"), exchange.header("Host")):
             raise HttpRefusal(403, codes.FORBIDDEN, reason)
         client = await self._log_on(exchange)
         if database is None:
             client.close()
-            await self._downloads.answer(exchange)
+            await download(exchange, self._downloading)
             return
         if is_upload:
             await self._upload(client, exchange, unquote(database))
@@ -111,7 +111,7 @@ class QueryApi:
             raise _refused(failure) from None
         finally:
             client.close()
-        await self._uploads.answer(exchange, database, _token(exchange.header("Authorization")))
+        await upload(exchange, self._uploading, database, _token(exchange.header("Authorization")))
 
     async def _use(
         self,
@@ -176,10 +176,10 @@ class _QueryResponder:
     async def autocommit(self, client: BoltClient) -> None:
         """Run the query in a transaction of its own."""
         if not self.query.statement:
-            raise _invalid(400, "The body has no statement.")
+            raise invalid_request(400, "The body has no statement.")
         command = classify(self.query.statement)
         if command and isinstance(command.action, TransactionControl):
-            raise _invalid(400, _NO_KEYWORDS.format(command.action.keyword))
+            raise invalid_request(400, _NO_KEYWORDS.format(command.action.keyword))
         await self._end(await self._result(client, self.query.transaction))
 
     async def go_on(self, opened: HttpTransaction) -> None:
@@ -250,7 +250,9 @@ async def _read(exchange: HttpExchange, database: str) -> QueryBody:
     if not body:
         return QueryBody(transaction={"db": database})
     if media_type != PLAIN_JSON and not is_typed(media_type):
-        raise _invalid(415, f"Send the body as JSON, with the header Content-Type: {PLAIN_JSON}.")
+        raise invalid_request(
+            415, f"Send the body as JSON, with the header Content-Type: {PLAIN_JSON}."
+        )
     read = partial(read_body, body, typed=is_typed(media_type), database=database)
     return await asyncio.to_thread(read) if len(body) > _ASIDE_BYTES else read()
 
@@ -258,7 +260,7 @@ async def _read(exchange: HttpExchange, database: str) -> QueryBody:
 def _form(exchange: HttpExchange) -> Document | Lines:
     form = answer_form(exchange.header("Accept"))
     if form is None:
-        raise _invalid(406, f"Answers are JSON. Send the header Accept: {PLAIN_JSON}.")
+        raise invalid_request(406, f"Answers are JSON. Send the header Accept: {PLAIN_JSON}.")
     return form
 
 
@@ -305,7 +307,3 @@ _STATUSES = (
 def _refused(failure: BoltFailure) -> HttpRefusal:
     status = next(status for beginning, status in _STATUSES if failure.code.startswith(beginning))
     return HttpRefusal(status, failure.code, failure.message, _CHALLENGE if status == 401 else None)
-
-
-def _invalid(status: int, message: str) -> HttpRefusal:
-    return HttpRefusal(status, codes.REQUEST_INVALID, message)

@@ -7,9 +7,8 @@ from typing import Any, NoReturn
 from msgspec import Struct, ValidationError, convert
 
 from rayft.actors.database.gateway.http.bolt_client import DIALECT
-from rayft.actors.database.gateway.http.exchange import HttpRefusal
+from rayft.actors.database.gateway.http.exchange import invalid_request
 from rayft.actors.database.gateway.http.typed_json import ValueRefused, value_of
-from rayft.bolt import status as codes
 from rayft.bolt.errors import BoltError
 from rayft.bolt.hydration import packer_for
 from rayft.bolt.packstream import unpack
@@ -61,7 +60,7 @@ def read_body(body: bytes, *, typed: bool, database: str) -> QueryBody:
     if kind not in ("EXPLICIT", "IMPLICIT"):
         _refuse('txType must be "EXPLICIT" or "IMPLICIT".')
     wanted = found.notifications_filter or _Filter()
-    read = value_of if typed else _same
+    read = value_of if typed else lambda value: value
     try:
         parameters = {name: read(value) for name, value in (found.parameters or {}).items()}
         metadata = {name: read(value) for name, value in (found.tx_metadata or {}).items()}
@@ -95,10 +94,6 @@ def read_body(body: bytes, *, typed: bool, database: str) -> QueryBody:
     )
 
 
-def _same(value: Any) -> Any:
-    return value
-
-
 def _parsed(body: bytes) -> _Document:
     try:
         return convert(json.loads(body, parse_constant=_no_number), _Document)
@@ -116,4 +111,4 @@ def _no_number(name: str) -> NoReturn:
 
 
 def _refuse(message: str) -> NoReturn:
-    raise HttpRefusal(400, codes.REQUEST_INVALID, message)
+    raise invalid_request(400, message)

@@ -19,58 +19,46 @@ from contextlib import asynccontextmanager, suppress
 
 from rayft.actors.base import limits
 from rayft.actors.base.addresses import join_host_port
-from rayft.actors.database.gateway.http.exchange import HttpExchange, HttpRefusal
+from rayft.actors.database.gateway.http.exchange import HttpExchange, HttpRefusal, invalid_request
 from rayft.bolt import status as codes
 
 _PIECE_BYTES = 64 * 1024
 _TURN_SECONDS_MAX = 10.0
 
 
-class Uploads:
-    """Runs the uploads of one gateway, one at a time, since each may take much memory."""
-
-    def __init__(self) -> None:
-        self._turn = asyncio.Lock()
-
-    async def answer(self, exchange: HttpExchange, database: str, token: Mapping[str, str]) -> None:
-        """Run an authenticated client's upload, and stream its output. Raises ``HttpRefusal``."""
-        scheme = "bolt+ssc" if exchange.encrypted else "bolt"
-        address = f"{scheme}://{join_host_port(*exchange.ends['sockname'][:2])}"
-        login = {"address": address, "database": database, "token": token}
-        remedy = "Import larger files with the command: rayft import."
-        async with _in_turn(self._turn, "importing"), _process("upload") as (reader, writer):
-            writer.write(json.dumps(login).encode() + b"\n")
-            await _feed(writer, exchange.pieces(limits.UPLOAD_BYTES_MAX, remedy))
-            exchange.start(200, {"Content-Type": "application/jsonl"})
-            await _relay(reader, exchange)
+async def upload(
+    exchange: HttpExchange, turn: asyncio.Lock, database: str, token: Mapping[str, str]
+) -> None:
+    """Run an authenticated client's upload, and stream its output. Raises ``HttpRefusal``."""
+    scheme = "bolt+ssc" if exchange.encrypted else "bolt"
+    address = f"{scheme}://{join_host_port(*exchange.ends['sockname'][:2])}"
+    login = {"address": address, "database": database, "token": token}
+    remedy = "Import larger files with the command: rayft import."
+    async with _in_turn(turn, "importing"), _process("upload") as (reader, writer):
+        writer.write(json.dumps(login).encode() + b"\n")
+        await _feed(writer, exchange.pieces(limits.UPLOAD_BYTES_MAX, remedy))
+        exchange.start(200, {"Content-Type": "application/jsonl"})
+        await _relay(reader, exchange)
 
 
-class Downloads:
-    """Writes the files that the pages of one gateway save, one at a time."""
-
-    def __init__(self) -> None:
-        self._turn = asyncio.Lock()
-
-    async def answer(self, exchange: HttpExchange) -> None:
-        """Answer an authenticated client's rows with their file. Raises ``HttpRefusal``."""
-        remedy = "Save larger results with the command: rayft export --query."
-        async with _in_turn(self._turn, "exporting"), _process("download") as (reader, writer):
-            await _feed(writer, exchange.pieces(limits.DOWNLOAD_BYTES_MAX, remedy))
-            line = b""
-            with suppress(ConnectionError):
-                line = await reader.readline()
-            if not line:
-                ended = f"The exporter has ended early. {remedy}"
-                raise HttpRefusal(503, codes.DATABASE_UNAVAILABLE, ended)
-            outcome = json.loads(line)
-            if "error" in outcome:
-                raise HttpRefusal(400, codes.REQUEST_INVALID, outcome["error"])
-            # With the length, a browser notices a file that was cut short.
-            size = str(outcome["bytes"])
-            exchange.start(
-                200, {"Content-Type": "application/octet-stream", "Content-Length": size}
-            )
-            await _relay(reader, exchange)
+async def download(exchange: HttpExchange, turn: asyncio.Lock) -> None:
+    """Answer an authenticated client's rows with their file. Raises ``HttpRefusal``."""
+    remedy = "Save larger results with the command: rayft export --query."
+    async with _in_turn(turn, "exporting"), _process("download") as (reader, writer):
+        await _feed(writer, exchange.pieces(limits.DOWNLOAD_BYTES_MAX, remedy))
+        line = b""
+        with suppress(ConnectionError):
+            line = await reader.readline()
+        if not line:
+            ended = f"The exporter has ended early. {remedy}"
+            raise HttpRefusal(503, codes.DATABASE_UNAVAILABLE, ended)
+        outcome = json.loads(line)
+        if "error" in outcome:
+            raise invalid_request(400, outcome["error"])
+        # With the length, a browser notices a file that was cut short.
+        size = str(outcome["bytes"])
+        exchange.start(200, {"Content-Type": "application/octet-stream", "Content-Length": size})
+        await _relay(reader, exchange)
 
 
 @asynccontextmanager

@@ -347,7 +347,7 @@ class Authenticator:
             raise Overloaded(answer["overloaded"])
         if "not_done" in answer:
             raise NotLeader(answer["not_done"])
-        self._remember(identity := _identity(answer), password)
+        self._remember(identity := convert(answer, _UserIdentity), password)
         return identity
 
     # ----------------------------------------------------------------- passwords
@@ -441,7 +441,8 @@ class Authenticator:
 
     async def _ask(self, caller: Caller, server: int, name: str) -> _UserIdentity | None:
         try:
-            return _identity(await caller.ask(server, Identify(name=name, read_only=True)))
+            found = await caller.ask(server, Identify(name=name, read_only=True))
+            return convert(found, _UserIdentity)
         except ServerLost, TimeoutError, GraphError:
             return None
 
@@ -459,7 +460,7 @@ class Authenticator:
         try:
             if caller.view.leader or not known.current:
                 async with asyncio.timeout(CONFIRM_SECONDS):
-                    return _identity(await caller.read(Identify(name=name)))
+                    return convert(await caller.read(Identify(name=name)), _UserIdentity)
         except NotDone, TimeoutError, GraphError:
             pass
         if not known.current:
@@ -527,10 +528,6 @@ class Authenticator:
                 return await self._caller.read(request)
             except NotDone, GraphError:
                 await asyncio.sleep(RETRY_SECONDS)
-
-
-def _identity(found: dict[str, Any]) -> _UserIdentity:
-    return convert(found, _UserIdentity)
 
 
 def _failed_entry_text(server: int, index: int) -> str:

@@ -125,7 +125,7 @@ class Session:
         self._database = ""  # for queries without USE; empty for the home database
         self._database_named = False  # whether BEGIN or RUN has named the database
         self._used = ""  # the database of the newest statement that a server has accepted
-        self._reached = ""  # the database of the newest statement, for the audit log
+        self.reached_database = ""  # the database in which the newest statement has run
         self._notifications = 0
         self._own_timeout = False  # the client has set a shorter timeout than the server's
         self._held: list[HeldChange] = []
@@ -190,11 +190,6 @@ class Session:
         """Whether there is no request under way, no open transaction and no open result."""
         return not self.busy and self._transaction is None
 
-    @property
-    def reached_database(self) -> str:
-        """The database in which the newest statement has run."""
-        return self._reached
-
     def next_database(self) -> str:
         """Guess the database of the next request cheaply, from that request or else the last."""
         connection = self.connection
@@ -257,7 +252,9 @@ class Session:
         self._measure(type(request).__name__, outcome, self.last_used - began)
         if self._audited:
             name = self.client.login.name if user is None else user
-            answered = AnsweredRequest(request, code, name, self._reached, self.client.impersonated)
+            answered = AnsweredRequest(
+                request, code, name, self.reached_database, self.client.impersonated
+            )
             self._ready.answered.append(answered)
 
     def _end(self) -> None:
@@ -425,7 +422,7 @@ class Session:
         transaction = self._transaction
         assert transaction is not None
         index = yield from self._end_transaction(commit=True)
-        database = transaction.database or self._reached
+        database = transaction.database or self.reached_database
         self._write(self.connection.send_encoded(_committed(index, database)))
 
     def _rollback(self, request: bolt.Rollback) -> Steps[None]:
@@ -500,7 +497,7 @@ class Session:
         if database == SYSTEM_DATABASE:
             given = partial(decode_parameters, statement.parameters, DIALECTS[statement.dialect])
             database = requested_name(database_of_triggers(statement.query, given)) or database
-        self._reached = database
+        self.reached_database = database
         if database == SYSTEM_DATABASE and not runs_on_system(statement.query):
             raise RequestFailed(codes.UNSUPPORTED_COMMAND, error_texts.NO_GRAPH)
         if is_part:
@@ -509,13 +506,14 @@ class Session:
                 raise RequestFailed(codes.STATEMENT_ARGUMENT_ERROR, error_texts.NO_PARTS)
             return (yield from transaction.read_part(server, request))
         if command:
-            self._reached = yield from shown_name(self._delivery, self.client, database)
+            self.reached_database = yield from shown_name(self._delivery, self.client, database)
             if isinstance(command.action, BackupDatabase) and begin.autocommit:
                 begin.database = database
                 return (yield from transaction.back_up(statement))
             held = None if begin.autocommit or transaction.used else self._held
             step = Execute(command, statement, not begin.autocommit, begin.read_only, held)
-            step.database, step.shown_database = database, self._reached
+            step.database = database
+            step.shown_database = self.reached_database
             step.database_named = self._database_named or use is not None
             step.timeout_ms = begin.timeout_ms
             outcome = yield step
@@ -531,7 +529,7 @@ class Session:
             yield from transaction.move_to(database)
         yield _END_OF_PHASE
         result = yield from transaction.run(statement)
-        self._reached = self._used = transaction.database
+        self.reached_database = self._used = transaction.database
         return result
 
     def _used_database(self, use: UseClauses, is_part: bool) -> Steps[str]:

@@ -273,11 +273,9 @@ class GatewayTransaction:
         reply = yield from self._ask_for_part(server, request)
         if reply.status is Status.DECLINED:
             request.for_reader = False
-            request.index, request.number, request.database = (
-                reply.index,
-                reply.rows,
-                reply.database,
-            )
+            request.index = reply.index
+            request.number = reply.rows
+            request.database = reply.database
             delivery.readers.note_answer(request.statement, inf)
             answer = yield from delivery.offer(self._client, request)
             reply = answer.reply if answer else (yield from self._ask_for_part(server, request))

@@ -138,10 +138,8 @@ class PartialCopy:
             yield from self._get([top])
             pages = DirectoryReader(self, top)
             yield from self._get([*pages.directories, *pages.leaves])
-            owners, graphs = (
-                {*databases, UPLOAD},
-                CheckpointCatalog.read(top, self).graph_pages.values(),
-            )
+            owners = {*databases, UPLOAD}
+            graphs = CheckpointCatalog.read(top, self).graph_pages.values()
             tops = [one for page in graphs for n, one in page.tops.items() if owner_of(n) in owners]
             yield from self._get_trees(tops)
             fetched = self._draft.file.finish()

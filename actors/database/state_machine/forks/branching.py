@@ -474,11 +474,8 @@ def _changed(branch: str, state: str) -> GraphError:
 def _check_definitions(branch: str, sides: conflicts.Sides, with_names: bool) -> None:
     """Raise ``GraphError`` if a merge would discard the branch's own triggers or time to live."""
     if own := automation.unmerged_definitions(sides, with_names=with_names):
-        raise _would_discard(branch, own)
-
-
-def _would_discard(branch: str, what: str) -> GraphError:
-    return refused(
-        f"The branch '{branch}' has its own changes to {what}. A merge does not carry those, and "
-        "would discard them. Make the same changes in the parent, or undo them in the branch"
-    )
+        raise refused(
+            f"The branch '{branch}' has its own changes to {own}. A merge does not carry those, "
+            "and would discard them. Make the same changes in the parent, or undo them in the "
+            "branch"
+        )

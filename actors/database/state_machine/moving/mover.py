@@ -184,19 +184,13 @@ class Mover:
         if export is None or export.key != (step.move.id, step.copy):
             export = Export(step)
         if step.piece == export.piece:  # a retry, whose first answer was lost
-            self._answer(
-                context,
-                export.answer
-                or MoveAnswer(stage, "Reading the database's storage blocks takes too long"),
-            )
+            late = MoveAnswer(stage, "Reading the database's storage blocks takes too long")
+            self._answer(context, export.answer or late)
         elif step.piece == export.piece + 1:
             export.go_on(self._replica, self._held(step.move), stage)
             self._export = export
 
-            def read() -> None:
-                self._answer(context, export.next_piece(stage))
-
-            self._side_work.run(context, read)
+            self._side_work.run(context, lambda: self._answer(context, export.next_piece(stage)))
         else:
             raise refused("The leader that was sending the blocks was lost", codes.LEADER_SWITCH)
 

@@ -8,10 +8,10 @@ from msgspec import json, structs
 from rayft.actors.base import formats
 from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.database.auth.restored_access import AccessRequest, decide_access, readers_of
-from rayft.actors.database.auth.role_changes import refused
 from rayft.actors.database.auth.roles import EVERY_DATABASE, HOME_DATABASE
 from rayft.actors.database.auth.saved_access import denials_on, encode_access
 from rayft.actors.database.auth.users import Users
+from rayft.actors.database.databases.changes import refused
 from rayft.actors.database.databases.standby_reports import Reports, StandbyReport
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.database import ServerDatabase

@@ -122,7 +122,7 @@ def test_a_failing_stream_leaves_the_old_one() -> None:
     with pytest.raises(MemoryError):
         store.save(meta(8), breaks())
     assert store.newest() == old
-    assert files(SnapshotStore(disk)._disk) == [old]  # type: ignore[arg-type]
+    assert files(SnapshotStore(disk).disk) == [old]  # type: ignore[arg-type]
 
 
 def test_partial_files_are_removed_at_the_start() -> None:
