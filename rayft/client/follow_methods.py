@@ -15,10 +15,10 @@ if TYPE_CHECKING:
     from rayft.client.bulk import following
     from rayft.client.bulk.following import FollowThread
     from rayft.client.handle import Database
-    from rayft.transfer.refresh import run as refresh
+    from rayft.transfer.refresh import difference as refresh
 else:
     following = LazyModule("rayft.client.bulk.following")
-    refresh = LazyModule("rayft.transfer.refresh.run")
+    refresh = LazyModule("rayft.transfer.refresh.difference")
 
 
 class Follower:

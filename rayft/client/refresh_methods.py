@@ -13,11 +13,11 @@ from rayft.transfer.refresh.summary import REMOVED_FRACTION_MAX, RefreshSummary
 if TYPE_CHECKING:
     from rayft.client.bulk import file_import, frame_import
     from rayft.client.handle import Database
-    from rayft.transfer.refresh import run as refresh
+    from rayft.transfer.refresh import difference as refresh
 else:
     file_import = LazyModule("rayft.client.bulk.file_import")
     frame_import = LazyModule("rayft.client.bulk.frame_import")
-    refresh = LazyModule("rayft.transfer.refresh.run")
+    refresh = LazyModule("rayft.transfer.refresh.difference")
 
 
 # Identifies the node at one end of a relationship: (label, key). The key is a column name, a list

@@ -55,13 +55,12 @@ from rayft.transfer.entity_batches import (
 from rayft.transfer.id_table import NOWHERE
 from rayft.transfer.import_target import ImportTarget, pattern_of
 from rayft.transfer.refresh.shared_entities import SharedEntities, kept_key, kept_keys
-from rayft.transfer.refresh.stored import joined_ids, owners
+from rayft.transfer.refresh.stored import joined_ids, owners, rows_of
 from rayft.transfer.typed_lists import list_text
 from rayft.transfer.typed_text import DEFAULT_READING, parse_scalar, type_of
 
 __all__ = ["SEVERAL", "Existing", "ExistingMatches", "has_first_nodes"]
 
-_IDS_A_QUERY: Final = 50_000
 _KEYS_A_QUERY: Final = 20_000
 _KEYS_A_CALL: Final = {Kind.INT: 200_000, Kind.STRING: 20_000}
 # Integer keys are deduplicated with a bitmap if their range is smaller than this factor times their
@@ -88,6 +87,7 @@ _OFFSET_AND_ZONE: Final = re.compile(r"(.+T.+(?:Z|[+-]\d\d:\d\d(?::\d\d)?))\[(.+
 
 _FIND: Final = f"CALL {FIND_NODES}($label, $key, $values) YIELD ids RETURN ids"
 _FIND_EACH: Final = f"UNWIND $calls AS c CALL {FIND_NODES}(c[0], c[1], c[2]) YIELD ids RETURN ids"
+_PROPERTIES: Final = "RETURN i, properties(x)"
 _LABELS: Final = "CALL db.labels() YIELD label RETURN collect(label)"
 _TYPES: Final = "CALL db.relationshipTypes() YIELD relationshipType AS t RETURN collect(t)"
 _MERGED: Final = f"MATCH (x:{MERGED}) UNWIND labels(x) AS label RETURN label, collect(id(x))"
@@ -217,23 +217,21 @@ class Existing:
     def nodes_having(self, ids: IntArray, name: str) -> list[int]:
         """The ids among ``ids`` whose nodes have the property ``name``."""
         has = f"x.{quoted_name(name)} IS NOT NULL"
-        query = f"UNWIND $ids AS i MATCH (x) WHERE id(x) = i AND {has} RETURN collect(i)"
-        return list(self._database.run(query, {"ids": ids.tolist()})[0][0])
+        pages = rows_of(self._database, ids, f"AND {has} RETURN collect(i)")
+        return [node for (some,) in pages for node in some]
 
     def first_change(self, batch: Batch, matches: ExistingMatches) -> tuple[int, str] | None:
         """A row that would replace or remove what its match has, and a description of that."""
         if replacing := [row for row, ids in matches.stale.items() if ids]:
             return replacing[0], f"the relationship :{batch.names[0][0]}"
         rows = np.flatnonzero(matches.ids >= 0)
-        pattern = "()-[x]->()" if batch.ends else "(x)"
-        query = f"UNWIND $ids AS i MATCH {pattern} WHERE id(x) = i RETURN i, properties(x)"
         names = batch.properties.keys() - {*(batch.match_by or ())}
         if not (len(rows) and names):
             return None
-        ids = matches.ids[rows].tolist()
-        stored = {found[0]: found[1] for found in self._database.run(query, {"ids": ids})}
-        for row, entity, new in zip(rows.tolist(), ids, batch.take(rows).rows(), strict=True):
-            for name, old in stored.get(entity, {}).items():
+        found = rows_of(self._database, matches.ids[rows], _PROPERTIES, of_nodes=not batch.ends)
+        stored = {row[0]: row[1] for row in found}
+        for row, new in zip(rows.tolist(), batch.take(rows).rows(), strict=True):
+            for name, old in stored.get(matches.ids.item(row), {}).items():
                 is_equal = name not in names or (type(old) in (int, str) and old == new.get(name))
                 if not is_equal and _fingerprint({name: old}) != _fingerprint(new, [name]):
                     return row, f"the value of {name!r}"
@@ -317,16 +315,11 @@ class Existing:
     def _by_properties(self, batch: Batch, label: str, last: int) -> list[int]:
         if label not in self._keyless:
             nodes = self._keyless[label] = {}
-            query = (
-                f"MATCH {pattern_of(label)} WHERE id(x) <= $last RETURN id(x) ORDER BY id(x) DESC"
-            )
-            ids = [node for (node,) in self._database.run(query, {"last": last})]
-            query = "UNWIND $ids AS i MATCH (x) WHERE id(x) = i RETURN i, properties(x)"
-            for start in range(0, len(ids), _IDS_A_QUERY):
-                some = ids[start : start + _IDS_A_QUERY]
-                for node, properties in self._database.run(query, {"ids": some}):
-                    if self._may_repeat(properties):
-                        nodes.setdefault(hash(_fingerprint(properties)), []).append(node)
+            query = f"MATCH {pattern_of(label)} WHERE id(x) <= $last RETURN id(x)"
+            ids = np.sort([node for (node,) in self._database.run(query, {"last": last})])
+            for node, properties in rows_of(self._database, ids[::-1], _PROPERTIES):
+                if self._may_repeat(properties):
+                    nodes.setdefault(hash(_fingerprint(properties)), []).append(node)
         likes = (self._keyless[label].get(hash(_fingerprint(row))) for row in batch.rows())
         return [ids.pop() if ids else NOWHERE for ids in likes]
 

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.mapping.options import MappingOptions
-from rayft.transfer.refresh.run import RefreshOptions
+from rayft.transfer.refresh.difference import RefreshOptions
 from rayft.transfer.refresh.summary import REMOVED_FRACTION_MAX
 from rayft.transfer.sources.address import PASSWORD_VARIABLE, SourceLogin
 

@@ -49,7 +49,7 @@ from rayft.transfer.existing import SEVERAL, Existing, ExistingMatches
 from rayft.transfer.id_table import NOWHERE
 from rayft.transfer.import_target import ImportStopped, ImportTarget
 from rayft.transfer.keyed_rows import KeyedRows
-from rayft.transfer.refresh.shared_entities import updates
+from rayft.transfer.refresh.shared_entities import SharedEntities, updates
 from rayft.transfer.repetition import Overlaps, guess_would_overwrite
 from rayft.transfer.tables.table import BLOCK_ROWS
 from rayft.transfer.unfinished import forget
@@ -363,12 +363,14 @@ class Importer:
         merged = bool(len(old) or len(keeping) or stale or undone_by_id)
         record: dict[str, Any] = {**key, "count": stop - start, "made": len(new)}
         record.update(found=len(old), replaced=len(stale), merged=merged)
-        data = encode(_write_set(self._cluster, work, new, old, stale, keeping), matrices=True)
+        shared = SharedEntities(self._cluster, of_nodes=not batch.ends)
+        data = encode(_write_set(shared, work, new, old, stale, keeping), matrices=True)
         if len(data) > BATCH_BYTES and stop - start > 1:
             return False
         check_size(data)
         check = self._existing.check(batch, work.matches, new)
-        check = structs.replace(check, confirmations=_confirmations(work, old))
+        listed = tuple(shared.assumed.values())
+        check = structs.replace(check, confirmations=_confirmations(work, old), listed=listed)
         parameters = {"record": record, "rows": data}
         procedure = MERGE_ROWS if merged else CREATE_ROWS
         answer = self._writes.run(procedure, _WRITTEN, parameters, name, check)
@@ -489,7 +491,7 @@ def _matrix_bytes(batch: Batch, start: int, stop: int) -> int:
 
 
 def _write_set(
-    database: ImportTarget,
+    shared: SharedEntities,
     work: _BatchWork,
     new: IntArray,
     old: IntArray,
@@ -498,11 +500,11 @@ def _write_set(
 ) -> WriteSet:
     batch = replace(work.batch, keys=())
     created = batch if len(new) == len(batch) else batch.take(new)
-    changes = created.in_part(database.part).write_set()
+    changes = created.in_part(shared.database.part).write_set()
     if len(old) and batch.match_by is not None:
         ids, rows = work.matches.ids[old], batch.take(old)
         update = changes.set_relationship_property if batch.ends else changes.set_node_property
-        for entities, name, values in updates(database, rows, ids):
+        for entities, name, values in updates(shared, rows, ids):
             update(entities, name, values)
         for kind, labels in enumerate(() if batch.ends else batch.names):
             for label in labels[1:]:

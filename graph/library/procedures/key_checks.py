@@ -22,6 +22,7 @@ from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.errors import CypherArgumentError, ErrorText, GraphError
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.base.keys import key_of
+from rayft.graph.storage.base.names import PART, ROWS
 from rayft.graph.storage.confirmations import Confirmation
 from rayft.graph.storage.index.ranges import RangeShape
 from rayft.graph.storage.schema import IndexInfo
@@ -59,6 +60,8 @@ class KeyCheck(msgspec.Struct, frozen=True):
     # The ascending bounds of the ranges of ids that the import has created or seen.
     known_bounds: tuple[_Id, ...] = msgspec.field(name="own_bounds")
     confirmations: tuple[Confirmation, ...] = ()  # the rows that need no write
+    # The id, part and rows (``listings.py``) of the entities whose listings the batch changes.
+    listed: tuple[tuple[_Id, Any, Any], ...] = ()
 
     @staticmethod
     def parse(argument: Any) -> KeyCheck:
@@ -73,6 +76,12 @@ class KeyCheck(msgspec.Struct, frozen=True):
 
     def enforce(self, call: Call, batch: WriteSet) -> None:
         """Raise the error ``OUTDATED`` if a rival has the identity of a new row."""
+        root = call.root
+        is_there = root.has_node if self.of_nodes else root.relationship_entry
+        read = root.node_properties if self.of_nodes else root.relationship_properties
+        for id, *stored in self.listed:
+            if not is_there(id) or [*map(read(id).get, (PART, ROWS))] != stored:
+                raise outdated()
         bounds = np.array(self.known_bounds, np.int64)
         for rule in self.rules:
             if steps := [step for step in batch if self._creates(step, rule.name)]:

@@ -18,7 +18,7 @@ from rayft.transfer.follow.pgoutput import lsn_number
 from rayft.transfer.follow.position import StoredPosition
 from rayft.transfer.follow.slots import LogMarker, unfollow, wait_for_position
 from rayft.transfer.import_target import ImportTarget
-from rayft.transfer.refresh.run import RefreshOptions
+from rayft.transfer.refresh.difference import RefreshOptions
 
 if TYPE_CHECKING:
     from rayft.client.handle import Database

@@ -42,7 +42,9 @@ from rayft.transfer.import_target import ImportStopped, ImportTarget, stores_nes
 from rayft.transfer.mapping.graph_types import with_graph_types
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.model import Reference, TableMapping
-from rayft.transfer.refresh.run import RefreshOptions, check_ends, refresh_tables
+from rayft.transfer.refresh.difference import RefreshOptions
+from rayft.transfer.refresh.run import before_writing, refresh_tables
+from rayft.transfer.refresh.stored import check_readable
 from rayft.transfer.refresh.summary import RefreshSummary
 from rayft.transfer.server_zones import ServerZones
 from rayft.transfer.table_import import import_tables, unique_keys
@@ -157,7 +159,9 @@ def refresh_relationships(
     _check_relationships(kind, missing_nodes)
     frame = _KeyedFrame(source, _zones(db))
     with _database(db, "refresh", part) as database, notebook_progress(frame.row_count) as progress:
-        check_ends(database, [_reference(database, frame, one, create=False) for one in ends])
+        with before_writing():
+            for end in [_reference(database, frame, one, create=False) for one in ends]:
+                check_readable(database, end.label, end.key, of_nodes=True)
         table, mapping, count = _relationship_table(database, frame, kind, ends, key, missing_nodes)
         summary = refresh_tables(database, [MappedTable(table, mapping)], options, progress)
     return replace(summary, skipped=frame.row_count - count)

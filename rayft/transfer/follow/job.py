@@ -24,7 +24,7 @@ from rayft.transfer.follow.server_settings import server_problems, server_warnin
 from rayft.transfer.follow.session import JobMemory, Session
 from rayft.transfer.follow.slots import check_slot_name, second_slot_name, slot_name
 from rayft.transfer.import_target import ImportTarget
-from rayft.transfer.refresh.run import RefreshOptions
+from rayft.transfer.refresh.difference import RefreshOptions
 
 _RETRY_SECONDS: Final = 0.5
 # How long a slot may be locked by a subscriber of which this graph knows nothing.

@@ -24,7 +24,7 @@ from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.refresh.difference import NEW, RefreshChanges, RefreshRows
 from rayft.transfer.refresh.hashes import cell_hashes
 from rayft.transfer.refresh.matching import as_stored
-from rayft.transfer.refresh.sharing import SharedChanges
+from rayft.transfer.refresh.shared_changes import SharedChanges
 from rayft.transfer.refresh.stored import StoredEntities, joined_ids, owners, read_each
 
 NodeKey = tuple[str, tuple[str, ...]]  # a label, and the properties by which rows refer to it

@@ -36,9 +36,10 @@ from rayft.transfer.refresh.difference import (
     FormerKey,
     Handovers,
     RefreshChanges,
+    RefreshOptions,
     RefreshRows,
 )
-from rayft.transfer.refresh.run import RefreshOptions, before_writing, too_many_removed
+from rayft.transfer.refresh.run import before_writing, too_many_removed
 from rayft.transfer.refresh.stored import joined_ids
 from rayft.transfer.refresh.summary import RefreshSummary
 from rayft.transfer.refresh.writer import DifferenceWriter
@@ -122,10 +123,8 @@ class TableRefresh:
             self._graph,
             tables,
             lambda rows: self._check(),
-            skips_missing=True,
-            keeps_nodes=False,
-            answer="leave",
-            following=self._following,
+            RefreshOptions(skip_missing_nodes=True, unclaimed="leave"),
+            self._following,
         )
         return self._comparison.run(tracks_ids=True)
 

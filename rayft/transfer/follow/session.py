@@ -32,7 +32,7 @@ from rayft.transfer.follow.stream import ChangeStream, FollowedPlan
 from rayft.transfer.follow.unreadable_tables import UnreadableTables
 from rayft.transfer.mapping.description import describe
 from rayft.transfer.plan import goes_on
-from rayft.transfer.refresh.run import RefreshOptions
+from rayft.transfer.refresh.difference import RefreshOptions
 from rayft.transfer.sources.address import SourceAddress
 from rayft.transfer.sources.sql_tables import SourceChanged
 from rayft.transfer.table_import import constrain_keys

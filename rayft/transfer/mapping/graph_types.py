@@ -24,6 +24,8 @@ from rayft.transfer.tables.table import Table
 from rayft.transfer.typed_text import DEFAULT_READING
 from rayft.transfer.unfinished import first_imported_id
 
+# pandas turns integers with gaps into floats, and dates into date-times.
+_BLURRED: Final = ("long", "double", "date", "localdatetime")
 # These patterns exclude the entities that an interrupted import has created, so that its next run
 # infers the same mapping.
 _NODES: Final = "(x:{}) WHERE id(x) < $node"
@@ -116,7 +118,7 @@ class GraphTypes:
 
 
 def with_graph_types(database: ImportTarget, table: Table, mapping: TableMapping) -> TableMapping:
-    """Let a frame's columns of text take the types of their properties, where nothing is lost."""
+    """Let a frame's columns take the types of their properties, where nothing is lost."""
     types = GraphTypes(database)
     owner = mapping.type or mapping.labels[0]
     columns = dict(mapping.columns)
@@ -124,10 +126,10 @@ def with_graph_types(database: ImportTarget, table: Table, mapping: TableMapping
     block = next(table.blocks(), None) if is_known else None
     for name, cells in zip(table.header, block.columns, strict=True) if block else ():
         column = mapping.column(name)
-        if TextCells.of(cells):
-            kind = types.type_of(owner, column.name, of_nodes=not mapping.ends)
-            if kind not in ("", "string"):
-                columns[name] = replace(column, type=kind, keeps_misfits=True)
+        kind = types.type_of(owner, column.name, of_nodes=not mapping.ends)
+        may_differ = kind in _BLURRED and name not in mapping.key
+        if kind not in ("", "string") and (may_differ or TextCells.of(cells)):
+            columns[name] = replace(column, type=kind, keeps_misfits=True)
     return replace(mapping, columns=columns)
 
 

@@ -9,6 +9,7 @@ label are not removed. Nor is anything removed that another part has loaded (``u
 from collections import defaultdict
 from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from dataclasses import replace
+from functools import partial
 from itertools import chain
 
 import numpy as np
@@ -31,7 +32,13 @@ from rayft.transfer.importer import not_found
 from rayft.transfer.keyed_rows import KeyedRows, with_end_ids, with_end_numbers
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.refresh.constraint_check import check_constraints
-from rayft.transfer.refresh.difference import NEW, Difference, Following, RefreshRows
+from rayft.transfer.refresh.difference import (
+    NEW,
+    Difference,
+    Following,
+    RefreshOptions,
+    RefreshRows,
+)
 from rayft.transfer.refresh.hashes import cell_hashes
 from rayft.transfer.refresh.matching import Matcher
 from rayft.transfer.refresh.resolved_keys import ResolvedKeys
@@ -42,47 +49,32 @@ from rayft.transfer.table_import import Key, sources_of
 
 
 class TableComparison:
-    """One comparison of tables with the graph.
-
-    With ``skips_missing``, a relationship whose end node is missing is skipped instead of being an
-    error. With ``keeps_nodes``, a node that is missing from the input only loses its label.
-    ``answer`` is ``RefreshOptions.unclaimed``.
-    """
+    """One comparison of tables with the graph."""
 
     def __init__(
         self,
         database: ImportTarget,
         tables: Sequence[MappedTable],
         progress: Callable[[int], None],
-        *,
-        skips_missing: bool,
-        keeps_nodes: bool,
-        answer: str,
+        options: RefreshOptions,
         following: Following | None = None,
     ) -> None:
         self._database = database
         self._tables = tables
         self._progress = progress
-        self._skips_missing = skips_missing
+        self._skips_missing = options.skip_missing_nodes
         self._following = following
-        self._answer = answer
+        self._answer = options.unclaimed
         self._existing = Existing(database)
         self._implied = {(t.mapping.labels[0], label) for t in tables for label in t.added_labels}
-        self._nodes = Matcher(
-            database,
-            of_nodes=True,
-            adopts_nodes=keeps_nodes,
-            implied=self._implied,
-            keeps_origins=bool(following),
-            answer=answer,
-        )
-        self._relationships = Matcher(
-            database, of_nodes=False, keeps_origins=bool(following), answer=answer
-        )
+        matcher = partial(Matcher, database, options, keeps_origins=bool(following))
+        self._nodes = matcher(of_nodes=True, implied=self._implied)
+        self._relationships = matcher(of_nodes=False)
         self._difference = Difference(
-            self._nodes.changes, self._relationships.changes, keeps_nodes=keeps_nodes
+            self._nodes.changes, self._relationships.changes, keeps_nodes=options.keep_nodes
         )
-        self._sparing = Sparing(database, self._difference, answer)
+        guesses = not (database.part or following)
+        self._sparing = Sparing(database, self._difference, tables, self._answer, guesses)
         self._linked: dict[tuple[str, int, str], IntArray] = {}
         self._new_keys: dict[NodeIdentity, tuple[dict[str, int], IntArray]] = {}
 
@@ -92,16 +84,18 @@ class TableComparison:
         ids = self._compare_nodes(rows.nodes())
         rows.table.add_graph_ids(ids)
         self._compare_relationships(rows.table)
-        for label in () if self._difference.keeps_nodes else self._nodes.changes:
-            self._sparing.spare_nodes(label, self._tables)
-        if left := self._nodes.shared.left:
-            self._sparing.detach_own(np.array(left), self._relationships.settle())
+        if not self._difference.keeps_nodes:
+            for label in self._nodes.changes:
+                columns = {*self._nodes.columns[label]}
+                self._sparing.spare_other_shapes(label, self._nodes.stored(label), columns)
+                self._sparing.spare_nodes(label)
+            self._sparing.detach_left(self._nodes.shared.left, self._relationships.settle())
         whose = "no part has" if self._database.part else "named parts have"
+        doubts = self._difference.doubts
         for matcher in (self._nodes, self._relationships):
             for name, count in () if self._answer else (+matcher.doubtful).items():
-                self._difference.doubts.append(
-                    f"{count:,} rows for :{name} find what {whose} loaded"
-                )
+                doubts.append(f"{count:,} rows for :{name} find what {whose} loaded")
+            self._difference.listed[matcher is self._nodes] = matcher.shared.assumed
             self._difference.confirmations += matcher.confirmations()
         if self._following is None:
             self._difference.seen_nodes = self._nodes.seen()
@@ -172,6 +166,7 @@ class TableComparison:
             listed = without(others.ids[is_listed], kept)
             nodes.shared.release(changes, listed, labels, keys, nodes.columns[label])
         nodes.shared.finish(nodes.changes)
+        self._difference.shared_nodes = [*nodes.shared.listings]
         if len(set(chain(*numbers))) > 1:
             self._compare_labels({key: ids[joined_ids(rows)] for key, rows in numbers.items()})
         lost = self._difference.lost_labels
@@ -204,7 +199,8 @@ class TableComparison:
         between: dict[str, set[tuple[Key, Key]]] = defaultdict(set)
         for mapped in self._tables:
             is_followed = bool(self._following and self._following.has_filled)
-            mapping, resolved = mapped.mapping, ResolvedKeys(is_followed=is_followed)
+            mapping = mapped.mapping
+            resolved = ResolvedKeys(is_followed=is_followed)
             types = [mapping.type] if mapping.type else []
             numbered = with_end_numbers(mapped.relationships(), table)
             for batch in self._reported(with_end_ids(numbered, table)):
@@ -235,6 +231,7 @@ class TableComparison:
             columns = self._relationships.columns[name]
             self._relationships.shared.release(changes, listed, [name], (), columns)
             self._sparing.spare_relationships(name, stored, pairs)
+            self._sparing.spare_other_shapes(name, stored, {*columns})
             # The part has another table of this type, or the revert of a merge has left these.
             if self._database.part and self._answer != "leave":
                 strays = without(stored.ids[~is_meant], self._difference.detached)

@@ -1,4 +1,4 @@
-"""``Difference``: the changes that a refresh must make to the graph, and their counts."""
+"""``Difference``: the changes that a refresh must make under its options, and their counts."""
 
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
@@ -13,14 +13,40 @@ from rayft.graph.storage.base.names import PART, ROWS
 from rayft.graph.storage.confirmations import Confirmation
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 from rayft.transfer.constraints import Constraint
-from rayft.transfer.entities import Skipped
+from rayft.transfer.entities import FileProblem, Skipped
 from rayft.transfer.entity_batches import Batch
 from rayft.transfer.importer import ImportReport
 from rayft.transfer.refresh.stored import joined_ids
-from rayft.transfer.refresh.summary import RefreshSummary
+from rayft.transfer.refresh.summary import REMOVED_FRACTION_MAX, RefreshSummary
 
 # A new entity's provisional id is this value plus its row number. No graph has such ids.
 NEW: Final = 2**62
+NOT_DONE: Final = "Nothing was written."
+
+
+@dataclass(frozen=True, slots=True)
+class RefreshOptions:
+    """The user's options for a refresh."""
+
+    dry_run: bool = False  # compare and report, but do not write
+    # The largest fraction of a label or type that may be removed.
+    max_removed: float = REMOVED_FRACTION_MAX
+    skip_missing_nodes: bool = False  # skip a relationship with a missing node instead of failing
+    keep_nodes: bool = False  # a node missing from the input only loses its label
+    has_flags: bool = False  # whether messages name the command's flags, or Python's arguments
+    # What becomes of facts whose source is not known: "take" them for the input's, or "leave" them
+    # to another source. Without an answer, they stop the refresh.
+    unclaimed: str = ""
+
+    def validate(self) -> None:
+        """Raise ``FileProblem`` for a value that is out of range."""
+        if self.unclaimed not in ("", "take", "leave"):
+            raise FileProblem(f"unclaimed is take or leave, not {self.unclaimed!r}. {NOT_DONE}")
+        if not (isinstance(self.max_removed, int | float) and 0 <= self.max_removed <= 1):
+            given = self.max_removed
+            raise FileProblem(
+                f"max_removed must be a fraction from 0 to 1, not {given!r}. {NOT_DONE}"
+            )
 
 
 @dataclass(slots=True)
@@ -66,8 +92,7 @@ class RefreshChanges:
     # The writes to shared entities that lose a row, and stay for their others.
     released: list[RefreshRows] = field(default_factory=list)
     spared: int = 0  # the entities without a row that stay for another source's sake
-    # For each property, the pairs of a stored value's type and the other one that replaces it.
-    retyped: dict[str, Counter[tuple[str, str]]] = field(default_factory=dict)
+    retyped: dict[str, tuple[str, str]] = field(default_factory=dict)  # as in the summary
 
     @property
     def released_count(self) -> int:
@@ -87,7 +112,7 @@ class RefreshChanges:
             self.row_count - added - changed,
             kept=self.released_count + self.spared,
             properties={name: n for name, n in cells.items() if n and name not in (PART, ROWS)},
-            retyped={name: pairs.most_common(1)[0][0] for name, pairs in self.retyped.items()},
+            retyped=self.retyped,
         )
 
 
@@ -149,6 +174,7 @@ class Difference:
     lost_labels: dict[str, IntArray] = field(default_factory=dict)
     # The foreign keys that nodes keep as properties.
     foreign_keys: list[RefreshRows] = field(default_factory=list)
+    shared_nodes: Sequence[int] = ()  # those that were not the part's alone
     keeps_nodes: bool = False  # whether a node missing from the input only loses its label
     # Relationships outside the scope of the input, which are deleted along with their nodes.
     detached: IntArray = field(default_factory=lambda: np.arange(0))
@@ -165,6 +191,8 @@ class Difference:
     # The bounds of the ranges of ids that the comparison has seen, and so are no rivals.
     seen_nodes: IntArray = field(default_factory=lambda: np.arange(0))
     seen_relationships: IntArray = field(default_factory=lambda: np.arange(0))
+    # ``KeyCheck.listed`` by id, for nodes (True) and for relationships.
+    listed: dict[bool, Mapping[int, Any]] = field(default_factory=dict)
     # The entities that the input has, also those that need no write.
     confirmations: list[Confirmation] = field(default_factory=list)
 

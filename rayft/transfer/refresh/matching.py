@@ -3,7 +3,7 @@
 First, each row claims a stored entity that is exactly equal to it, and only the rows without one
 stay in memory. After the last batch, those are paired with the unclaimed entities (``pairing.py``).
 That concerns only the entities of the refresh's own part. A row with a key also finds the others,
-and then shares them (``sharing.py``).
+and then shares them (``shared_changes.py``).
 """
 
 from collections import Counter, defaultdict
@@ -28,11 +28,12 @@ from rayft.transfer.refresh.difference import (
     NEW,
     FormerKey,
     RefreshChanges,
+    RefreshOptions,
     RefreshRows,
 )
 from rayft.transfer.refresh.hashes import cell_hashes
 from rayft.transfer.refresh.pairing import identities, paired
-from rayft.transfer.refresh.sharing import SharedChanges
+from rayft.transfer.refresh.shared_changes import SharedChanges
 from rayft.transfer.refresh.stored import (
     StoredEntities,
     check_readable,
@@ -68,7 +69,7 @@ class Holdings(NamedTuple):
 class Matcher:
     """Matches batches to stored entities, and collects new and changed rows in ``changes``.
 
-    With ``adopts_nodes``, a row without a match under its first label may match a node that has the
+    With ``keep_nodes``, a row without a match under its first label may match a node that has the
     same key and one of the row's other labels. ``implied`` has (first label, other label) pairs in
     which the graph type added the other label. These are not used for matching, because unrelated
     labels with their own keys may imply the same label.
@@ -77,21 +78,20 @@ class Matcher:
     def __init__(
         self,
         database: ImportTarget,
+        options: RefreshOptions,
         *,
         of_nodes: bool,
-        adopts_nodes: bool = False,
         implied: Container[tuple[str, str]] = (),
-        keeps_origins: bool = False,
-        answer: str = "",
+        keeps_origins: bool,
     ) -> None:
-        self._answer = answer
+        self._answer = options.unclaimed
         self._existing = Existing(database)
         self._holdings: dict[str, Holdings] = {}
-        self.shared = SharedChanges(database, of_nodes=of_nodes, answer=answer)
+        self.shared = SharedChanges(database, of_nodes=of_nodes, answer=self._answer)
         # By label or type: the rows of a new part that find what another load may have brought.
         self.doubtful: Counter[str] = Counter()
         self._implied = implied
-        self._adopts_nodes = adopts_nodes
+        self._adopts_nodes = options.keep_nodes
         self._database = database
         self._of_nodes = of_nodes
         self._stored: dict[str, StoredEntities] = {}

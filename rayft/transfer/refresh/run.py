@@ -4,7 +4,7 @@ import math
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from itertools import islice
 from typing import Final
 
@@ -18,43 +18,16 @@ from rayft.transfer.entities import FileProblem
 from rayft.transfer.import_target import ImportStopped, ImportTarget, first_reason
 from rayft.transfer.importer import OF_ROWS, SHOWN_MAX
 from rayft.transfer.mapping.mapped_table import MappedTable
-from rayft.transfer.mapping.model import Reference
 from rayft.transfer.plan import ImportPlan, goes_on
 from rayft.transfer.refresh.comparison import TableComparison
-from rayft.transfer.refresh.difference import Difference
-from rayft.transfer.refresh.stored import check_readable, read_pages
-from rayft.transfer.refresh.summary import REMOVED_FRACTION_MAX, RefreshSummary
+from rayft.transfer.refresh.difference import NOT_DONE, Difference, RefreshOptions
+from rayft.transfer.refresh.stored import read_pages
+from rayft.transfer.refresh.summary import RefreshSummary
 from rayft.transfer.refresh.writer import DifferenceWriter
 from rayft.transfer.table_import import constrain_keys, repeated_keys
 from rayft.transfer.typed_text import type_of
 
-_NOT_DONE: Final = "Nothing was written."
 _REFUSALS: Final = (*OF_ROWS, "Neo.ClientError.Security.Forbidden")
-
-
-@dataclass(frozen=True, slots=True)
-class RefreshOptions:
-    """The user's options for a refresh."""
-
-    dry_run: bool = False  # compare and report, but do not write
-    # The largest fraction of a label or type that may be removed.
-    max_removed: float = REMOVED_FRACTION_MAX
-    skip_missing_nodes: bool = False  # skip a relationship with a missing node instead of failing
-    keep_nodes: bool = False  # a node missing from the input only loses its label
-    has_flags: bool = False  # whether messages name the command's flags, or Python's arguments
-    # What becomes of facts whose source is not known: "take" them for the input's, or "leave" them
-    # to another source. Without an answer, they stop the refresh.
-    unclaimed: str = ""
-
-    def validate(self) -> None:
-        """Raise ``FileProblem`` for a value that is out of range."""
-        if self.unclaimed not in ("", "take", "leave"):
-            raise FileProblem(f"unclaimed is take or leave, not {self.unclaimed!r}. {_NOT_DONE}")
-        if not (isinstance(self.max_removed, int | float) and 0 <= self.max_removed <= 1):
-            given = self.max_removed
-            raise FileProblem(
-                f"max_removed must be a fraction from 0 to 1, not {given!r}. {_NOT_DONE}"
-            )
 
 
 def refresh_plan(
@@ -67,13 +40,13 @@ def refresh_plan(
     if plan.files.scripts or plan.files.graphs or any(table.is_export for table in plan.tables):
         raise FileProblem(
             "a refresh needs tables with keys that are stored in the graph. Scripts, files of a "
-            f"whole graph, and :ID columns without a name have no stored keys. {_NOT_DONE}"
+            f"whole graph, and :ID columns without a name have no stored keys. {NOT_DONE}"
         )
     for mapped in plan.tables:
         if mapped.table.truncated and not mapped.mapping.skip_footer:
             raise FileProblem(
                 f"{mapped.table.truncated[0]} seems to be cut off: its last row lacks cells and a "
-                f"line break. If the file is complete, end it with a line break. {_NOT_DONE}"
+                f"line break. If the file is complete, end it with a line break. {NOT_DONE}"
             )
     database.name_part(plan.options.part)
     goes_on(database, [])
@@ -99,15 +72,7 @@ def refresh_tables(
     """
 
     def compare() -> Difference:
-        comparison = TableComparison(
-            database,
-            tables,
-            progress,
-            skips_missing=options.skip_missing_nodes,
-            keeps_nodes=options.keep_nodes,
-            answer=options.unclaimed,
-        )
-        return comparison.run(tracks_ids=tracks_ids)
+        return TableComparison(database, tables, progress, options).run(tracks_ids=tracks_ids)
 
     options.validate()
     tables = fitted_to_graph_type(database, tables)
@@ -119,7 +84,7 @@ def refresh_tables(
         problems += tuple(repeated_keys(database, tables))
         return replace(summary, problems=problems, dry_run=True)
     if problems:
-        raise FileProblem("\n".join([*problems, _NOT_DONE]))
+        raise FileProblem("\n".join([*problems, NOT_DONE]))
     files = ", ".join(dict.fromkeys(one.table.origin for one in tables))
     database.begin_load(files, [one.mapping for one in tables])
     constrain_keys(database, tables)
@@ -145,16 +110,12 @@ def _note_retyped(database: ImportTarget, difference: Difference) -> None:
             ids = rows.ids[rows.differs[name]]
             values = rows.properties[name].take(rows.differs[name])
             for some, (old,) in read_pages(database, ids, [name], of_nodes=not rows.ends):
-                if old.kind is values.kind is not Kind.OBJECT:
+                if old.kind is values.kind is not Kind.OBJECT or name in changes.retyped:
                     continue
-                pairs = zip(
-                    old.to_list(), values.slice(some.start, some.stop).to_list(), strict=True
-                )
-                types = (
-                    (type_of(a), type_of(b)) for a, b in pairs if a is not None and b is not None
-                )
-                if found := Counter(pair for pair in types if len({*pair} - {"[]"}) > 1):
-                    changes.retyped[name] = changes.retyped.get(name, Counter()) + found
+                new = values.slice(some.start, some.stop).to_list()
+                for pair in zip(old.to_list(), new, strict=True):
+                    if len({type_of(value) for value in pair if value is not None} - {"[]"}) > 1:
+                        changes.retyped[name] = type_of(pair[0]), type_of(pair[1])
 
 
 def _add_and_update(database: ImportTarget, difference: Difference) -> DifferenceWriter | None:
@@ -173,16 +134,6 @@ def _add_and_update(database: ImportTarget, difference: Difference) -> Differenc
             raise
         return None
     return writer
-
-
-def check_ends(database: ImportTarget, ends: Sequence[Reference]) -> None:
-    """Raise ``FileProblem`` if the user may not read the key properties of the end nodes.
-
-    This is for callers that look up the end nodes themselves.
-    """
-    with before_writing():
-        for end in ends:
-            check_readable(database, end.label, end.key, of_nodes=True)
 
 
 def _problems(difference: Difference, options: RefreshOptions) -> Iterator[str]:
@@ -229,7 +180,7 @@ def before_writing() -> Iterator[None]:
     try:
         yield
     except (FileProblem, ImportStopped) as error:
-        raise FileProblem(f"{str(error).rstrip('.')}. {_NOT_DONE}") from None
+        raise FileProblem(f"{str(error).rstrip('.')}. {NOT_DONE}") from None
 
 
 @contextmanager

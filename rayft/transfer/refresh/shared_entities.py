@@ -5,7 +5,7 @@ known which row gives each property. Nothing here writes.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from typing import Any, Final, NamedTuple
+from typing import Any, NamedTuple
 
 import numpy as np
 
@@ -17,13 +17,7 @@ from rayft.graph.values.vector import BoolArray, IntArray, Vector
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.entity_batches import KEY_SEPARATOR, Batch, Matching, id_text
 from rayft.transfer.import_target import ImportTarget
-from rayft.transfer.refresh.stored import owners, read_pages
-
-_IDS_A_QUERY: Final = 20_000
-_NAMES: Final = {
-    True: "MATCH (x) WHERE id(x) = i RETURN i, labels(x), keys(x)",
-    False: "MATCH ()-[x]->() WHERE id(x) = i RETURN i, [], keys(x)",
-}
+from rayft.transfer.refresh.stored import owners, read_pages, rows_of
 
 
 class ListedRows(NamedTuple):
@@ -43,10 +37,12 @@ class SharedEntities:
     def __init__(
         self, database: ImportTarget, *, of_nodes: bool, takes_unclaimed: bool = False
     ) -> None:
-        self._database = database
+        self.database = database
         self._of_nodes = of_nodes
         self._parts = {database.part, ""} if takes_unclaimed else {database.part}
         self._stored: dict[int, dict[str, Any]] = {}
+        # The stored part and rows of the entities whose ``records`` have changed.
+        self.assumed: dict[int, list[Any]] = {}
         self._with_rows: set[Listing] = set()
         self.listings: dict[int, list[Listing]] = {}
         # The labels of the rows of each merged node, and the names of their keys, before the load.
@@ -57,16 +53,14 @@ class SharedEntities:
     def read(self, ids: IntArray) -> None:
         """Read the listings of entities. Raises ``FileProblem``."""
         ids = np.array([one for one in set(ids.tolist()) if one not in self._stored], np.int64)
-        for some, page in read_pages(self._database, ids, (PART, ROWS), of_nodes=self._of_nodes):
+        for some, page in read_pages(self.database, ids, (PART, ROWS), of_nodes=self._of_nodes):
             columns = (column.to_list() for column in page)
             for entity, part, rows in zip(ids[some].tolist(), *columns, strict=True):
                 self._stored[entity] = {PART: part, ROWS: rows}
         unlisted = [e for e in ids.tolist() if self._stored[e][PART] or not self._stored[e][ROWS]]
-        names = {}
-        for start in range(0, len(unlisted), _IDS_A_QUERY):
-            parameters = {"ids": unlisted[start : start + _IDS_A_QUERY]}
-            found = self._database.run(f"UNWIND $ids AS i {_NAMES[self._of_nodes]}", parameters)
-            names |= {entity: rest for entity, *rest in found}
+        query = f"RETURN i, {'labels(x)' if self._of_nodes else '[]'}, keys(x)"
+        found = rows_of(self.database, np.array(unlisted), query, of_nodes=self._of_nodes)
+        names = {entity: rest for entity, *rest in found}
         try:
             for entity in ids.tolist():
                 stored = self._stored[entity].values()
@@ -80,7 +74,7 @@ class SharedEntities:
         """Whether this part lists each of these entities."""
         self.read(ids)
         parts = ({one.part for one in self.listings[entity]} for entity in ids.tolist())
-        return np.array([self._database.part in some for some in parts], np.bool_)
+        return np.array([self.database.part in some for some in parts], np.bool_)
 
     def add(
         self, ids: IntArray, names: Sequence[str], columns: Mapping[str, Vector], key: Sequence[str]
@@ -113,7 +107,7 @@ class SharedEntities:
             own = [Listing(keys=dict(same[0].keys))]
             listings.insert(listings.index(same[0]), own[0])
         listings[:] = [one for one in listings if one not in own[1:] or one.keys != own[0].keys]
-        own[0].part = self._database.part
+        own[0].part = self.database.part
         return own[0]
 
     def drop(self, entity: int, name: str, keys: Collection[Sequence[str]]) -> list[Listing]:
@@ -122,7 +116,7 @@ class SharedEntities:
         gone = [
             one
             for one in with_label(listings, name)
-            if one.part == self._database.part and one not in self._with_rows
+            if one.part == self.database.part and one not in self._with_rows
             if not one.keys or any(kept_key(one, key) for key in keys)
         ]
         listings[:] = [one for one in listings if one not in gone]
@@ -140,9 +134,11 @@ class SharedEntities:
         return masks
 
     def records(self, ids: Collection[int]) -> dict[int, dict[str, Any]]:
-        """The new values of ``PART`` and ``ROWS``, for those of some entities where they change."""
-        found = {entity: recorded(self.listings[entity]) for entity in ids}
-        return {entity: new for entity, new in found.items() if new != self._stored[entity]}
+        """Hand out, once, the new values of ``PART`` and ``ROWS`` where they have changed."""
+        found = {e: new for e in ids if (new := recorded(self.listings[e])) != self._stored[e]}
+        self.assumed |= {entity: [entity, *self._stored[entity].values()] for entity in found}
+        self._stored |= found
+        return found
 
 
 def kept_key(listing: Listing, key: Sequence[str]) -> str | None:
@@ -164,15 +160,14 @@ def kept_keys(
 
 
 def updates(
-    database: ImportTarget, batch: Batch, ids: IntArray
+    shared: SharedEntities, batch: Batch, ids: IntArray
 ) -> Iterator[tuple[IntArray, str, Vector]]:
     """Yield (ids, property, values) for all that an import's rows write to their entities."""
     key = batch.match_by or ()
     masks = {name: np.ones(len(ids), np.bool_) for name in batch.properties if name not in key}
-    shared = SharedEntities(database, of_nodes=not batch.ends)
     is_other = np.zeros(len(ids), np.bool_)
     if masks or batch.matching is not Matching.FIRST:  # a bare reference does not list its node
-        is_other = ~owners(database, ids, of_nodes=not batch.ends).own
+        is_other = ~owners(shared.database, ids, of_nodes=not batch.ends).own
     groups = []
     for kind, names in enumerate(batch.names):
         if len(rows := np.flatnonzero(is_other & (batch.kinds == kind))):

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 from copy import copy
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 import numpy as np
 
@@ -29,6 +29,7 @@ _SCAN: Final = f"CALL {SCAN}($nodes, $name, $start) YIELD page, following RETURN
 _READ: Final = f"CALL {READ}($nodes, $ids, $keys) YIELD page RETURN page"
 _READ_EACH: Final = f"UNWIND $calls AS c CALL {READ}($nodes, c[0], c[1]) YIELD page RETURN page"
 _UNREADABLE: Final = f"CALL {UNREADABLE}($nodes, $name, $keys) YIELD key RETURN key"
+_IDS_A_QUERY: Final = 5_000
 _FIRST_PAGE_ROWS: Final = 1_000
 _PAGE_BYTES: Final = 2 * 2**20
 _SHARED_PAGES_MAX: Final = 8  # in one answer; a page of large values has some megabytes
@@ -118,6 +119,16 @@ def check_readable(
             f":{name}, so a refresh cannot compare them with the input. Give the user the "
             "privilege READ for that, or refresh as another user"
         )
+
+
+def rows_of(
+    database: ImportTarget, ids: IntArray, clauses: str, *, of_nodes: bool = True
+) -> Iterator[list[Any]]:
+    """Run clauses for pages of entities, in which ``x`` is an entity and ``i`` is its id."""
+    query = f"UNWIND $ids AS i MATCH {'(x)' if of_nodes else '()-[x]->()'} WHERE id(x) = i"
+    for start in range(0, len(ids), _IDS_A_QUERY):
+        some = ids[start : start + _IDS_A_QUERY].tolist()
+        yield from database.run(f"{query} {clauses}", {"ids": some})
 
 
 def read_each(

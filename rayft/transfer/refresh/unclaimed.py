@@ -1,69 +1,77 @@
 """Spares the entities that a refresh would delete, but that are or may be another source's.
 
 A node stays while relationships of other parts lead to it. Sources without parts of their own can
-be told apart only by their keys: a node that also has another table's key may have been merged, or
-be that table's. Then the user must say whose facts these are.
+be told apart only by their traces: a node that also has another table's key may have been merged,
+and an entity with other columns may be another table's. Then the user must say whose these are.
 """
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from functools import cached_property
 from typing import Final
 
 import numpy as np
 
 from rayft.graph.cypher.syntax.literals import quoted_name
-from rayft.graph.storage.base.distinct import among, distinct, without
-from rayft.graph.storage.base.names import PART
+from rayft.graph.library.listings import Listing
+from rayft.graph.storage.base.distinct import distinct, without
+from rayft.graph.storage.base.names import MERGED, PART, ROWS
 from rayft.graph.values.vector import IntArray
 from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.mapping.mapped_table import MappedTable
-from rayft.transfer.refresh.difference import Difference, RefreshChanges
-from rayft.transfer.refresh.stored import StoredEntities, joined_ids, owners
+from rayft.transfer.refresh.difference import NEW, Difference, RefreshChanges
+from rayft.transfer.refresh.shared_entities import SharedEntities, kept_key
+from rayft.transfer.refresh.stored import StoredEntities, joined_ids, owners, rows_of
 from rayft.transfer.table_import import Key, unique_keys
 
-_EACH_NODE: Final = "UNWIND $ids AS i MATCH (x) WHERE id(x) = i"
 _ATTACHED: Final = "MATCH (x)-[r]-() RETURN collect(i), collect(id(r))"
-_NODES_A_QUERY: Final = 5_000
+_LABELS: Final = "UNWIND labels(x) AS label RETURN DISTINCT label"
+_SHAPES: Final = "RETURN keys(x), collect(i)"
+_SAMPLE_ROWS: Final = 1_000  # how many entities with rows show which properties the input's have
 
 
+@dataclass
 class Sparing:
     """Takes entities out of the removals of a difference, or adds to its ``doubts``."""
 
-    def __init__(self, database: ImportTarget, difference: Difference, answer: str) -> None:
-        self._database = database
-        self._difference = difference
-        self._answer = answer
+    _database: ImportTarget
+    _difference: Difference
+    _tables: Sequence[MappedTable]
+    _answer: str
+    _guesses: bool  # whether traces count that a single source might also leave
 
     @cached_property
     def _keys(self) -> list[Key]:
         return unique_keys(self._database)
 
-    def spare_nodes(self, label: str, tables: Sequence[MappedTable]) -> None:
+    def spare_nodes(self, label: str) -> None:
         """Look at a label's removed nodes. Call this after the relationships were compared."""
         changes = self._difference.labels[label]
-        what = f"nodes :{label}"
-        if not len(changes.removed):
-            return
-        key = next((t.mapping.key_properties for t in tables if label in t.mapping.labels), ())
-        filled = [
-            ({*t.mapping.labels, label}, {t.mapping.column(name).name for name in t.table.header})
-            for t in tables
-        ]
-        for other, nodes in self._with_other_keys(changes.removed, (label, key)):
-            is_input = any(other[0] in labels and names >= {*other[1]} for labels, names in filled)
-            if not is_input and self._exists(other, (label, key), "(x)"):
-                self.doubt(changes, nodes, f"{what} would be deleted that {_shown(other)}")
-        nodes, attached = self._columns(_ATTACHED, changes.removed, 2)
+        what = f"nodes :{label} would be deleted"
+        keys = (t.mapping.key_properties for t in self._tables if label in t.mapping.labels)
+        for other, nodes in self._with_other_keys(changes.removed, (label, next(keys, ())), "(x)"):
+            if not self._is_input(other):
+                self.doubt(changes, nodes, f"{what} that {_shown(other)}")
+        nodes, attached = self._attached(changes.removed)
         found = owners(self._database, attached, of_nodes=False)
-        self._spare(changes, nodes[~found.own & ~found.unnamed])
-        has = "would be deleted with relationships that no part has loaded"
-        self.doubt(changes, nodes[found.unnamed & ~found.own], f"{what} {has}")
+        _spare(changes, needed := distinct(nodes[~found.own & ~found.unnamed]))
+        nodes_in_doubt = without(distinct(nodes[found.unnamed & ~found.own]), needed)
+        self.doubt(changes, nodes_in_doubt, f"{what} with relationships that no part has loaded")
         self._detach(attached[np.isin(nodes, changes.removed)])
 
-    def detach_own(self, nodes: IntArray, listed: IntArray) -> None:
-        """Delete the part's relationships at some nodes, except those that the input lists."""
-        attached = without(distinct(self._columns(_ATTACHED, nodes, 2)[1]), listed)
-        self._detach(attached[owners(self._database, attached, of_nodes=False).own])
+    def detach_left(self, left: Mapping[int, bool], listed: IntArray) -> None:
+        """Delete the part's relationships at ``SharedChanges.left``, except the ``listed`` ones."""
+        nodes, attached = self._attached(np.fromiter(left, np.int64))
+        is_own = owners(self._database, attached, of_nodes=False).own
+        is_own &= ~np.isin(attached, joined_ids([listed, self._difference.removed_relationships]))
+        is_known = np.isin(nodes, [node for node in left if left[node] or self._answer == "take"])
+        self._detach(attached[is_own & is_known])
+        if not self._answer and (count := len(distinct(attached[is_own & ~is_known]))):
+            self._difference.doubts.append(f"{count:,} relationships at nodes that lose a row")
+
+    def _attached(self, nodes: IntArray) -> list[IntArray]:
+        pages = [[[], []], *rows_of(self._database, nodes, _ATTACHED)]
+        return [np.concatenate(side).astype(np.int64) for side in zip(*pages, strict=True)]
 
     def _detach(self, ids: IntArray) -> None:
         ids = distinct(joined_ids([self._difference.detached, ids]))
@@ -72,55 +80,104 @@ class Sparing:
     def spare_relationships(
         self, name: str, stored: StoredEntities, pairs: Collection[tuple[Key, Key]]
     ) -> None:
-        """Look at a type's removed relationships. ``pairs`` has the input's keys of their ends."""
+        """Look at what a type would lose. ``pairs`` has the input's keys of the two ends."""
         changes = self._difference.types[name]
         link = f"-[r:{quoted_name(name)} WHERE coalesce(r.{PART}, '') = $part]-"
         for end, own, far in {(e, pair[e], pair[1 - e][0]) for pair in pairs for e in (0, 1)}:
-            rows = np.flatnonzero(among(stored.ids, distinct(changes.removed)))
+            rows = np.flatnonzero(np.isin(stored.ids, self._losses(changes, name)))
             ends = stored.ends[end][rows]
             pattern = f"(x){'<' * end}{link}{'>' * (1 - end)}({far and ':' + quoted_name(far)})"
-            for other, nodes in self._with_other_keys(distinct(ends), own) if own[0] else ():
-                is_input = any(pair[end] == other for pair in pairs)
-                if not is_input and self._exists(other, own, pattern):
-                    text = f"relationships :{name} would be deleted whose nodes {_shown(other)}"
+            for other, nodes in self._with_other_keys(distinct(ends), own, pattern):
+                if all(pair[end] != other for pair in pairs):
+                    text = f"relationships :{name} would be lost whose nodes {_shown(other)}"
                     self.doubt(changes, stored.ids[rows[np.isin(ends, nodes)]], text)
 
-    def _with_other_keys(self, nodes: IntArray, own: Key) -> Iterator[tuple[Key, IntArray]]:
-        """Yield the other unique keys that some of these nodes have, each with those nodes."""
-        if self._answer == "take" or not len(nodes):
+    def spare_other_shapes(self, name: str, stored: StoredEntities, columns: set[str]) -> None:
+        """Doubt what has a property of its own, and lacks a column that the input always fills."""
+        of_nodes = not stored.ends
+        changes = (self._difference.labels if of_nodes else self._difference.types)[name]
+        losses = changes.removed if of_nodes else self._losses(changes, name)
+        kept = stored.ids[stored.claimed]
+        if self._answer == "take" or not (self._guesses and len(losses) and len(kept)):
             return
-        (labels,) = self._columns("UNWIND labels(x) AS l RETURN collect(DISTINCT l)", nodes, 1)
-        for other in self._keys:
-            if other != own and other[0] in labels.tolist():
-                (found,) = self._columns(f"AND {_has(other)} RETURN collect(i)", nodes, 1)
-                yield from [(other, found)] * bool(len(found))
+        sample = without(kept[:: 1 + len(kept) // _SAMPLE_ROWS], losses)
+        found = rows_of(self._database, sample, _SHAPES, of_nodes=of_nodes)
+        shapes = [{*keys} for keys, _ in found]
+        usual = set().union(*shapes).intersection(*shapes)
+        for keys, ids in rows_of(self._database, losses, _SHAPES, of_nodes=of_nodes):
+            if (own := {*keys} - usual - columns - {ROWS}) and (usual & columns).difference(keys):
+                text = f"of :{name} would be lost that have another table's column {min(own)}"
+                self.doubt(changes, np.array(ids), text)
 
-    def _exists(self, other: Key, own: Key, pattern: str) -> bool:
-        """Whether ``pattern`` occurs at a node that only the key ``other`` can name."""
-        query = f"MATCH {pattern} WHERE {_has(other)} AND NOT ({_has(own)}) RETURN 1 LIMIT 1"
-        return bool(self._database.run(query, {"part": self._database.part}))
+    def _losses(self, changes: RefreshChanges, name: str) -> IntArray:
+        """The relationships that are removed, or are overwritten only because they are similar."""
+        is_keyed = any(t.mapping.key and t.mapping.type == name for t in self._tables)
+        changed = (rows.ids[rows.changed] for rows in changes.rows if not is_keyed)
+        return distinct(joined_ids([changes.removed, *changed]))
 
-    def _columns(self, clauses: str, nodes: IntArray, count: int) -> list[IntArray]:
-        """Continue ``_EACH_NODE`` by clauses that return one row of ``count`` lists."""
-        columns: list[list[int]] = [[] for _ in range(count)]
-        for start in range(0, len(nodes), _NODES_A_QUERY):
-            ids = nodes[start : start + _NODES_A_QUERY].tolist()
-            (row,) = self._database.run(f"{_EACH_NODE} {clauses}", {"ids": ids})
-            for column, values in zip(columns, row, strict=True):
-                column += values
-        return [np.array(column, None if column else np.int64) for column in columns]
+    def _is_input(self, key: Key) -> bool:
+        return any(
+            key[0] in t.mapping.labels or bool(t.mapping.label_columns)
+            for t in self._tables
+            if {t.mapping.column(name).name for name in t.table.header} >= {*key[1]}
+        )
+
+    def _with_other_keys(
+        self, nodes: IntArray, own: Key, pattern: str
+    ) -> Iterator[tuple[Key, IntArray]]:
+        """Yield each other table's key, with those of the nodes that stand for its rows, too.
+
+        That is so for all with the key if ``pattern`` occurs at a node that only it can name.
+        """
+        if self._answer == "take" or not own[0]:
+            return
+        labels = {label for (label,) in rows_of(self._database, nodes, _LABELS)}
+        keys = [key for key in self._keys if key[0] in labels and key != own] if labels else []
+        keyless = labels - {own[0], MERGED, *(key[0] for key in keys)} if self._guesses else ()
+        for other in [*keys, *((label, ()) for label in keyless)]:
+            pages = rows_of(self._database, nodes, f"AND {_has(other)} RETURN collect(i)")
+            found = np.array([node for (some,) in pages for node in some], np.int64)
+            named = " OR ".join(map(_has, [own] if other[1] else [own, *self._keys]))
+            query = f"MATCH {pattern} WHERE {_has(other)} AND NOT ({named}) RETURN 1 LIMIT 1"
+            if len(found) and self._database.run(query, {"part": self._database.part}):
+                yield other, found
+            elif other[1] and not self._is_input(other):
+                yield other, self._merged(found, own, other)
+
+    def _merged(self, nodes: IntArray, own: Key, other: Key) -> IntArray:
+        """The nodes that list a row of the table ``other``, or have both its label and its key."""
+        is_plain, _, is_shared = owners(self._database, nodes, of_nodes=True)
+        shared = SharedEntities(self._database, of_nodes=True)
+        shared.read(nodes[is_shared])
+        listing = [
+            node
+            for node, rows in shared.listings.items()
+            for one in rows
+            if one.part == self._database.part and _is_of(one, other) and not _is_of(one, own)
+        ]
+        differs = self._guesses and other[0] != own[0] and other[1] != own[1]
+        return nodes[np.isin(nodes, listing) | (is_plain & differs)]
 
     def doubt(self, changes: RefreshChanges, ids: IntArray, text: str) -> None:
-        """Apply the user's answer to some removed entities, or ask for it."""
+        """Apply the user's answer to some entities that would be lost, or ask for it."""
         if self._answer == "leave":
-            self._spare(changes, ids)
-        elif not self._answer and (count := np.isin(changes.removed, ids).sum()):
-            self._difference.doubts.append(f"{count:,} {text}")
+            _spare(changes, ids)
+        elif not self._answer and len(ids):
+            self._difference.doubts.append(f"{len(ids):,} {text}")
 
-    def _spare(self, changes: RefreshChanges, ids: IntArray) -> None:
-        is_spared = np.isin(changes.removed, ids)
-        changes.spared += int(is_spared.sum())
-        changes.removed = changes.removed[~is_spared]
+
+def _spare(changes: RefreshChanges, ids: IntArray) -> None:
+    is_spared = np.isin(changes.removed, ids)
+    changes.spared += int(is_spared.sum())
+    changes.removed = changes.removed[~is_spared]
+    for rows in changes.rows:
+        rows.ids[np.isin(rows.ids, ids)] += NEW
+        for differs in rows.differs.values():
+            differs[rows.added] = False
+
+
+def _is_of(listing: Listing, key: Key) -> bool:
+    return key[0] in listing.labels and kept_key(listing, key[1]) is not None
 
 
 def _has(key: Key) -> str:
@@ -129,4 +186,6 @@ def _has(key: Key) -> str:
 
 
 def _shown(key: Key) -> str:
+    if not key[1]:
+        return f"have another table's label, :{key[0]}"
     return f"have another table's key, {', '.join(key[1])} of :{key[0]}"

@@ -19,8 +19,9 @@ import numpy as np
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.errors import LimitError
 from rayft.graph.library.procedures.bulk_procedures import MERGE_ROWS
-from rayft.graph.library.procedures.key_checks import KeyRule
+from rayft.graph.library.procedures.key_checks import KeyCheck, KeyRule
 from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.base.names import PART, ROWS
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.values.vector import IntArray
@@ -35,6 +36,12 @@ from rayft.transfer.unfinished import DELETE_NODES, DELETE_RELATIONSHIPS
 
 _MERGE: Final = f"CALL {MERGE_ROWS}($rows) YIELD first RETURN first"
 _EACH_NODE: Final = "UNWIND $ids AS i MATCH (n) WHERE id(n) = i"
+# Since the comparison, another client may have merged a node, or have loaded another part there.
+_DELETE_OWN: Final = f"""
+{_EACH_NODE} AND n.{ROWS} IS NULL AND coalesce(n.{PART}, '') = $part
+    AND NOT EXISTS {{ (n)-[r]-() WHERE coalesce(r.{PART}, r.{ROWS}) IS NOT NULL }}
+DETACH DELETE n
+"""
 
 
 class DifferenceWriter:
@@ -81,7 +88,10 @@ class DifferenceWriter:
 
     def remove(self) -> None:
         self._for_each(DELETE_RELATIONSHIPS, self._difference.deleted(of_nodes=False))
-        self._for_each(DELETE_NODES, self._difference.deleted(of_nodes=True))
+        nodes = self._difference.deleted(of_nodes=True)
+        is_shared = np.isin(nodes, self._difference.shared_nodes)
+        self._for_each(DELETE_NODES, nodes[is_shared])
+        self._for_each(_DELETE_OWN, nodes[~is_shared], part=self._database.part)
         for label, ids in self._difference.lost_labels.items():
             self._remove_label(label, ids)
 
@@ -108,8 +118,14 @@ class DifferenceWriter:
             self._update(rows, changed[~np.isin(rows.ids[changed], ids)])
 
     def _update(self, rows: RefreshRows, changed: IntArray) -> None:
-        for _, data in _batches(changed, partial(_updates, rows)):
-            self._write(_MERGE, rows=data)
+        listed = self._difference.listed.get(not rows.ends) if ROWS in rows.differs else None
+        for some, data in _batches(changed, partial(_updates, rows)):
+            if listed:
+                stored = tuple(listed[id] for id in rows.ids[some].tolist() if id in listed)
+                check = KeyCheck(not rows.ends, (), (), listed=stored)
+                self._checked.run(MERGE_ROWS, "RETURN first", {"rows": data}, uuid4().hex, check)
+            else:
+                self._write(_MERGE, rows=data)
 
     def _create(
         self, data: bytes, count: int, own: CreatedIds, rules: set[KeyRule], seen: IntArray
@@ -148,9 +164,9 @@ class DifferenceWriter:
         ids[nodes >= NEW] = self._created[nodes[nodes >= NEW] - NEW]
         return ids
 
-    def _for_each(self, statement: str, ids: IntArray) -> None:
+    def _for_each(self, statement: str, ids: IntArray, **parameters: Any) -> None:
         for start in range(0, len(ids), BLOCK_ROWS):
-            self._write(statement, ids=ids[start : start + BLOCK_ROWS].tolist())
+            self._write(statement, ids=ids[start : start + BLOCK_ROWS].tolist(), **parameters)
 
     def _write(self, statement: str, **parameters: Any) -> list[list[Any]]:
         return self._database.run(statement, parameters, uuid4().hex)

@@ -239,6 +239,8 @@ class ImportColumn:
         # A workbook returns a date-time at midnight as a plain date.
         if type(value) is Date and self.type == "localdatetime":
             return DateTime(value.year, value.month, value.day)
+        if type(value) is DateTime and self.type == "date" and not isinstance(cell, str):
+            return value if value.tzinfo or value.time().ticks else value.date()
         return value
 
     def _text_value(self, cell: str) -> Any:

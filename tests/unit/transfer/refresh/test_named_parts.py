@@ -1,14 +1,16 @@
 """Sources that fill one graph: their parts, merges of their nodes, and whose facts are deleted."""
 
 from collections.abc import Iterator
-from datetime import date
+from datetime import date, datetime
 from pathlib import Path
 from typing import Any
 
+import pandas as pd
 import pytest
 
 import rayft
 from rayft.transfer import existing
+from rayft.transfer.import_target import ImportTarget
 
 pytestmark = pytest.mark.extended(needs="whole servers")
 
@@ -252,3 +254,124 @@ def test_a_frame_takes_the_types_of_the_graph(db: rayft.Database) -> None:
     assert values(db, "MATCH (n) RETURN n.born.year") == [2001, 2002]
     rows[0]["born"] = "01/02/2003"
     assert str(refresh(db, rows)).endswith("\n  born: 1 changed, from date to string")
+
+
+def test_a_frame_keeps_the_numbers_and_days_of_the_graph(db: rayft.Database) -> None:
+    days = [date(2000, 1, n) for n in (1, 2, 3)]
+    stored = {"id": [1, 2, 3], "day": days, "mixed": days, "age": [7, None, 9], "size": [1.0] * 3}
+    db.import_nodes(pd.DataFrame(stored, dtype=object), "Person", key="id")
+    frame = pd.DataFrame(stored).astype({"day": "datetime64[ns]", "size": int})
+    frame["mixed"] = ["2000-01-01", *days[1:]]
+    assert refresh(db, frame).changed == 0
+    frame.loc[0, ["day", "age"]] = datetime(2000, 1, 1, 8), 7.5
+    retyped = {"day": ("date", "localdatetime"), "age": ("long", "double")}
+    assert refresh(db, frame).labels["Person"].retyped == retyped
+    assert refresh(db, [{"id": 1, "day": datetime(2000, 1, 1, 8)}]).changed == 0
+
+
+def served(label: str, key: str) -> dict[str, Any]:
+    return {"start": (label, {key: "who"}), "end": ("Seat", {"id": "seat"})}
+
+
+@pytest.mark.parametrize(
+    ("procedure", "federal", "state", "column"),
+    [
+        ("apoc", ("Federal", "bioguide"), ("State", "openstates"), "year"),
+        ("apoc", ("Person", "id"), ("Person", "id"), "district"),
+        ("rayft", ("Federal", "id"), ("State", "id"), "year"),
+        ("rayft", ("Person", "bioguide"), ("Person", "openstates"), "year"),
+    ],
+)
+def test_a_refresh_asks_although_all_people_were_merged(
+    db: rayft.Database, procedure: str, federal: tuple[str, str], state: Any, column: str
+) -> None:
+    db.import_nodes(people(1), "Seat", key="id")
+    terms = [{"who": 1, "seat": 1, "year": 2000}]
+    for (label, key), rows in ((federal, terms), (state, [{"who": 2, "seat": 1, column: 1990}])):
+        db.import_nodes([{key: rows[0]["who"]}], label, key=key)
+        db.import_relationships(rows, "SERVED", **served(label, key))
+    config = ", {properties: 'discard'}" * (procedure == "apoc")
+    merge = f"CALL {procedure}.refactor.mergeNodes(all{config}) YIELD node RETURN 1"
+    db.query(f"MATCH (n:!Seat) WITH collect(n) AS all {merge}")
+    later = [*terms, {"who": 1, "seat": 1, "year": 2004}]  # this must not replace the state's term
+    for rows in (terms, later):
+        with pytest.raises(rayft.FrameError, match=r"1 .*:SERVED would be lost .*another table's"):
+            db.refresh_relationships(rows, "SERVED", **served(*federal))
+    db.refresh_relationships(later, "SERVED", unclaimed="leave", **served(*federal))
+    assert values(db, "MATCH ()-[r]->() RETURN coalesce(r.year, r.district)") == [1990, 2000, 2004]
+
+
+def test_a_refresh_asks_about_a_register_without_constraints(db: rayft.Database) -> None:
+    db.query("CREATE (:Federal:State {id: 1})-[:SERVED]->(:Seat {id: 1})<-[:SERVED]-(:State)")
+    with pytest.raises(rayft.FrameError, match="another table's label, :State"):
+        db.refresh_relationships([], "SERVED", max_removed=1, **served("Federal", "id"))
+
+
+def test_one_source_with_scores_gaps_and_labels_raises_no_question(db: rayft.Database) -> None:
+    rows = [{"id": n, "name": "x" if n < 4 else None} for n in range(1, 6)]
+    db.import_nodes(rows, ["Person", "Entity"], key="id")
+    db.import_nodes(people(9), ["Firm", "Entity"], key="id")
+    db.refresh_nodes(people(2, 3), ["Pilot", "Person"], key="id", keep_nodes=True)
+    db.import_relationships([{"who": n, "whom": 1, "amount": n} for n in (2, 3)], "PAID", **PAID)
+    db.query("MATCH (n {id: 3})-[r]->(b), (f:Firm) SET n.a = 1, r.b = 1 CREATE (f)-[:PAID]->(b)")
+    assert db.refresh_relationships([{"who": 2, "whom": 1, "amount": 2}], "PAID", **PAID).removed
+    assert refresh(db, rows[:2]).removed == 3
+
+
+@pytest.mark.parametrize(("answer", "left"), [("take", 0), ("leave", 1)])
+def test_a_row_without_a_part_asks_about_what_it_leaves(
+    db: rayft.Database, answer: Any, left: int
+) -> None:
+    db.import_nodes([{"code": 1}], "Firm", key="code")
+    db.import_nodes(people(1, 2), "Person", key="id")
+    db.import_relationships(PAYMENT, "PAID", **PAID)
+    pair = "MATCH (a:Firm), (b:Person {id: 1})"
+    db.query(f"{pair} CALL rayft.refactor.mergeNodes([a, b]) YIELD node RETURN 1")
+    with pytest.raises(rayft.FrameError, match="1 relationships at nodes that lose a row"):
+        refresh(db, people(2))
+    refresh(db, people(2), unclaimed=answer)
+    assert (ids(db), count(db)) == ([2], left)
+
+
+def test_a_renamed_key_brings_no_duplicate_back(db: rayft.Database) -> None:
+    db.import_nodes(people(1, 2), "Person", key="id")
+    db.query(MERGE, a=1, b=2)
+    db.query("MATCH (n) SET n.code = n.id REMOVE n.id")
+    rows = [{"code": 1}, {"code": 2}]
+    with pytest.raises(rayft.FrameError, match="replace its name in rayftRows"):
+        db.refresh_nodes(rows, "Person", key="code")
+    db.query("""MATCH (n) SET n.rayftRows = replace(n.rayftRows, '"id"', '"code"')""")
+    assert db.refresh_nodes(rows, "Person", key="code").unchanged == 2
+
+
+def before_statement(monkeypatch: pytest.MonkeyPatch, word: str, other: Any) -> None:
+    """Let another client act once, just before a load's first statement with ``word``."""
+    run = ImportTarget.run
+
+    def interleaved(self: Any, text: str, parameters: dict[str, Any], name: str = "") -> Any:
+        if word in text:
+            monkeypatch.undo()
+            other()
+        return run(self, text, parameters, name)
+
+    monkeypatch.setattr(ImportTarget, "run", interleaved)
+
+
+@pytest.mark.parametrize("method", ["import_nodes", "refresh_nodes"])
+def test_parts_that_join_a_node_at_once_all_list_it(
+    db: rayft.Database, monkeypatch: pytest.MonkeyPatch, method: str
+) -> None:
+    db.import_nodes(people(1), "Person", key="id", part="a")
+    before_statement(monkeypatch, "import.merge", lambda: refresh(db, people(1), part="b"))
+    getattr(db, method)(people(1), "Person", key="id", part="c")
+    assert [refresh(db, [], part=part).removed for part in "acb"] == [0, 0, 1]
+
+
+def test_a_refresh_spares_a_node_that_was_merged_meanwhile(
+    db: rayft.Database, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    db.import_nodes(people(1, 2), "Person", key="id")
+    before_statement(monkeypatch, "DETACH DELETE", lambda: db.query(MERGE, a=1, b=2))
+    refresh(db, people(2))
+    assert ids(db) == [1]
+    assert (refresh(db, people(2)).added, ids(db)) == (0, [2])

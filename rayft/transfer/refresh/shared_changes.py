@@ -1,0 +1,101 @@
+"""Turns what a refresh does to shared entities (``shared_entities.py``) into its changes."""
+
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import Any
+
+import numpy as np
+
+from rayft.graph.library.listings import Listing, is_merged, taken_back, with_label
+from rayft.graph.storage.base.names import MERGED, ROWS
+from rayft.graph.values.vector import IntArray, Vector
+from rayft.transfer.entities import FileProblem
+from rayft.transfer.import_target import ImportTarget
+from rayft.transfer.refresh.difference import RefreshChanges, RefreshRows
+from rayft.transfer.refresh.shared_entities import ListedRows, SharedEntities, kept_key
+from rayft.transfer.refresh.stored import joined_ids
+
+
+class SharedChanges(SharedEntities):
+    """Takes all rows first, then the entities that may have lost theirs, and then ``finish``."""
+
+    def __init__(self, database: ImportTarget, *, of_nodes: bool, answer: str = "") -> None:
+        super().__init__(database, of_nodes=of_nodes, takes_unclaimed=answer == "take")
+        self._rows: list[tuple[RefreshRows, IntArray, ListedRows]] = []
+        self.lost_labels: dict[str, list[int]] = defaultdict(list)
+        self._leaves_unclaimed = answer == "leave"
+        self._released: list[tuple[RefreshChanges, list[int]]] = []
+        self._taken_back: dict[int, dict[str, Any]] = defaultdict(dict)
+        # The nodes that lose a row's label, so that no later refresh finds its relationships, each
+        # with whether the part tells those from the other rows'.
+        self.left: dict[int, bool] = {}
+
+    def add_rows(self, rows: RefreshRows, numbers: IntArray, key: Sequence[str]) -> None:
+        """Add some of ``rows``, which have their entities, and have been compared with them."""
+        if len(numbers):
+            some = rows.take(numbers)
+            self._rows.append((rows, numbers, self.add(some.ids, some.names, some.properties, key)))
+
+    def release(
+        self,
+        changes: RefreshChanges,
+        ids: IntArray,
+        labels: Sequence[str],
+        keys: Collection[Sequence[str]],
+        columns: Collection[str],
+    ) -> None:
+        """Take the rows that are gone from entities. ``labels`` may also be one type."""
+        part = self.database.part
+        released = []
+        for entity in ids.tolist():
+            rest = self.listings[entity]
+            if keys and not self._leaves_unclaimed:
+                _check_keys([one for one in with_label(rest, labels[0]) if one.part == part], keys)
+            if gone := self.drop(entity, labels[0], keys):
+                released.append(entity)
+            if gone and rest:
+                self._taken_back[entity] |= taken_back(gone, rest, columns)
+                lost = {label for one in gone for label in one.labels if label in labels}
+                lost = lost.difference(*(one.labels for one in rest))
+                for label in [*lost, MERGED] if gone[0].keys and not is_merged(rest) else lost:
+                    self.lost_labels[label].append(entity)
+                if labels[0] in lost:
+                    self.left[entity] = bool(part) and all(one.part != part for one in rest)
+        removed = np.array([entity for entity in released if not self.listings[entity]], np.int64)
+        changes.stored_count += len(ids)
+        changes.removed = joined_ids([changes.removed, removed])
+        self._released.append((changes, released))
+
+    def finish(self, changes: Mapping[str, RefreshChanges]) -> None:
+        """Keep rows from overwriting the values of others, and add the changed listings."""
+        for own, ids in self._released:
+            own.released += self._writes([entity for entity in ids if self.listings[entity]])
+        for rows, numbers, listed in self._rows:
+            masks = self.writable(listed)
+            for name, differs in rows.differs.items():
+                differs[numbers] &= masks.get(name, False)
+            changes[rows.names[0]].rows += self._writes(listed.ids.tolist())
+        self._rows.clear()
+
+    def _writes(self, entities: Sequence[int]) -> Iterator[RefreshRows]:
+        """Yield the changes of these entities' listings, in groups with the same properties."""
+        groups: dict[tuple[str, ...], dict[int, Any]] = defaultdict(dict)
+        for entity, record in self.records(entities).items():
+            values = self._taken_back.pop(entity, {}) | record
+            groups[tuple(values)][entity] = values
+        for names, group in groups.items():
+            ids = np.fromiter(group, np.int64)
+            columns = {n: Vector.from_values([one[n] for one in group.values()]) for n in names}
+            # Only their number tells the writer that these are relationships.
+            ends = () if self._of_nodes else (ids, ids)
+            yield RefreshRows((), ids, ends, columns, dict.fromkeys(names, ids >= 0))
+
+
+def _check_keys(own: Sequence[Listing], keys: Collection[Sequence[str]]) -> None:
+    """Raise ``FileProblem`` if none of ``keys`` can find a merged node's rows."""
+    if own and all(one.keys and kept_key(one, key) is None for one in own for key in keys):
+        raise FileProblem(
+            f"a merged node has kept the key {', '.join(own[0].keys)}, which the input lacks. If "
+            f"that property was renamed, replace its name in {ROWS}, too. If the node is another "
+            "source's, answer 'leave' for unclaimed facts"
+        )
