@@ -13,6 +13,7 @@ from functools import cache, cached_property
 from typing import Final
 
 from rayft.frames.text_cells import TextCells
+from rayft.frames.typed_cells import TypedCells
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.transfer.constraints import Constraint, read_constraints
 from rayft.transfer.declared_schema import COLUMN_TYPES
@@ -24,8 +25,6 @@ from rayft.transfer.tables.table import Table
 from rayft.transfer.typed_text import DEFAULT_READING
 from rayft.transfer.unfinished import first_imported_id
 
-# pandas turns integers with gaps into floats, and dates into date-times.
-_BLURRED: Final = ("long", "double", "date", "localdatetime")
 # These patterns exclude the entities that an interrupted import has created, so that its next run
 # infers the same mapping.
 _NODES: Final = "(x:{}) WHERE id(x) < $node"
@@ -127,7 +126,9 @@ def with_graph_types(database: ImportTarget, table: Table, mapping: TableMapping
     for name, cells in zip(table.header, block.columns, strict=True) if block else ():
         column = mapping.column(name)
         kind = types.type_of(owner, column.name, of_nodes=not mapping.ends)
-        may_differ = kind in _BLURRED and name not in mapping.key
+        # pandas turns integers with gaps into floats, and dates into date-times.
+        is_number = kind in ("long", "double") and isinstance(cells, TypedCells)
+        may_differ = (is_number or kind in ("date", "localdatetime")) and name not in mapping.key
         if kind not in ("", "string") and (may_differ or TextCells.of(cells)):
             columns[name] = replace(column, type=kind, keeps_misfits=True)
     return replace(mapping, columns=columns)
