@@ -164,7 +164,9 @@ class Existing:
             return ids
         if len(wanted) <= _SOUGHT_KEYS_MAX and {*identity.types} <= {"long", "string"}:
             kept = self._kept_by(identity, self._mentioning(texts, merged))
-        elif (kept := self._kept_keys.get(identity)) is None:
+        elif identity in self._kept_keys:
+            kept = self._kept_keys[identity]
+        else:
             kept = self._kept_keys[identity] = self._kept_by(identity, merged)
         ids = ids.copy()
         for row, text in zip(rows.tolist(), texts, strict=True):

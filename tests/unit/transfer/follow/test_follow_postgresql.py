@@ -208,12 +208,12 @@ def test_tables_share_their_reads_and_a_deletion_asks_only_about_its_own_label(
         source.run(f"CREATE TABLE {name}_notes (id int PRIMARY KEY, about int REFERENCES {name})")
     difference, reads = applier.Applier.difference, []
 
-    def counted(self, graph, *rest):
+    def counted(self, graph, *rest, **how):
         def run(text, parameters):
             reads.append(text)
             return graph.run(text, parameters)
 
-        return difference(self, SimpleNamespace(run=run, part=""), *rest)
+        return difference(self, SimpleNamespace(run=run, part=""), *rest, **how)
 
     monkeypatch.setattr(applier.Applier, "difference", counted)
     changes = [
@@ -309,7 +309,7 @@ def test_a_follower_whose_token_was_replaced_does_not_write_again(db, source, mo
         batches.append(take(self))
         return batches[-1]
 
-    def overtaken(self, graph, sql, changes):
+    def overtaken(self, graph, sql, changes, **how):
         # Another follower commits the same transaction first.
         monkeypatch.setattr(applier.Applier, "difference", difference)
         db.query(
@@ -318,7 +318,7 @@ def test_a_follower_whose_token_was_replaced_does_not_write_again(db, source, mo
             position=batches[-1].position,
             mark=batches[-1].last_commit,
         )
-        return difference(self, graph, sql, changes)
+        return difference(self, graph, sql, changes, **how)
 
     monkeypatch.setattr(transactions.TransactionGatherer, "take", taken)
     with db.follow(source.address) as follower:
