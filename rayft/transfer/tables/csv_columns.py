@@ -269,9 +269,9 @@ class ImportColumn:
             kinds = set(map(type, cell))
             if Decimal in kinds or (self.type in _OF_NUMBERS and kinds and kinds <= {int, float}):
                 cell = [float(one) if self.type == "double[]" else str(one) for one in cell]
-            texts = [member if isinstance(member, str) else str(member) for member in cell]
-            native = self.type in ("string[]", "long[]", "double[]", "boolean[]")
-            return cell if native else parse_list(texts, self.type, self.reading)
+            if self.type in ("string[]", "long[]", "double[]", "boolean[]"):
+                return native_value(cell, nested)
+            return parse_list(list(map(str, cell)), self.type, self.reading)
         if isinstance(cell, Decimal) and self.type in ("string", "double", "float"):
             return format(cell, "f") if self.type == "string" else float(cell)
         value = native_value(cell, nested)

@@ -186,6 +186,23 @@ def test_a_huge_row_stops_an_import_before_it_writes(form, db, tmp_path, monkeyp
     assert count(db) == 0
 
 
+@pytest.mark.parametrize(
+    ("kind", "cell", "reason"),
+    [
+        ("string[]", [1, "a"], "several types"),
+        ("string[]", ["a", None], "contains null"),
+        ("string[]", json.loads("[" * 40 + "]" * 40), "Property values"),
+        ("long[]", [2**53 + 1, 0.5], "would round 9007199254740993"),
+    ],
+)
+def test_a_bad_list_stops_an_import_before_it_writes(kind, cell, reason, db, tmp_path) -> None:
+    rows = [{"id": 1, "tags": []}, {"id": 2, "tags": cell}]
+    (path := tmp_path / "rows.jsonl").write_text("\n".join(map(json.dumps, rows)))
+    with pytest.raises(ValueError, match=rf"rows.jsonl:2: column 'tags': .*{reason}"):
+        db.import_files(path, column=f"tags=tags:{kind}")
+    assert count(db) == 0
+
+
 def test_joined_blocks_resume_an_import_of_single_ones(tmp_path, monkeypatch) -> None:
     monkeypatch.setattr(csv_blocks, "BLOCK_CHARS", 40)
     texts = [f" t{n} " if n % 7 else None for n in range(40)]
