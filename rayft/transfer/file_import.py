@@ -50,7 +50,6 @@ class FileImport(ExitStack):
         output = self._output
         saved = MappingFile(self._options.mapping) if self._options.mapping else None
         files = self._decoded(locations, saved)
-        self.callback(files.spool.close)
         options = self._options
         if self._target and (options.undo or options.forget) and not options.only_reads:
             self._clean(self._target)

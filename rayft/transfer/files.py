@@ -8,7 +8,7 @@ import hashlib
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
 from typing import Final
 
@@ -72,6 +72,8 @@ _SCRATCH_FOLDER: Final = re.compile(r"\..*|_temporary|_spark_metadata|__pycache_
 # Matches ``[NAMES=]URL``, where NAMES are labels or a type. The URL's query string may itself
 # contain equals signs and commas.
 _NAMED_ADDRESS: Final = re.compile(r"(?:([^=/]*)=)?([^=]*://.*)", re.DOTALL)
+# Progress is a number of rows, so only a release that forms the same batches may resume an import.
+_BATCHES_VERSION: Final = b"2"
 
 Location = Path | SourceAddress
 IgnoresColumn = Callable[[Relation, str], bool]
@@ -99,9 +101,12 @@ class Files:
     # Whether the mapping that is being saved again ignores a column of a SQL table.
     was_ignored: IgnoresColumn | None = None
     saved_options: MappingOptions | None = None  # those of the mapping that is being saved again
-    spool: SpoolFile = field(default_factory=SpoolFile)
     _opened: list[NamedTable] | None = None  # the tables before ``reshape``
     _exports: dict[Path, dict[Path, DeclaredTable]] = field(default_factory=dict)
+
+    @cached_property
+    def spool(self) -> SpoolFile:
+        return self.external.spool if self.external else SpoolFile()
 
     @property
     def is_empty(self) -> bool:
@@ -437,7 +442,7 @@ def _groups_in(path: Path, others: list[Path]) -> list[list[Path]]:
 
 def name_of(paths: Sequence[Path], flags: str) -> str:
     """The name of an import: a digest of its files' contents and its flags."""
-    digest = hashlib.sha256(flags.encode())
+    digest = hashlib.sha256(_BATCHES_VERSION + flags.encode())
     for path in paths:
         with path.open("rb") as file:
             digest.update(path.name.encode() + hashlib.file_digest(file, "sha256").digest())

@@ -188,8 +188,8 @@ class ImportPlan:
             ',"century":0',
             *(f',"{name}":false' for name in switches),
         ):
-            # Omit newer fields at their defaults, so that an import begun by an earlier release
-            # keeps its name.
+            # Omit newer fields at their defaults, so that a subscriber, which stores a digest of
+            # this text, needs no refresh after an upgrade.
             text = text.replace(unused, "")
         flags = (*options.unnest, *options.split, *options.of_files().convention)
         text += "".join(f" {flag}" for flag in flags)
@@ -292,12 +292,12 @@ def carried_out(
     for path in found.scripts:
         check_script(path, encoding(path), _CHECKED_STATEMENTS)
     paths = [path for path in found.paths if path not in found.scripts]
-    digest = found.external.digest if found.external else ""
+    digest = found.external.spool.digest.hexdigest() if found.external else ""
     cut_off = unfinished(cluster)
     name = name_of(paths, meaning + digest)
-    others = (source for one in plan.tables if not one.table.paths for source in one.table.sources)
-    shown = found.shown(", ".join(map(str, [*paths, *dict.fromkeys(others)])))[:200]
-    if digest and any(key != name and files == shown for key, files in cut_off.items()):
+    copied = [source for one in plan.tables if not one.table.paths for source in one.table.sources]
+    shown = found.shown(", ".join(map(str, [*paths, *dict.fromkeys(copied)])))[:200]
+    if copied and any(key != name and files == shown for key, files in cut_off.items()):
         raise FileProblem(
             f"an import of {shown} was interrupted, and its rows or flags have changed since. Add "
             "--undo to delete what it imported and begin again, or --forget to keep and update "

@@ -108,7 +108,7 @@ class TextFile:
             yield io.TextIOWrapper(file, self.encoding, newline="")
 
     def _look_through(self) -> int:
-        self.quotes = 0
+        self.has_quotes = False
         self.has_backslashes = False
         self.unended_line = ""  # the text after the last line break
         decoder = codecs.getincrementaldecoder(self.encoding)()
@@ -119,7 +119,7 @@ class TextFile:
                 try:
                     text = decoder.decode(piece, final=not piece)
                     lines += text.count("\n")
-                    self.quotes += text.count('"') if '"' in text else 0
+                    self.has_quotes |= '"' in text
                     self.has_backslashes |= "\\" in text
                     last = (self.unended_line + text).rpartition("\n")[2]
                     self.unended_line = last.rpartition("\r")[2][-_PIECE_BYTES:]

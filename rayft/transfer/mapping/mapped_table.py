@@ -235,8 +235,7 @@ class MappedTable:
         blocks = without_footers(self.table) if mapping.skip_footer else self.table.blocks()
         if self.rows_max:
             blocks = (take_records(b, np.arange(len(b.lines)) < self.rows_max) for b in blocks)
-        # The blocks decide the order of a foreign key's rows, which a resumed import needs.
-        for block in blocks if filled and mapping.references else joined_blocks(blocks):
+        for block in joined_blocks(blocks):
             for name in lists:
                 block = self._with_members(block, name)
             rows = _RowConverter(self.table, mapping, block)

@@ -50,11 +50,10 @@ class ExternalSources:
 
         ``shows_values`` says whether the tables' notes may quote a value as an example.
         """
-        self._shows_values = shows_values
         self._login = login
         self._database = database
         self.downloads = Downloads()
-        self._spool: Spool | None = None
+        self.spool = Spool(shows_values=shows_values)
 
     def __enter__(self) -> Self:
         return self
@@ -63,13 +62,7 @@ class ExternalSources:
         if isinstance(error, FileProblem | ImportStopped):
             error.args = (self.downloads.shown(str(error)),)
         self.downloads.close()
-        if self._spool:
-            self._spool.close()
-
-    @property
-    def digest(self) -> str:
-        """A digest of the rows of all databases and lake tables; empty if there are none."""
-        return self._spool.digest.hexdigest() if self._spool else ""
+        self.spool.close()
 
     def show_addresses(self, table: Table) -> None:
         """Let messages and mappings name a downloaded table by its address."""
@@ -79,20 +72,17 @@ class ExternalSources:
         table.addresses = {str(path): shown(str(path)) for path in table.paths}
         table.sources = [s if shown(str(s)) == str(s) else shown(str(s)) for s in table.sources]
 
-    def _opened_spool(self) -> Spool:
-        self._spool = self._spool or Spool(shows_values=self._shows_values)
-        return self._spool
-
     def tables_at(
         self, address: SourceAddress, request: TableRequest, nested: bool
     ) -> SourceTables:
         """Read tables from a SQL database, or one table from an Iceberg catalog."""
         if not address.is_database:
-            table = LakeReader(self._opened_spool(), nested).iceberg_in_catalog(address)
+            table = LakeReader(self.spool, nested).iceberg_in_catalog(address)
             table.sources = [str(address)]
             return SourceTables([table])
-        address, spool = address.with_login(self._login), self._opened_spool()
-        deadline, digest = time.monotonic() + _CHANGING_SECONDS_MAX, spool.digest.copy()
+        address = address.with_login(self._login)
+        deadline = time.monotonic() + _CHANGING_SECONDS_MAX
+        digest = self.spool.digest.copy()
         while True:
             try:
                 return self.copy_tables(address, request, nested)
@@ -103,7 +93,7 @@ class ExternalSources:
                         f"{_CHANGING_SECONDS_MAX:.0f} s. Try again after the migration. Nothing "
                         "was written"
                     ) from None
-            spool.digest = digest.copy()
+            self.spool.digest = digest.copy()
             time.sleep(_RETRY_SECONDS)
 
     def copy_tables(
@@ -111,9 +101,9 @@ class ExternalSources:
     ) -> SourceTables:
         """Make one attempt to copy tables of a SQL database. Raises ``SourceChanged``."""
         with reading(str(address), address):
-            connection, spool = self.connect(address), self._opened_spool()
+            connection = self.connect(address)
         try:
-            return sql_tables(connection, address, request, spool, nested, self.recognize)
+            return sql_tables(connection, address, request, self.spool, nested, self.recognize)
         finally:
             with reading(str(address), address):
                 connection.close()
@@ -137,7 +127,7 @@ class ExternalSources:
         if not is_metadata and lake_format(path) not in (DELTA, ICEBERG):
             return None
         folder = path.resolve().parents[1] if is_metadata else path.resolve()
-        reader = LakeReader(self._opened_spool(), nested)
+        reader = LakeReader(self.spool, nested)
         location = self.downloads.shown(str(folder))
         if lake_format(path) == DELTA:
             table = reader.delta(folder.name, location)

@@ -21,7 +21,7 @@ from rayft.transfer.sources.cells import DECIMAL, FLAG, CellReader, SourceType
 from rayft.transfer.sources.spool_file import SpoolFile
 from rayft.transfer.tables.csv_blocks import TableBlock, take_records
 from rayft.transfer.tables.csv_columns import NATIVE
-from rayft.transfer.tables.table import Table, block_rows
+from rayft.transfer.tables.table import BLOCK_ROWS, Table
 from rayft.transfer.typed_text import JSON
 
 _BLOCK_BYTES: Final = 16 * 2**20  # a block is cut at this size, even with fewer rows than usual
@@ -95,7 +95,7 @@ class SpooledTable(Table):
         self._kept: IntArray | None = None
         # For each line with large cells, the bytes of those cells by column.
         self.large_cells: dict[int, dict[str, int]] = {}
-        for block in self._in_blocks(pieces):
+        for block in _in_blocks(pieces):
             self._note_large_cells(block, self.row_count)
             self._places.append(spool.append(self._packed(block)))
             self.row_count += len(block)
@@ -147,28 +147,6 @@ class SpooledTable(Table):
         arrays = [reader.packed(column.combine_chunks()) for reader, column in pairs]
         return arrow.Table.from_arrays(arrays, self.header)
 
-    def _in_blocks(self, pieces: Iterable[Any]) -> Iterator[Any]:
-        """Regroup Arrow tables of any size into blocks, each of which becomes one write."""
-        joined = partial(arrow.concat_tables, promote_options="permissive")
-        waiting: list[Any] = []
-        size = rows = size_bytes = 0
-        for piece in filter(len, pieces):
-            size = size or block_rows(self._first_numbers(piece))
-            waiting.append(piece)
-            rows, size_bytes = rows + len(piece), size_bytes + piece.nbytes
-            while rows >= size or (rows and size_bytes >= _BLOCK_BYTES):
-                table = joined(waiting)
-                yield table.slice(0, size)
-                rest = table.slice(min(size, rows))
-                waiting, rows, size_bytes = [rest], len(rest), rest.nbytes
-        if rows:
-            yield joined(waiting)
-
-    def _first_numbers(self, piece: Any) -> list[Any]:
-        """Return the first row's cells, skipping conversions that could add a note for users."""
-        pairs = zip(self._readers, self._packed(piece.slice(0, 1)).columns, strict=True)
-        return [reader.cells(column, "string") for reader, column in pairs]
-
     def blocks(self) -> Iterator[TableBlock]:
         for block in self._all_blocks():
             if len(self._left_out):
@@ -196,6 +174,26 @@ class SpooledTable(Table):
             except (GraphError, ValueError, OverflowError) as error:
                 raise FileProblem(f"{self.origin}: column {name!r}: {error}") from None
         return TableBlock(rows_before + np.arange(1, len(table) + 1), columns)
+
+
+def _in_blocks(pieces: Iterable[Any]) -> Iterator[Any]:
+    """Regroup Arrow tables of any size into blocks."""
+    joined = partial(arrow.concat_tables, promote_options="permissive")
+    waiting: list[Any] = []
+    rows = size_bytes = 0
+    for piece in filter(len, pieces):
+        waiting.append(piece)
+        rows += len(piece)
+        size_bytes += piece.nbytes
+        while rows >= BLOCK_ROWS or (rows and size_bytes >= _BLOCK_BYTES):
+            table = joined(waiting)
+            yield table.slice(0, BLOCK_ROWS)
+            rest = table.slice(min(BLOCK_ROWS, rows))
+            waiting = [rest]
+            rows = len(rest)
+            size_bytes = rest.nbytes
+    if rows:
+        yield joined(waiting)
 
 
 def _add_note(

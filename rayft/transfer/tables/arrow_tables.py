@@ -22,7 +22,6 @@ from rayft.frames.extras import (
     needed,
     parquet,
 )
-from rayft.frames.typed_cells import TypedCells, arrow_vector
 from rayft.graph.errors import GraphError
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.tables.csv_blocks import TableBlock
@@ -34,7 +33,7 @@ from rayft.transfer.tables.parquet_values import (
 )
 from rayft.transfer.tables.parquet_variants import Variants
 from rayft.transfer.tables.part_names import is_part, table_name, typed_partitions
-from rayft.transfer.tables.table import Table, block_rows
+from rayft.transfer.tables.table import BLOCK_ROWS, Table
 
 _PANDAS_PERIOD: Final = re.compile(r"period\[(.+)\]")
 _UNREADABLE: Final = (GraphError, MissingPackageError, ValueError, OverflowError)
@@ -150,14 +149,12 @@ class ParquetTable(Table):
 
     def _tables(self, path: Path, file: Any, variants: Variants) -> Iterator[tuple[Any, Any]]:
         """Yield each block twice, as a pair: with INT96 read as microseconds and as nanoseconds."""
-        first = next(file.iter_batches(batch_size=1), None)
-        size = block_rows([] if first is None else [*map(_typed_cells, first.columns)])
-        tables = (self._columns([one], variants) for one in file.iter_batches(batch_size=size))
+        tables = (self._columns([one], variants) for one in file.iter_batches(BLOCK_ROWS))
         if INT96 not in leaf_types(file):
             yield from ((table, table) for table in tables)
             return
         with self._opened(path, "ns") as again:
-            finer = (self._columns([one], variants) for one in again.iter_batches(batch_size=size))
+            finer = (self._columns([one], variants) for one in again.iter_batches(BLOCK_ROWS))
             yield from zip(tables, finer, strict=True)
 
 
@@ -208,11 +205,6 @@ def _range_index(file: Any) -> dict[str, range]:
     ranges = {str(one["name"]): range(one["start"], one["stop"], one["step"]) for one in named}
     # A program that has filtered the rows may have kept the metadata.
     return {name: index for name, index in ranges.items() if len(index) == file.metadata.num_rows}
-
-
-def _typed_cells(column: Any) -> Sequence[Any]:
-    vector = arrow_vector(column)
-    return () if vector is None else TypedCells(vector)
 
 
 def _digits(number: Decimal | None) -> str | None:

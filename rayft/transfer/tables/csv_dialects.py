@@ -139,7 +139,7 @@ def find_dialect(file: TextFile, delimiter: str, width: int, is_header_quoted: b
     can_escape = bool(escaped - {"N"}) and escaped <= _ESCAPABLE | {delimiter}
     quoted, unquoted = (_MYSQL, _TEXT) if can_escape and has_nulls else (_CSV, _PLAIN)
     candidates = [quoted, _CSV] + [_MYSQL] * (can_escape and '"' in escaped)
-    if not file.quotes:
+    if not file.has_quotes:
         candidates = [_TEXT if quoted is _MYSQL else _CSV]
     elif delimiter in "\t|" and not is_header_quoted and width > 1:
         # A tab-separated file with \N is probably PostgreSQL's text format, so the unquoted dialect

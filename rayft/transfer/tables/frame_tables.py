@@ -11,7 +11,7 @@ from rayft.frames.typed_cells import TypedCells
 from rayft.graph.values.vector import BoolArray
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.tables.csv_blocks import TableBlock, take_records
-from rayft.transfer.tables.table import Table, block_rows
+from rayft.transfer.tables.table import BLOCK_ROWS, Table
 
 Adjust = Callable[[list[Any]], list[Any]]
 
@@ -33,9 +33,8 @@ class FrameTable(Table):
         self._kept = kept
 
     def blocks(self) -> Iterator[TableBlock]:
-        size = block_rows(self._columns(0, min(1, self.row_count)))
-        for start in range(0, self.row_count, size):
-            stop = min(start + size, self.row_count)
+        for start in range(0, self.row_count, BLOCK_ROWS):
+            stop = min(start + BLOCK_ROWS, self.row_count)
             block = TableBlock(np.arange(start, stop), self._columns(start, stop))
             yield block if self._kept is None else take_records(block, self._kept[start:stop])
 

@@ -10,15 +10,9 @@ from typing import Any, Final
 import numpy as np
 
 from rayft.frames.text_cells import null_mask
-from rayft.frames.typed_cells import TypedCells
 from rayft.transfer.tables.csv_blocks import TableBlock
 
 BLOCK_ROWS: Final = 10_000
-# A batch of relationships has a fixed cost for each part of the graph that it touches. So a table
-# with only a few numeric columns, such as an edge list, is read in blocks of
-# ``_NARROW_BLOCKS * BLOCK_ROWS`` rows.
-_NARROW_BLOCKS = 10
-_NARROW_COLUMNS_MAX: Final = 4
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,13 +91,6 @@ class Table:
     def blocks(self) -> Iterator[TableBlock]:
         """Yield all rows in blocks. Raises ``FileProblem`` if the rest cannot be read."""
         raise NotImplementedError
-
-
-def block_rows(columns: Sequence[Sequence[Any]]) -> int:
-    """Choose a table's block size, in rows, from the cells of its first row."""
-    are_numbers = all(isinstance(cells, TypedCells) and cells.vector.typed for cells in columns)
-    is_narrow = are_numbers and len(columns) <= _NARROW_COLUMNS_MAX
-    return BLOCK_ROWS * (_NARROW_BLOCKS if is_narrow else 1)
 
 
 def blocks_of(rows: Iterable[tuple[int, Sequence[Any]]], width: int) -> Iterator[TableBlock]:

@@ -2,6 +2,7 @@
 
 import errno
 import json
+import math
 import os
 import tempfile
 from dataclasses import fields, is_dataclass, replace
@@ -10,8 +11,9 @@ from decimal import Decimal
 import numpy as np
 import pyarrow as pa
 import pytest
+import pytz
 from neo4j.spatial import CartesianPoint
-from neo4j.time import Date, Duration
+from neo4j.time import Date, DateTime, Duration
 
 import rayft
 from rayft.frames.arrow_values import array_cells
@@ -29,6 +31,7 @@ from rayft.transfer.sources.spool_file import SpoolFile
 from rayft.transfer.tables import csv_blocks, joined_blocks
 from rayft.transfer.tables.csv_blocks import TableBlock
 from rayft.transfer.tables.csv_columns import ImportColumn
+from rayft.transfer.typed_text import text_of
 from tests.unit.transfer.graph_stand_in import Crash, Graph, sources_in
 
 VALUES = [
@@ -42,15 +45,25 @@ VALUES = [
     Duration(days=1),
     CartesianPoint((1, 2)),
 ]
+BERLIN = pytz.timezone("Europe/Berlin")
+# The first two are the same hour of the night in which the clocks go back.
+ZONED = [
+    *(BERLIN.localize(DateTime(2024, 10, 27, 2, 30, 0, 1), is_dst) for is_dst in (True, False)),
+    DateTime(1, 1, 1, tzinfo=pytz.FixedOffset(-90)),
+    None,
+]
+EDGES = [["", "\U0001f600", "\0", None], [math.nan, -0.0, math.inf, None], [2**63 - 1, -1, None]]
 
 
 def plain(value):
-    if is_dataclass(value):
+    if is_dataclass(value) and not isinstance(value, Vector):
         return {one.name: plain(getattr(value, one.name)) for one in fields(value)}
     if isinstance(value, TypedCells):
         return type(value), type(value.vector), [(type(cell), cell) for cell in value]
     if isinstance(value, Vector | np.ndarray):
-        return value.to_list() if isinstance(value, Vector) else value.tolist()
+        return plain(value.to_list()) if isinstance(value, Vector) else value.tolist()
+    if isinstance(value, DateTime):
+        return text_of(value)
     if isinstance(value, dict):
         return {name: plain(member) for name, member in value.items()}
     return list(map(plain, value)) if type(value) in (list, tuple) else value
@@ -80,6 +93,8 @@ def block(cells):
         batch([{"a": value} for value in VALUES]).take(np.arange(0)),
         batch([{f"p{n}": value} for n, value in enumerate(VALUES * 9)]),
         batch([]),
+        *(batch([{"a": one} for one in some * n]) for some in (*EDGES, ZONED) for n in (1, 400)),
+        *(batch([{"a": some[:-1]}, {"a": []}, {}] * 400) for some in (*EDGES, ZONED)),
     ],
 )
 def test_a_copy_equals_its_original(item) -> None:
@@ -203,25 +218,34 @@ def test_a_bad_list_stops_an_import_before_it_writes(kind, cell, reason, db, tmp
     assert count(db) == 0
 
 
-def test_joined_blocks_resume_an_import_of_single_ones(tmp_path, monkeypatch) -> None:
+def test_a_file_that_cannot_be_opened_leaves_no_spool(db, spools, tmp_path) -> None:
+    (tmp_path / "a.jsonl").write_text('{"id": 1}\n{"id": 2}\n')
+    (tmp_path / "b.jsonl").write_text("{")
+    with pytest.raises(ValueError, match="neither JSON nor JSON Lines"):
+        db.import_files(tmp_path)
+    assert [file.closed for file in spools] == [True]
+
+
+@pytest.mark.parametrize("crash", range(4, 15))
+def test_the_sources_resume_an_import_from_the_spool(crash, tmp_path, monkeypatch) -> None:
     monkeypatch.setattr(csv_blocks, "BLOCK_CHARS", 40)
+    monkeypatch.setattr(joined_blocks, "_ROWS_MIN", 1)
+    monkeypatch.setattr(joined_blocks, "_BYTES_MAX", 400)
     texts = [f" t{n} " if n % 7 else None for n in range(40)]
     rows = [f'{n},{(n + 1) % 40},"{text}"' if text else f"{n},," for n, text in enumerate(texts)]
     (path := tmp_path / "a.csv").write_text("\n".join(["id,next,text", *rows]))
     sources = sources_in(nodes=[f"A={path}"], reference=("next=A",))
+    assert 1 < len(list(sources[0].nodes())) < len(list(sources[0].table.blocks())) / 2
+    spooled = KeyedRows(sources, SpoolFile())
+    importer.check(spooled, None)
     graph = Graph()
-    graph.crash = 8
+    graph.crash = crash
     with pytest.raises(Crash):
-        Importer(graph, "name", "files", skipped_max=0).run(KeyedRows(sources))
-    single_count = len(list(sources[0].nodes()))
-    monkeypatch.setattr(joined_blocks, "_ROWS_MIN", 1)
-    monkeypatch.setattr(joined_blocks, "_BYTES_MAX", 400)
-    assert 1 < len(list(sources[0].nodes())) < single_count / 2
+        Importer(graph, "name", "files", skipped_max=0).run(spooled)
     report = Importer(graph, "name", "files", skipped_max=0).run(KeyedRows(sources))
-    assert 0 < report.resumed < report.nodes == 40
+    assert (report.nodes, report.relationships) == (40, 34)
     assert graph.values("MATCH (n:A) RETURN n.text ORDER BY n.id") == texts
-    steps = graph.values("MATCH (a:A)-->(b) RETURN (b.id - a.id + 40) % 40")
-    assert steps == [1] * sum(map(bool, texts))
+    assert graph.values("MATCH (a:A)-->(b) RETURN (b.id - a.id + 40) % 40") == [1] * 34
 
 
 def test_only_blocks_of_one_file_and_one_form_are_joined(monkeypatch) -> None:

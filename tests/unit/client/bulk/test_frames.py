@@ -24,7 +24,7 @@ from rayft.client.bolt_connection import BoltConnection, ConnectionLost
 from rayft.client.bulk import batch_writer
 from rayft.frames.arrow_values import array_values
 from rayft.transfer import importer
-from rayft.transfer.tables import table
+from rayft.transfer.tables import frame_tables
 from tests.unit.client.both_kinds import KINDS, new_handle, started
 
 pytestmark = pytest.mark.extended(needs="whole servers")
@@ -240,8 +240,7 @@ def test_a_large_batch_is_halved_for_a_trigger(
 
 
 def test_a_constraint_names_the_row(db: rayft.Database, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(table, "BLOCK_ROWS", 2)
-    monkeypatch.setattr(table, "_NARROW_BLOCKS", 1)
+    monkeypatch.setattr(frame_tables, "BLOCK_ROWS", 2)
     db.query("CREATE CONSTRAINT FOR (a:A) REQUIRE a.x IS UNIQUE")
     with pytest.raises(rayft.FrameError, match=r"row 3 of the frame: .* No rows were written"):
         db.import_nodes(pd.DataFrame({"x": [1, 2, 3, 1]}), "A")
@@ -315,8 +314,7 @@ def test_a_lost_answer_doubles_nothing(db: rayft.Database, monkeypatch: pytest.M
             raise ConnectionLost("the cable was pulled", sent=True)
         return answer
 
-    monkeypatch.setattr(table, "BLOCK_ROWS", 2)
-    monkeypatch.setattr(table, "_NARROW_BLOCKS", 1)
+    monkeypatch.setattr(frame_tables, "BLOCK_ROWS", 2)
     monkeypatch.setattr(batch_writer, "BATCH_ROWS_MAX", 2)
     with monkeypatch.context() as patch:
         patch.setattr(BoltConnection, "succeeded", sometimes_lost)

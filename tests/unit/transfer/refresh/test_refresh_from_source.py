@@ -18,7 +18,7 @@ from rayft.actors.database.auth.authentication_settings import AuthenticationSet
 from rayft.frames.frame import Frame
 from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.refresh import stored, writer
-from rayft.transfer.tables import table
+from rayft.transfer.tables import frame_tables
 
 pytestmark = pytest.mark.extended(needs="other programs")
 
@@ -75,7 +75,7 @@ def numbered(count: int) -> list[dict[str, Any]]:
 def test_random_days_end_as_a_first_import(
     db: rayft.Database, key: str | None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(table, "BLOCK_ROWS", 7)
+    monkeypatch.setattr(frame_tables, "BLOCK_ROWS", 7)
     monkeypatch.setattr(stored, "_FIRST_PAGE_ROWS", 3)
     monkeypatch.setattr(writer, "BATCH_BYTES", 300)
     rng = random.Random(1)
