@@ -34,7 +34,7 @@ from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.errors import GraphError
 from rayft.graph.library.procedures.bulk_procedures import FIND_NODES, SEVERAL, encode_column
 from rayft.graph.library.procedures.key_checks import KeyCheck, end_codes
-from rayft.graph.storage.base.distinct import among, distinct
+from rayft.graph.storage.base.distinct import among, common, distinct
 from rayft.graph.storage.base.names import MERGED, PART, ROWS
 from rayft.graph.values.driver_types import DateTime
 from rayft.graph.values.number_vectors import NumberVector, is_driver_vector
@@ -182,7 +182,7 @@ class Existing:
         firsts = (json.encode(text.partition(KEY_SEPARATOR)[0]).decode()[1:-1] for text in texts)
         form = f'[^\n]*:"?({"|".join(map(re.escape, firsts))})"?[,}}][^\n]*'
         found = self._database.run(_MENTIONING, {"form": form})[0][0]
-        return np.intersect1d(np.array(found, np.int64), merged)
+        return common(distinct(np.array(found, np.int64)), merged)
 
     def _kept_by(self, identity: NodeIdentity, nodes: IntArray) -> dict[str, int]:
         self._listed.read(nodes)
@@ -390,7 +390,8 @@ class Existing:
         part = self._database.part
         stale = np.fromiter(chain(*found.stale.values()), np.int64)
         own = set(stale[owners(self._database, stale, of_nodes=False).own].tolist())
-        self._listed.read(np.intersect1d([*nodes.values()], joined_ids([*self._merged.values()])))
+        merged = distinct(joined_ids([*self._merged.values()]))
+        self._listed.read(common(distinct(np.fromiter(nodes.values(), np.int64)), merged))
         listings = self._listed.listings
         for row, ids in found.stale.items():
             is_alone = sum(one.part == part for one in listings.get(nodes[row], ())) < 2

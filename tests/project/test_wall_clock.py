@@ -26,7 +26,7 @@ USES = {
         "database/state_machine/forks/branching.py",
         "client/branch.py",
     ],
-    "time to live": ["database/state_machine/expiry.py"],
+    "time to live": ["database/state_machine/expiry.py", "backup/restoring.py"],
     "Cypher's": [
         "database/execution/isolation/recording.py",
         "database/execution/statement_context.py",

@@ -39,6 +39,7 @@ OTHERS = {
     "of open transactions, or kept for a second for them": "replaced_views",
     "a function that hears of each entry, and keeps states only for running reads": "_listener",
     "it changes the graph": "steps merged restores_relationships",
+    "ids and names without values, which only the past's record of the entry keeps": "confirmed",
     "it changes the captured changes": "capture log_settings",
     "of the whole cluster, with limits of its own and no property values": """
         membership outcomes functions users archived standby jobs directory""",
