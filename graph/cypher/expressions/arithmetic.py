@@ -10,13 +10,13 @@ Chunks of a few rows always take the scalar path, because the fixed cost of NumP
 from collections.abc import Callable, Sequence
 from functools import partial
 from operator import add
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import numpy as np
 import numpy.typing as npt
 
-from rayft._lazy_modules import LazyModule
 from rayft.graph.cypher.expressions.basic import repeat
+from rayft.graph.cypher.functions.lazy_kernels import kernels
 from rayft.graph.cypher.runtime.evaluation import (
     LARGE_VALUE,
     BinaryNode,
@@ -37,11 +37,6 @@ from rayft.graph.values.temporal.vector_arithmetic import moved
 from rayft.graph.values.temporal.vector_fields import cell_operands
 from rayft.graph.values.text_vector import CODED_ROWS_MIN, TextList, TextVector, distinct_codes
 from rayft.graph.values.vector import BoolArray, Chunk, Kind, Vector
-
-if TYPE_CHECKING:
-    from rayft.graph.cypher.functions import kernels
-else:
-    kernels = LazyModule("rayft.graph.cypher.functions.kernels")
 
 # Up to this many rows, a Python loop is faster than NumPy (measured: the break-even is near 6).
 _SMALL_ROWS = 4  # drawn: 0..16
@@ -114,14 +109,11 @@ def both_valid(a: Vector, b: Vector, length: int) -> BoolArray | None:
 
     One operand may be a constant of length 1.
     """
-    if a.valid is None and b.valid is None:
-        return None
     if a.valid is None or b.valid is None:
         valid = a.valid if b.valid is None else b.valid
-        assert valid is not None
     else:
         valid = a.valid & b.valid
-    return valid if len(valid) == length else np.repeat(valid, length)
+    return valid if valid is None or len(valid) == length else np.repeat(valid, length)
 
 
 def _calculated(
@@ -203,18 +195,14 @@ def _joined_codes(left: Vector, right: Vector, length: int) -> Vector | None:
 
 def _typed(operator: str, left: Vector, right: Vector, length: int) -> Vector | None:
     valid = both_valid(left, right, length)
-    if operator == "||":
-        return None  # the scalar path raises the error
-    if operator == "^":
-        # On some machines, NumPy's power differs from C's in the last digit. Use the scalar path,
-        # which calls C's, so that results agree.
+    if operator in ("||", "^"):
+        # The scalar path raises the error of ``||``. It also calls C's power, from which NumPy's
+        # differs in the last digit on some machines.
         return None
     with np.errstate(all="ignore"):
         if left.kind is Kind.INT and right.kind is Kind.INT:
             data = _INT_KERNELS[operator](left.data, right.data)
-            if data is None:
-                return None
-            return Vector(Kind.INT, _full(data, length), valid)
+            return None if data is None else Vector(Kind.INT, _full(data, length), valid)
         a = left.data.astype(np.float64, copy=False)
         b = right.data.astype(np.float64, copy=False)
         return Vector(Kind.FLOAT, _full(_FLOAT_KERNELS[operator](a, b), length), valid)

@@ -163,11 +163,8 @@ def property_vector(subject: Vector, key: str, context: Context) -> Vector:
     kind = subject.kind
     if kind is Kind.NODE or kind is Kind.RELATIONSHIP:
         root = context.root
-        found: Vector
-        if kind is Kind.NODE:
-            found = root.node_property(subject.data, key)
-        else:
-            found = root.relationship_property(subject.data, key)
+        read = root.node_property if kind is Kind.NODE else root.relationship_property
+        found = read(subject.data, key)
         if subject.valid is not None:
             found = with_nulls(found, subject.valid)
         if context.check_deleted and has_nulls(found):

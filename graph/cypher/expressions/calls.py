@@ -6,13 +6,13 @@ A null argument gives a null result, unless the function handles nulls itself.
 from collections.abc import Callable, Sequence
 from itertools import chain, repeat
 from operator import is_
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import numpy as np
 
-from rayft._lazy_modules import LazyModule
 from rayft.graph.cypher.expressions.texts import for_dictionaries, for_each_text, in_case, is_coded
 from rayft.graph.cypher.functions.definition import Function
+from rayft.graph.cypher.functions.lazy_kernels import kernels
 from rayft.graph.cypher.functions.plain_lists import PlainLists
 from rayft.graph.cypher.functions.strings import CASES
 from rayft.graph.cypher.runtime.evaluation import (
@@ -30,11 +30,6 @@ from rayft.graph.values.references import boxed, tighten
 from rayft.graph.values.temporal.vector import DAY, TemporalType, TemporalVector
 from rayft.graph.values.text_vector import CODED_ROWS_MIN, TextList, TextVector, distinct_codes
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
-
-if TYPE_CHECKING:
-    from rayft.graph.cypher.functions import kernels
-else:
-    kernels = LazyModule("rayft.graph.cypher.functions.kernels")
 
 # Rows with equal further arguments are computed together if such a group has this many on average.
 _GROUP_ROWS_MIN = 64  # drawn: 1..4

@@ -10,12 +10,11 @@ import itertools
 import operator as operators
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import numpy as np
 import numpy.typing as npt
 
-from rayft._lazy_modules import LazyModule
 from rayft.graph.cypher.expressions.arithmetic import both_valid
 from rayft.graph.cypher.expressions.basic import repeat
 from rayft.graph.cypher.expressions.texts import (
@@ -26,6 +25,7 @@ from rayft.graph.cypher.expressions.texts import (
     text_codes,
     unless_null,
 )
+from rayft.graph.cypher.functions.lazy_kernels import kernels
 from rayft.graph.cypher.runtime.evaluation import (
     BinaryNode,
     Context,
@@ -50,11 +50,6 @@ from rayft.graph.values.temporal.vector import TemporalType, TemporalVector
 from rayft.graph.values.temporal.vector_fields import cell_operands, order_keys
 from rayft.graph.values.text_vector import TextVector
 from rayft.graph.values.vector import CHUNK_ROWS, Chunk, Kind, Vector
-
-if TYPE_CHECKING:
-    from rayft.graph.cypher.functions import kernels
-else:
-    kernels = LazyModule("rayft.graph.cypher.functions.kernels")
 
 EXACT_FLOAT_INT = 2**53
 
@@ -87,8 +82,7 @@ def _strictly(a: Any, order: int | None, wanted: int) -> bool | None:
 
 
 def _less(a: Any, b: Any, work: Work | None = None) -> bool | None:
-    order = compare(a, b, work)
-    return _strictly(a, order, -1)
+    return _strictly(a, compare(a, b, work), -1)
 
 
 def _less_or_equal(a: Any, b: Any, work: Work | None = None) -> bool | None:
@@ -97,8 +91,7 @@ def _less_or_equal(a: Any, b: Any, work: Work | None = None) -> bool | None:
 
 
 def _greater(a: Any, b: Any, work: Work | None = None) -> bool | None:
-    order = compare(a, b, work)
-    return _strictly(a, order, 1)
+    return _strictly(a, compare(a, b, work), 1)
 
 
 def _greater_or_equal(a: Any, b: Any, work: Work | None = None) -> bool | None:
@@ -175,9 +168,7 @@ def compare_vectors(
             return _moments(operator, *cells)
         if operator in ("=", "<>") and (equal := _nested_equal(left, right, length, context)):
             return equal if operator == "=" else Vector(Kind.BOOL, ~equal.data, equal.valid)
-    elif (a_kind is Kind.INT and b_kind is Kind.FLOAT) or (
-        a_kind is Kind.FLOAT and b_kind is Kind.INT
-    ):
+    elif (a_kind, b_kind) in ((Kind.INT, Kind.FLOAT), (Kind.FLOAT, Kind.INT)):
         integers = left.data if a_kind is Kind.INT else right.data
         exact = (integers <= EXACT_FLOAT_INT) & (integers >= -EXACT_FLOAT_INT)
         if exact.all():
@@ -299,12 +290,11 @@ class StringPredicateNode(BinaryNode):
 
     def _tested(self, subject: Vector, pattern: Vector, length: int, context: Context) -> Vector:
         test = STRING_TESTS[self.operator]
-        left = boxed(subject, length)
-        right = boxed(pattern, length)
+        pairs = zip(boxed(subject, length), boxed(pattern, length), strict=True)
         return bool_vector(
             [
                 test(a, b) if a.__class__ is str and b.__class__ is str else None
-                for piece in in_pieces(zip(left, right, strict=True), context)
+                for piece in in_pieces(pairs, context)
                 for a, b in piece
             ]
         )

@@ -347,9 +347,7 @@ def _fallback(expression: syntax.Fallback, scope: Scope) -> Compiled:
 
 def _lambda_names(expression: syntax.Expression) -> frozenset[str]:
     """The outer variables that a comprehension, quantifier or ``reduce`` uses."""
-    names: frozenset[str] = frozenset()
-    for child in children(expression):
-        names |= variables_in(child)
+    names = frozenset[str]().union(*map(variables_in, children(expression)))
     return names - frozenset(bound_variables(expression))
 
 

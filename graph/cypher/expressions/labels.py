@@ -80,16 +80,14 @@ class _Nodes(Struct):
         return self.root.label_id(name) is not None
 
     def has(self, name: str) -> BoolArray:
-        found: BoolArray = self.root.has_label(self.ids, name)
-        return found
+        return self.root.has_label(self.ids, name)
 
     def has_each(self, names: list[str]) -> BoolArray:
         places, sets = self.root.label_sets(self.ids)
         return np.array([*map(contains, map(sets.__getitem__, places.tolist()), names)], np.bool_)
 
     def any(self) -> BoolArray:
-        found: BoolArray = self.root.has_any_label(self.ids)
-        return found
+        return self.root.has_any_label(self.ids)
 
     def take(self, rows: IntArray) -> _Nodes:
         return _Nodes(self.ids[rows], self.root)
@@ -252,17 +250,15 @@ def _entities(vector: Vector, context: Context) -> Iterator[tuple[IntArray | Non
     places: dict[type, list[int]] = {NodeRef: [], RelationshipRef: []}
     values, virtual = boxed(vector), {}
     for row, value in enumerate(values):
-        if value is None:
-            continue
-        if isinstance(value, Node | Relationship):
+        if type(value) in places:
+            places[type(value)].append(row)
+        elif isinstance(value, Node | Relationship):
             virtual[row] = value.labels if isinstance(value, Node) else (value.type,)
-            continue
-        if type(value) not in places:
+        elif value is not None:
             raise CypherTypeError(
                 "Type mismatch: expected a Node or Relationship but was "
                 f"{semantics.type_name(value)}."
             )
-        places[type(value)].append(row)
     for kind, cls in ((Kind.NODE, NodeRef), (Kind.RELATIONSHIP, RelationshipRef)):
         if places[cls]:
             ids = np.array([values[row].id for row in places[cls]], dtype=np.int64)

@@ -112,9 +112,7 @@ class JunctionNode(Compiled):
                     break
                 part = narrow(chunk, self.names).take(rows, len(rows))
         data = ~decided if self.conjunction else decided
-        if unknown is None:
-            return Vector(Kind.BOOL, data)
-        return Vector(Kind.BOOL, data, decided | ~unknown)
+        return Vector(Kind.BOOL, data, None if unknown is None else decided | ~unknown)
 
 
 class ChainNode(Compiled):

@@ -2,13 +2,13 @@
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import numpy as np
 
-from rayft._lazy_modules import LazyModule
 from rayft.graph.cypher.expressions.membership_columns import members_by_columns
 from rayft.graph.cypher.expressions.texts import for_each_text, is_coded, text_codes
+from rayft.graph.cypher.functions.lazy_kernels import kernels
 from rayft.graph.cypher.runtime.evaluation import (
     BinaryNode,
     Context,
@@ -24,11 +24,6 @@ from rayft.graph.values.references import NodeRef, RelationshipRef, Work, boxed
 from rayft.graph.values.sizes import check_size
 from rayft.graph.values.text_vector import CODED_ROWS_MIN
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
-
-if TYPE_CHECKING:
-    from rayft.graph.cypher.functions import kernels
-else:
-    kernels = LazyModule("rayft.graph.cypher.functions.kernels")
 
 # Values of these types serve directly as hash keys, without ``semantics.group_key``.
 _OWN_KEYS = frozenset((int, str, NodeRef, RelationshipRef))
@@ -133,10 +128,12 @@ class MembershipNode(BinaryNode):
         if length and is_fixed:
             hashed, members = context.cache.get((self, "members"), (None, None))
             if hashed is not right:  # a ``ConstantFold`` may have been computed again
-                members = _members(self.right.value(context), context)
+                if (items := self.right.value(context)) is None:
+                    return Vector.nulls(Kind.BOOL, length)
+                members = MemberSet(semantics.as_list(items), context.deadline_check)
                 context.cache[(self, "members")] = right, members
-            found = None if members[0] is None else self._by_codes(left, members[0], context)
-            return self._constant(left, members[0], length, context) if found is None else found
+            found = self._by_codes(left, members, context)
+            return self._constant(left, members, length, context) if found is None else found
         lists = boxed(right, length)
         return bool_vector(self._are_members(boxed(left, length), lists, context))
 
@@ -194,11 +191,7 @@ class MembershipNode(BinaryNode):
             valid &= found
         return Vector(Kind.BOOL, found, None if valid.all() or not members.size else valid)
 
-    def _constant(
-        self, left: Vector, members: MemberSet | None, length: int, context: Context
-    ) -> Vector:
-        if members is None:
-            return Vector.nulls(Kind.BOOL, length)
+    def _constant(self, left: Vector, members: MemberSet, length: int, context: Context) -> Vector:
         if left.kind is Kind.INT or left.kind is Kind.STRING:
             keys = members.keys  # ints and strings are their own keys
             otherwise = None if members.null else False
@@ -227,13 +220,6 @@ def _among(values: IntArray, members: IntArray) -> BoolArray:
     for member in members.tolist():
         found |= values == member
     return found
-
-
-def _members(items: Any, context: Context) -> tuple[MemberSet | None]:
-    """Build the hash set of a list, wrapped in a tuple so that a null list can be cached too."""
-    if items is None:
-        return (None,)
-    return (MemberSet(semantics.as_list(items), context.deadline_check),)
 
 
 def is_member(value: Any, items: Any, check: Callable[[], None] | None = None) -> bool | None:

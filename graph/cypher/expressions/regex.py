@@ -5,16 +5,15 @@ from typing import TYPE_CHECKING, Any
 
 from rayft._lazy_modules import LazyModule
 from rayft.graph.cypher.expressions.texts import for_each_text, is_coded
+from rayft.graph.cypher.functions.lazy_kernels import kernels
 from rayft.graph.cypher.runtime.evaluation import BinaryNode, Context, bool_vector, paced
 from rayft.graph.values.arrow_texts import is_for_kernels
 from rayft.graph.values.references import boxed
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
 if TYPE_CHECKING:
-    from rayft.graph.cypher.functions import kernels
     from rayft.graph.values import regex_matching
 else:
-    kernels = LazyModule("rayft.graph.cypher.functions.kernels")
     regex_matching = LazyModule("rayft.graph.values.regex_matching")
 
 

@@ -14,12 +14,11 @@ between chunks, or that mixes types, goes value by value.
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple, cast
+from typing import Any, NamedTuple, cast
 
 import numpy as np
 import numpy.typing as npt
 
-from rayft._lazy_modules import LazyModule
 from rayft.graph.cypher.functions.aggregates_lists import CollectAggregate, PercentileAggregate
 from rayft.graph.cypher.functions.aggregates_numeric import (
     AverageAggregate,
@@ -38,6 +37,7 @@ from rayft.graph.cypher.functions.aggregates_state import (
     present,
 )
 from rayft.graph.cypher.functions.definition import Family
+from rayft.graph.cypher.functions.lazy_kernels import kernels
 from rayft.graph.cypher.functions.libraries import load_libraries
 from rayft.graph.cypher.functions.signatures import TypeRules
 from rayft.graph.cypher.runtime.evaluation import EvaluationBudget
@@ -53,11 +53,6 @@ from rayft.graph.values.temporal.vector import TemporalVector, pack
 from rayft.graph.values.temporal.vector_fields import cell_operands, is_ordinary, order_keys
 from rayft.graph.values.text_vector import CODED_ROWS_MIN, TextList, TextVector, distinct_codes
 from rayft.graph.values.vector import IntArray, Kind, Vector
-
-if TYPE_CHECKING:
-    from rayft.graph.cypher.functions import kernels
-else:
-    kernels = LazyModule("rayft.graph.cypher.functions.kernels")
 
 # The memory of a list's or map's sort key, per element.
 _KEY_BYTES = 64

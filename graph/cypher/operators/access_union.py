@@ -9,9 +9,9 @@ from rayft.graph.cypher.operators.base import (
     Execution,
     Operator,
     UnaryOperator,
-    arange,
     pick,
     slices,
+    with_row_numbers,
 )
 from rayft.graph.cypher.operators.deferred_errors import (
     defer_error,
@@ -56,6 +56,7 @@ class AccessUnionOperator(UnaryOperator):
         tasks: list[tuple[Operator | None, int, int]]
         tasks = [(part, 0, chunk.length) for part in reversed(self.parts)]
         failed: set[int] = set()
+        is_early = self.plan.timing is Timing.EARLY
         while tasks:
             part, start, stop = tasks.pop()
             pieces = [seen]
@@ -63,16 +64,12 @@ class AccessUnionOperator(UnaryOperator):
                 for found in self._found(execution, part, chunk, start, stop):
                     budget.check()
                     pairs = found[~among(found, seen)]
-                    if tasks or self.plan.timing is Timing.EARLY:
+                    if tasks or is_early:
                         pieces.append(pairs)
                         budget.charge(pairs.nbytes)
                     yield pairs
             except GraphError as error:
-                if (
-                    self.plan.timing is not Timing.EARLY
-                    or part is None
-                    or not is_value_error(error)
-                ):
+                if not is_early or part is None or not is_value_error(error):
                     raise
                 defer_error(execution)
                 middle = (start + stop) // 2
@@ -98,8 +95,7 @@ class AccessUnionOperator(UnaryOperator):
             for ids in all_ids(execution, self.kind, self.plan.fallback_label):
                 yield ids * chunk.length + start
             return
-        numbers = Vector(Kind.INT, arange(stop - start))
-        numbered = chunk.slice(start, stop).with_columns({self.plan.row: numbers})
+        numbered = with_row_numbers(chunk.slice(start, stop), self.plan.row)
         for found in part.stream(execution.inner(numbered, self.plan.row)):
             rows = found.columns[self.plan.row].data + start
             yield found.columns[self.plan.variable].data * chunk.length + rows

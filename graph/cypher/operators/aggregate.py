@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from itertools import repeat
+from itertools import islice, repeat
 
 import numpy as np
 from msgspec import field
@@ -299,8 +299,7 @@ def _kept_counts(
         return None
     if context.check_deleted or execution.part is not None or execution.argument.length != 1:
         return None
-    found: tuple[Vector, IntArray] | None = context.root.counted_property(*asked)
-    return found
+    return context.root.counted_property(*asked)
 
 
 def _counted(
@@ -332,8 +331,8 @@ class DistinctOperator(UnaryOperator):
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         names = (*self.names, *execution.carried)
-        if not names:
-            yield from self._first(execution)
+        if not names:  # rows without columns are equal
+            yield from (Chunk({}, 1) for _ in islice(self.input.stream(execution), 1))
             return
         known = _kept_counts(self.counted, execution)
         if known is not None:
@@ -348,9 +347,3 @@ class DistinctOperator(UnaryOperator):
             elif distinct.is_due:
                 yield from lent(distinct.catch_up(repeat(execution.chunk_rows)), execution.budget)
         yield from lent(distinct.finish(repeat(execution.chunk_rows)), execution.budget)
-
-    def _first(self, execution: Execution) -> Iterator[Chunk]:
-        """Yield one empty row if there is any input, since rows without columns are equal."""
-        for _ in self.input.stream(execution):
-            yield Chunk({}, 1)
-            return

@@ -14,11 +14,11 @@ from rayft.graph.cypher.operators.base import (
     Execution,
     Operator,
     UnaryOperator,
-    arange,
     concat_chunks,
     growing,
     pick,
     slices,
+    with_row_numbers,
 )
 from rayft.graph.cypher.operators.deferred_errors import (
     passing_rows,
@@ -39,8 +39,7 @@ _RESTART_ROWS = 128  # drawn: 1..16
 
 
 def _inner(execution: Execution, inner: Operator, row: str, chunk: Chunk) -> Iterator[Chunk]:
-    numbered = chunk.with_columns({row: Vector(Kind.INT, arange(chunk.length))})
-    return inner.stream(execution.inner(numbered, row))
+    return inner.stream(execution.inner(with_row_numbers(chunk, row), row))
 
 
 class OptionalOperator(UnaryOperator):
@@ -62,29 +61,15 @@ class OptionalOperator(UnaryOperator):
                 found[rows] = True
                 added = {name: inner.columns[name] for name, _ in self.nulls}
                 last = pick(chunk, rows, added)
-            yield from self._rest(chunk, found, last, execution.chunk_rows)
-
-    def _rest(
-        self, chunk: Chunk, found: BoolArray, last: Chunk | None, size: int
-    ) -> Iterator[Chunk]:
-        """Yield the ``last`` chunk of matches, then the unmatched input rows padded with nulls.
-
-        The two are combined if they have at most ``size`` rows together.
-        """
-        if found.all():
-            if last is not None:
-                yield last
-            return
-        missing = np.flatnonzero(~found)
-        nulls = {name: Vector.nulls(kind, len(missing)) for name, kind in self.nulls}
-        rest = pick(chunk, missing, nulls)
-        if last is None:
-            yield rest
-        elif last.length + rest.length <= size:
-            yield concat_chunks([last, rest])
-        else:
-            yield last
-            yield rest
+            # The last matches and the unmatched rows become one chunk, if they fit.
+            rest = [] if last is None else [last]
+            if not found.all():
+                missing = np.flatnonzero(~found)
+                nulls = {name: Vector.nulls(kind, len(missing)) for name, kind in self.nulls}
+                rest.append(pick(chunk, missing, nulls))
+            if len(rest) == 2 and rest[0].length + rest[1].length <= execution.chunk_rows:
+                rest = [concat_chunks(rest)]
+            yield from rest
 
 
 class KeepOrderOperator(UnaryOperator):
@@ -104,8 +89,7 @@ class KeepOrderOperator(UnaryOperator):
                 chunk, rows = chunk.slice(some.length, chunk.length), 0
                 for found in ordered:
                     rows += found.length
-                    columns = {name: v for name, v in found.columns.items() if name != self.row}
-                    yield Chunk(columns, found.length)
+                    yield found.without(self.row)
                 size = max(size, 2 * some.length) if 4 * rows < _ORDERED_ROWS_MAX else size
 
     def _ordered(self, execution: Execution, chunk: Chunk) -> Iterable[Chunk] | None:

@@ -12,10 +12,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import repeat
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct
 
 from rayft.graph.cypher.operators.profile import Profile
@@ -311,11 +310,6 @@ def concat_chunks(chunks: Sequence[Chunk]) -> Chunk:
     return Chunk(columns, sum(c.length for c in chunks))
 
 
-def arange(length: int) -> IntArray:
-    """The integers from 0 to ``length - 1``, as an array."""
-    return np.arange(length, dtype=np.int64)
-
-
-def where(mask: npt.NDArray[Any]) -> IntArray:
-    """Positions at which the mask is true."""
-    return np.flatnonzero(mask)
+def with_row_numbers(chunk: Chunk, column: str) -> Chunk:
+    """Add a column that numbers the chunk's rows from 0."""
+    return chunk.with_columns({column: Vector(Kind.INT, np.arange(chunk.length))})

@@ -7,7 +7,7 @@ from typing import Any
 
 import numpy as np
 
-from rayft.graph.cypher.operators.base import Execution, UnaryOperator, arange, pick
+from rayft.graph.cypher.operators.base import Execution, UnaryOperator, pick, with_row_numbers
 from rayft.graph.cypher.operators.scans import cross
 from rayft.graph.cypher.operators.writes.batches import BatchRows, in_row_order, in_turn, recorded
 from rayft.graph.cypher.operators.writes.procedure_writes import ProcedureWrites
@@ -21,7 +21,7 @@ from rayft.graph.storage.reading.accesses import OutOfOrderError
 from rayft.graph.storage.reading.recorded import RecordedReads
 from rayft.graph.storage.reading.watches import WATCHED_ROW
 from rayft.graph.values.references import boxed, tighten
-from rayft.graph.values.vector import Chunk, Kind, Vector
+from rayft.graph.values.vector import Chunk
 
 _Arguments = Iterable[tuple[Any, ...]]  # those of each row of a chunk
 
@@ -84,7 +84,7 @@ class ProcedureCallOperator(UnaryOperator):
         if writer.is_optimized and chunk.length > 1:
             call.changes.flush()
             early: _Arguments = ()
-            numbered = chunk.with_columns({WATCHED_ROW: Vector(Kind.INT, arange(chunk.length))})
+            numbered = with_row_numbers(chunk, WATCHED_ROW)
             with recorded(execution) as log, suppress(GraphError, OutOfOrderError):
                 own = BatchRows(execution, numbered, log, [WATCHED_ROW]).reading(execution)
                 early = self._evaluated(own, chunk)

@@ -36,7 +36,7 @@ from rayft.graph.values.references import RelationshipRef, boxed
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 DIRECTIONS = {Direction.OUT: "out", Direction.IN: "in", Direction.BOTH: "both"}
-_OPPOSITE = {"out": "in", "in": "out", "both": "both"}
+FLIPPED = {"out": "in", "in": "out", "both": "both"}
 # If the sources have at most this many relationships in total, they are expanded at once.
 # Reading the targets' degrees to choose the cheaper end would take longer.
 _FEW_ROWS = 1 << 10  # drawn: 0..16
@@ -259,7 +259,7 @@ def relationships_between(
             rows, relationships = np.array(pairs, dtype=np.int64).T.copy()
             yield rows, relationships
         return
-    opposite = _OPPOSITE[direction]
+    opposite = FLIPPED[direction]
     degrees = root.degree_bounds(sources, direction, types)
     if int(degrees.sum()) <= max(_FEW_ROWS, min(_LOW_DEGREE * len(sources), PIECE_ENTRIES_MAX)):
         rows, relationships, neighbours = root.expand(sources, direction, types)
@@ -287,8 +287,7 @@ def relationships_between(
             rows_of = np.flatnonzero(mask)
             for rows, relationships in _between(root, begin[mask], end[mask], way, types):
                 found.append((rows_of[rows], relationships))
-        rows = np.concatenate([rows for rows, _ in found])
-        relationships = np.concatenate([r for _, r in found])
+        rows, relationships = map(np.concatenate, zip(*found, strict=True))
         order = np.argsort(rows, kind="stable")
         yield rows[order], relationships[order]
     elif from_target.any():
@@ -369,15 +368,13 @@ class BoundRelationshipOperator(UnaryOperator):
                     np.concatenate((starts, ends[other])),
                     np.concatenate((ends, starts[other])),
                 )
-            rows, starts, ends = self._matching(chunk, rows, starts, ends)
-            if len(rows):
-                order = np.argsort(rows, kind="stable")
-                yield self._output(chunk, rows[order], starts[order], ends[order])
+            if (found := self._matching(chunk, rows, starts, ends)).length:
+                yield found
 
-    def _matching(
-        self, chunk: Chunk, rows: IntArray, starts: IntArray, ends: IntArray
-    ) -> tuple[IntArray, IntArray, IntArray]:
+    def _matching(self, chunk: Chunk, rows: IntArray, starts: IntArray, ends: IntArray) -> Chunk:
+        """Join the rows with their ends. An end that is bound must be the row's own node."""
         mask = np.ones(len(rows), dtype=np.bool_)
+        added: dict[str, IntArray] = {}
         for name, bound, found in (
             (self.source, self.source_bound, starts),
             (self.target, self.target_bound, ends),
@@ -387,17 +384,12 @@ class BoundRelationshipOperator(UnaryOperator):
                 mask &= ids[rows] == found
                 if valid is not None:
                     mask &= valid[rows]
+            else:
+                added[name] = found
         if self.source == self.target:
             mask &= starts == ends
-        return rows[mask], starts[mask], ends[mask]
-
-    def _output(self, chunk: Chunk, rows: IntArray, starts: IntArray, ends: IntArray) -> Chunk:
-        added: dict[str, Vector] = {}
-        if not self.source_bound:
-            added[self.source] = Vector(Kind.NODE, starts)
-        if not self.target_bound:
-            added[self.target] = Vector(Kind.NODE, ends)
-        return pick(chunk, rows, added)
+        kept = np.flatnonzero(mask)[np.argsort(rows[mask], kind="stable")]
+        return pick(chunk, rows[kept], {n: Vector(Kind.NODE, v[kept]) for n, v in added.items()})
 
 
 class BoundRelationshipsOperator(UnaryOperator):
@@ -418,24 +410,21 @@ class BoundRelationshipsOperator(UnaryOperator):
         root = execution.context.root
         for chunk in self.input.stream(execution):
             execution.budget.check()
-            rows: list[int] = []
-            starts: list[int] = []
-            ends: list[int] = []
+            matches: list[tuple[int, int, int]] = []
             for row, value in enumerate(boxed(chunk.columns[self.variable])):
                 empty = isinstance(value, (list, tuple)) and not value
                 for start, end in self._stay(chunk, row) if empty else self._chains(root, value):
                     if self._accepts(chunk, row, start, end):
-                        rows.append(row)
-                        starts.append(start)
-                        ends.append(end)
-            if not rows:
+                        matches.append((row, start, end))
+            if not matches:
                 continue
+            rows, *ends = np.array(matches, dtype=np.int64).T.copy()
             added = {
-                name: Vector.of(Kind.NODE, found)
-                for name, bound, found in zip(self.ends, self.bound, (starts, ends), strict=True)
+                name: Vector(Kind.NODE, found)
+                for name, bound, found in zip(self.ends, self.bound, ends, strict=True)
                 if not bound
             }
-            yield pick(chunk, np.array(rows, dtype=np.int64), added)
+            yield pick(chunk, rows, added)
 
     def _accepts(self, chunk: Chunk, row: int, start: int, end: int) -> bool:
         for name, bound, found in zip(self.ends, self.bound, (start, end), strict=True):
@@ -467,20 +456,14 @@ class BoundRelationshipsOperator(UnaryOperator):
                 return
         sources, targets = root.relationship_ends(ids)
         pairs = list(zip(sources.tolist(), targets.tolist(), strict=True))
-        found: set[tuple[int, int]] = set()
         for first in dict.fromkeys(pairs[0]):
-            current: int | None = first
+            current = first
             for source, target in pairs:
-                current = self._step(current, source, target)
-                if current is None:
+                if self.direction is not Direction.IN and current == source:
+                    current = target
+                elif self.direction is not Direction.OUT and current == target:
+                    current = source
+                else:
                     break
-            if current is not None and (first, current) not in found:
-                found.add((first, current))
+            else:
                 yield first, current
-
-    def _step(self, current: int | None, source: int, target: int) -> int | None:
-        if self.direction is not Direction.IN and current == source:
-            return target
-        if self.direction is not Direction.OUT and current == target:
-            return source
-        return None

@@ -229,11 +229,9 @@ class _Gathering:
                 execution.profile.add_part(self._operator.number, "", seconds)
 
     def _try(self, trial: DivisionTrial, parts: list[_GatherPart]) -> None:
-        middle, plan, now = (
-            parts[len(parts) // 2],
-            self._operator.plan,
-            self._execution.budget.seconds,
-        )
+        middle = parts[len(parts) // 2]
+        plan = self._operator.plan
+        now = self._execution.budget.seconds
         self._parts, began = [middle] if trial.is_doubtful else parts, now()
         outcome = self._await(middle, lambda: trial.watch(plan, len(parts), now() - began))
         trial.judge(plan, len(parts), outcome)

@@ -123,10 +123,8 @@ def _has_failed(values: list[Any]) -> bool:
 
 def _with_key(execution: Execution, index: IndexInfo, values: list[Any]) -> Iterator[IntArray]:
     """Yield the ids of the entities whose index key equals ``values``, in batches."""
-    found: Iterator[IntArray] = execution.context.root.index_pages(
-        index, RangeShape(equal=len(values)), values, page_sizes(execution)
-    )
-    return found
+    shape = RangeShape(equal=len(values))
+    return execution.context.root.index_pages(index, shape, values, page_sizes(execution))
 
 
 def _worth_paging(execution: Execution, index: IndexInfo, keys: int) -> bool:
@@ -222,10 +220,7 @@ class IndexRangeOperator(_RowsOperator):
     def found(
         self, execution: Execution, index: IndexInfo, values: list[Any]
     ) -> Iterator[IntArray]:
-        found: Iterator[IntArray] = execution.context.root.index_pages(
-            index, self.shape, values, page_sizes(execution)
-        )
-        return found
+        return execution.context.root.index_pages(index, self.shape, values, page_sizes(execution))
 
     def candidates(
         self, execution: Execution, index: IndexInfo, values: list[Any]

@@ -123,14 +123,12 @@ class DynamicLabelOperator(UnaryOperator):
     def _labelled(self, execution: Execution, chunk: Chunk, label: str | None) -> Iterator[Chunk]:
         """Join each row with the nodes of a label. A later filter checks their properties."""
         rows = ArgumentOperator()
-        rows.number = -1
         inner = replace(execution, argument=chunk)
         index = None if label is None else index_for(execution.context.root, (label,), self.values)
         if index is not None:
             values = tuple(self.values[key] for key in index[1])
             members = IndexTarget(self.variable, NODE, index[0], index[1])
-            seek = IndexSeekOperator(rows, members, values)
-            yield from seek.run(inner)
+            yield from IndexSeekOperator(rows, members, values).run(inner)
         elif self.values and chunk.length > _CROSSED_ROWS_MAX:
             yield from self._joined(execution, chunk, label)
         else:
@@ -144,10 +142,7 @@ class DynamicLabelOperator(UnaryOperator):
         for row, key in enumerate(row_keys(columns, chunk.length)):
             if key is not None:
                 wanted.setdefault(key, []).append(row)
-        start: int | None = 0
-        while start is not None:
-            execution.budget.check()
-            ids, start = context.root.scan_nodes(label, start, size)
+        for ids in all_ids(execution, Kind.NODE, label):
             held = {key: context.root.node_property(ids, key) for key in columns}
             rows: list[int] = []
             nodes: list[int] = []

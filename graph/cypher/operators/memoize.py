@@ -22,7 +22,6 @@ from rayft.graph.cypher.operators.base import (
     Execution,
     Operator,
     UnaryOperator,
-    arange,
     concat_chunks,
     growing,
     page_sizes,
@@ -164,7 +163,7 @@ class MemoizeOperator(UnaryOperator):
         """Run the inner plan without the cache. Yield (input row numbers, result rows) batches."""
         row = self.shape.row
         columns = {name: chunk.columns[name] for name in self.shape.keys}
-        argument = Chunk({**columns, row: Vector(Kind.INT, arange(chunk.length))}, chunk.length)
+        argument = Chunk({**columns, row: Vector(Kind.INT, np.arange(chunk.length))}, chunk.length)
         inside = replace(execution, argument=argument, partition=row, carried=(row,))
         for found in self.inner.stream(inside):
             added = {name: found.columns[name] for name in self.shape.names}

@@ -14,11 +14,11 @@ import numpy as np
 from msgspec import Struct
 
 from rayft.graph.cypher.expressions.logic import is_value_error
-from rayft.graph.cypher.operators.base import Execution, Operator, arange
+from rayft.graph.cypher.operators.base import Execution, Operator, with_row_numbers
 from rayft.graph.cypher.operators.profile import Profile
 from rayft.graph.cypher.plan import REMAINDER_RESULT
 from rayft.graph.errors import GraphError
-from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
+from rayft.graph.values.vector import BoolArray, Chunk, IntArray
 
 # Work limits for the search for a match, counted in operator rows and in steps of checked paths.
 # ``_TRIAL_WORK_MAX`` allows a first attempt of a few milliseconds, and ``_WORK_MAX`` a few seconds.
@@ -69,7 +69,7 @@ class RemainderCheck(Struct, eq=False):
 
     def matching(self, execution: Execution, chunk: Chunk) -> BoolArray:
         """The mask of the rows for which the remainder may have a match."""
-        numbered = chunk.with_columns({REMAINDER_RESULT: Vector(Kind.INT, arange(chunk.length))})
+        numbered = with_row_numbers(chunk, REMAINDER_RESULT)
         found = self._attempt(RemainderQuery.MATCHING_ROWS, execution, numbered)
         mask = np.full(chunk.length, found is None)
         for rows in found or ():

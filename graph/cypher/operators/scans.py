@@ -9,7 +9,6 @@ from rayft.graph.cypher.operators.base import (
     FEW_ROWS,
     Execution,
     UnaryOperator,
-    arange,
     growing,
     page_sizes,
     pick,
@@ -42,8 +41,8 @@ def cross(left: Chunk, right: Chunk, rows: int) -> Iterator[Chunk]:
     step = max(rows // right.length, 1)
     for start in range(0, left.length, step):
         piece = left.slice(start, start + step)
-        left_rows = np.repeat(arange(piece.length), right.length)
-        right_rows = np.tile(arange(right.length), piece.length)
+        left_rows = np.repeat(np.arange(piece.length), right.length)
+        right_rows = np.tile(np.arange(right.length), piece.length)
         added = {name: v.take(right_rows) for name, v in right.columns.items()}
         yield from slices(pick(piece, left_rows, added), rows)
 
@@ -108,10 +107,7 @@ class NodeScanOperator(UnaryOperator):
         value = self.equal[1].value(context)
         if type(value) is not int and type(value) is not str:
             return None
-        found: Iterator[IntArray] | None = context.root.nodes_holding(
-            self.label, self.equal[0], value
-        )
-        return found
+        return context.root.nodes_holding(self.label, self.equal[0], value)
 
 
 def _ids_asked(

@@ -9,11 +9,11 @@ SKIP and LIMIT apply to each outer row separately.
 from collections.abc import Iterator
 from dataclasses import replace
 from itertools import repeat
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import numpy as np
 
-from rayft._lazy_modules import LazyModule
+from rayft.graph.cypher.functions.lazy_kernels import kernels
 from rayft.graph.cypher.operators.base import (
     FEW_ROWS,
     Execution,
@@ -33,11 +33,6 @@ from rayft.graph.values.semantics import order_key
 from rayft.graph.values.temporal.vector_fields import cell_operands, order_keys
 from rayft.graph.values.text_vector import TextVector, distinct_codes
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
-
-if TYPE_CHECKING:
-    from rayft.graph.cypher.functions import kernels
-else:
-    kernels = LazyModule("rayft.graph.cypher.functions.kernels")
 
 # ``TopOperator`` sorts its buffer and drops the surplus rows once the buffer exceeds both this size
 # and twice the number of wanted rows.
@@ -183,8 +178,9 @@ def _maybe_before(chunk: Chunk, last: Chunk, items: SortItems) -> IntArray:
 
 def _compared(vector: Vector, one: Vector) -> tuple[BoolArray, BoolArray] | None:
     """Return the masks (less than, equal to) against the value ``one``; None if unsupported."""
-    if is_for_kernels(vector) and (ordered := _compared_texts(vector, one)):
-        return ordered
+    if is_for_kernels(vector) and (order := where_present([vector, one], kernels.text_order)):
+        present = ~order.null_mask()
+        return (order.data < 0) & present, (order.data == 0) & present
     if isinstance(vector, TextVector):
         codes, places = distinct_codes(vector.codes)
         compared = _compared(vector.decoded(codes), one)
@@ -213,14 +209,6 @@ def _compared(vector: Vector, one: Vector) -> tuple[BoolArray, BoolArray] | None
             data = np.where(nulls, value, data)
         less, equal = data < value, data == value
     return (less, equal) if nulls is None else (less & ~nulls, equal & ~nulls)
-
-
-def _compared_texts(vector: Vector, one: Vector) -> tuple[BoolArray, BoolArray] | None:
-    order = where_present([vector, one], kernels.text_order)
-    if order is None:
-        return None
-    present = ~order.null_mask()
-    return (order.data < 0) & present, (order.data == 0) & present
 
 
 class Window:
@@ -263,9 +251,8 @@ class Window:
         if not chunk.length:
             return None
         met, places = distinct_codes(numbers)
-        counts, bounds = np.bincount(places), []
-        for number, rows in zip(met.tolist(), counts.tolist(), strict=True):
-            bounds.append(self._bounds(number, rows))
+        counts = np.bincount(places)
+        bounds = [*map(self._bounds, met.tolist(), counts.tolist())]
         ranks = np.empty(chunk.length, dtype=np.int64)  # each row's rank within its partition
         ranks[stable_order([places])] = spans(np.zeros_like(counts), counts)
         starts, stops = np.array(bounds).T.take(places, axis=1)

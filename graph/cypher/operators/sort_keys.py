@@ -7,12 +7,12 @@ short lists. Any other is ranked through ``order_key``, Cypher's total order ove
 from itertools import repeat
 from operator import is_not
 from types import NoneType
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import numpy as np
 import numpy.typing as npt
 
-from rayft._lazy_modules import LazyModule
+from rayft.graph.cypher.functions.lazy_kernels import kernels
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.cypher.runtime.evaluation import LARGE_VALUE
 from rayft.graph.storage.base.sorting import ranks_in_pieces
@@ -26,11 +26,6 @@ from rayft.graph.values.semantics import order_key
 from rayft.graph.values.temporal.vector_fields import cell_operands, order_keys
 from rayft.graph.values.text_vector import CODED_ROWS_MIN, TextVector, distinct_codes
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
-
-if TYPE_CHECKING:
-    from rayft.graph.cypher.functions import kernels
-else:
-    kernels = LazyModule("rayft.graph.cypher.functions.kernels")
 
 SortItems = tuple[tuple[str, bool], ...]
 Keys = list[npt.NDArray[Any]]
@@ -73,11 +68,8 @@ def _keys(vector: Vector, descending: bool, budget: Budget) -> Keys:
         return keys
     kind, data = vector.kind, vector.data
     if vector.typed and (kind is not Kind.FLOAT or not np.isnan(data).any()):
-        if kind is Kind.FLOAT:
-            key = -data if descending else data
-        else:
-            # ~x is -x - 1: it reverses the order without overflow at the smallest integer.
-            key = ~data if descending else data
+        # ~x is -x - 1: it reverses the order without overflow at the smallest integer.
+        key = (-data if kind is Kind.FLOAT else ~data) if descending else data
         if vector.valid is None:
             return [key]
         # null is larger than any value: last ascending, first descending.

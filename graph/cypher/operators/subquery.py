@@ -17,7 +17,6 @@ from rayft.graph.cypher.operators.base import (
     Execution,
     Operator,
     UnaryOperator,
-    arange,
     concat_chunks,
     pick,
     slices,
@@ -57,23 +56,15 @@ class ApplyOperator(UnaryOperator):
     shape: ApplyShape
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
-        if self.shape.constant:
-            yield from self._crossing(execution)
-        else:
-            for chunk in self.input.stream(execution):
-                yield from applied(self.inner, self.shape, execution, chunk)
-
-    def _crossing(self, execution: Execution) -> Iterator[Chunk]:
         held: list[Chunk] | None = None
-        too_many = False
+        may_hold = self.shape.constant
         for chunk in self.input.stream(execution):
-            if held is None and not too_many and chunk.length > 1:
+            if may_hold and chunk.length > 1:
                 held = self._cached(execution)
-                too_many = held is None
+                may_hold = False
             if held is None:
                 yield from applied(self.inner, self.shape, execution, chunk)
-                continue
-            if self.shape.unit:
+            elif self.shape.unit:
                 yield chunk
             elif held:
                 for found in cross(chunk, concat_chunks(held), execution.chunk_rows):
@@ -120,7 +111,7 @@ def applied(
     """Run an inner plan for a chunk, and join each row with its results."""
     execution.budget.check()
     columns = {name: chunk.columns[name] for name in (*shape.imports, *execution.carried)}
-    columns[shape.row] = Vector(Kind.INT, arange(chunk.length))
+    columns[shape.row] = Vector(Kind.INT, np.arange(chunk.length))
     argument = Chunk(columns, chunk.length)
     seen: BoolArray = np.zeros(chunk.length, dtype=np.bool_)
     for found in inner.stream(execution.inner(argument, shape.row)):
@@ -145,8 +136,5 @@ class RowOrderOperator(UnaryOperator):
         row = execution.partition
         if row is None or execution.argument.length <= 1:
             yield from self.input.stream(execution)
-            return
-        chunks = consume(self.input, execution)
-        if not chunks:
-            return
-        yield from slices(sorted_by(concat_chunks(chunks), row), execution.chunk_rows)
+        elif chunks := consume(self.input, execution):
+            yield from slices(sorted_by(concat_chunks(chunks), row), execution.chunk_rows)

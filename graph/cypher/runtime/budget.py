@@ -180,7 +180,6 @@ class Budget:
         "_before_rows",
         "_caller",
         "_cancelled",
-        "_checks",
         "_clock",
         "_deadline",
         "_disk",
@@ -195,6 +194,7 @@ class Budget:
         "_time",
         "_written",
         "advice",
+        "checks",
         "findings",
         "holdings",
         "lent_bytes",
@@ -229,7 +229,8 @@ class Budget:
         self._files: StatementFiles | None = None
         self.may_spill = self._disk is not None and self._disk_bytes_max > 0
         self.loan: Loan | None = None
-        self.used_bytes = self._reported = self._written = self._checks = 0
+        self.used_bytes = self._reported = self._written = 0
+        self.checks = 0  # the calls of ``check``: a rough measure of work that needs no clock
         # The remedy to show if a limit is exceeded. An operator sets it while it knows the likely
         # cause.
         self.advice = ""
@@ -300,11 +301,6 @@ class Budget:
         if self._files is not None:
             self._files.close()
 
-    @property
-    def checks(self) -> int:
-        """The number of calls of ``check``: a rough measure of work that needs no clock."""
-        return self._checks
-
     def check(self) -> None:
         """Raises LimitError when the time is up or the statement was cancelled."""
         if self._clock is not None and self._clock() > self._deadline:
@@ -315,8 +311,8 @@ class Budget:
                 ),
                 code=TIMED_OUT,
             )
-        self._checks += 1
-        if self._checks >= _REPORT_CHECKS or self.loan is not None:
+        self.checks += 1
+        if self.checks >= _REPORT_CHECKS or self.loan is not None:
             self._report()
         if self._cancelled is not None and self._cancelled():
             raise LimitError("The transaction was terminated.", code=TERMINATED)

@@ -54,8 +54,7 @@ class DeletedRelationships:
     # --------------------------------------------------------------------- reading entities
 
     def nodes(self, ids: IntArray, /) -> list[Node]:
-        found: list[Node] = self._root.nodes(ids)
-        return found
+        return self._root.nodes(ids)
 
     def relationships(self, ids: IntArray, /) -> list[Relationship]:
         """Read relationships. A deleted one has its type and ends, and no properties."""

@@ -97,34 +97,24 @@ class EvaluationBudget(Protocol):
 
 
 class _NoBudget:
+    """The budget of constant folding and of tests, which counts nothing and allows everything."""
+
     lent_bytes = 0
-
-    def check(self) -> None:
-        """Do nothing, because there is no deadline."""
-
-    def charge(self, size_bytes: int, /) -> None:
-        """Count nothing, because constant folding and tests have no limit."""
-
-    def lend(self, size_bytes: int, /) -> None:
-        """Count nothing."""
-
-    def expect(self, size_bytes: int, /) -> None:
-        """Accept any allocation, because there is no limit."""
 
     def seconds(self) -> float:
         return 0.0
 
-    def spent(self, size_bytes: int, /) -> None:
-        """Count nothing."""
+    def _ignore(self, *arguments: object) -> None:
+        pass
 
-    def release(self, size_bytes: int, /) -> None:
-        """Count nothing."""
-
-    def free_last(self, values: object, /) -> None:
-        """Keep nothing."""
-
-    def require(self, right: Right, name: str, /) -> None:
-        """Allow every right."""
+    check = _ignore
+    charge = _ignore
+    lend = _ignore
+    expect = _ignore
+    spent = _ignore
+    release = _ignore
+    free_last = _ignore
+    require = _ignore
 
 
 def _no_deadline() -> None:

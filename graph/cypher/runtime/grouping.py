@@ -482,9 +482,7 @@ class Grouper:
         """Return the ascending positions of the rows that start a new group, for DISTINCT."""
         before = self.group_count
         groups, after = self.assign(keys, length)
-        if after == before:
-            return np.zeros(0, dtype=np.int64)
-        return first_rows(groups, before, after)
+        return _NO_CODES if after == before else first_rows(groups, before, after)
 
     def _remember(self, keys: Sequence[Vector], groups: IntArray, before: int) -> None:
         size = sum([_CODED_KEY_BYTES if _is_coded(key) else _KEY_BYTES for key in keys])

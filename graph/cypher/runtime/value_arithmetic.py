@@ -48,9 +48,7 @@ def float_text(value: float) -> str:
     if value in (math.inf, -math.inf):
         return "Infinity" if value > 0 else "-Infinity"
     if value == 0 or 1e-3 <= abs(value) < 1e7:
-        text = repr(value)
-        if "e" not in text:
-            return text
+        return repr(value)  # it has no exponent in this range
     exact = Decimal(repr(value))
     digits = "".join(map(str, exact.as_tuple().digits)).rstrip("0")
     return f"{'-' if value < 0 else ''}{digits[0]}.{digits[1:] or '0'}E{exact.adjusted()}"
@@ -83,12 +81,10 @@ def _add(a: Any, b: Any) -> Any:
     if _is_number(a) and _is_number(b):
         total = a + b
         return check_int(total) if type(total) is int else total
-    if isinstance(a, str) or isinstance(b, str):
-        if type(a) not in _LISTS and type(b) not in _LISTS:
-            return _join(a, b)
-        return _append(a, b)
     if type(a) in _LISTS or type(b) in _LISTS:
         return _append(a, b)
+    if isinstance(a, str) or isinstance(b, str):
+        return _join(a, b)
     if isinstance(b, driver.Duration) and semantics.is_temporal(a):
         return arithmetic.plus(a, b)
     if isinstance(a, driver.Duration) and semantics.is_temporal(b):
@@ -99,17 +95,11 @@ def _add(a: Any, b: Any) -> Any:
 
 
 def _join(a: Any, b: Any) -> str:
-    left, right = _text(a, b, a), _text(a, b, b)
+    if (left := simple_text(a)) is None or (right := simple_text(b)) is None:
+        raise _mismatch("add", a, b)
     if len(left) + len(right) > STRING_CHARS_MAX:
         raise too_large(f"A string may hold at most {STRING_CHARS_MAX} characters.")
     return left + right
-
-
-def _text(a: Any, b: Any, value: Any) -> str:
-    text = simple_text(value)
-    if text is None:
-        raise _mismatch("add", a, b)
-    return text
 
 
 def simple_text(value: Any) -> str | None:

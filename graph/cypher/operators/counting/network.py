@@ -44,10 +44,8 @@ class FactorNetwork:
         """Add a factor between two variables. An existing factor is multiplied by it."""
         known = self.links[one].get(other)
         if known is not None:
-            sources, targets = (
-                self._common(one, known.sources, pairs.sources),
-                self._common(other, known.targets, pairs.targets),
-            )
+            sources = self._common(one, known.sources, pairs.sources)
+            targets = self._common(other, known.targets, pairs.targets)
             rows = known.within(sources, targets).rows.multiply(pairs.within(sources, targets).rows)
             pairs = Pairs(sources, targets, rows, known.is_simple and pairs.is_simple)
         self.set_link(one, other, pairs)

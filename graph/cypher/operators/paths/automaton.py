@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 
 import numpy as np
 
-from rayft.graph.cypher.operators.base import Execution, arange, entity_ids
+from rayft.graph.cypher.operators.base import Execution, entity_ids
 from rayft.graph.cypher.operators.expand import Found
 from rayft.graph.cypher.operators.paths.steps import Steps
 from rayft.graph.cypher.plan import Transition
@@ -153,7 +153,7 @@ class _AutomatonSearch:
         self.bound: tuple[_AutomatonSearch, int] | None = None
         self.walked: list[IntArray] | None = None
         self._accepted: list[_Reached] = []
-        self._enter([_Reached(first, origins, None, arange(len(origins)), None)])
+        self._enter([_Reached(first, origins, None, np.arange(len(origins)), None)])
 
     def has_accepted(self, nodes: IntArray) -> bool:
         return bool(self._seen[self._last].of(nodes).all())
@@ -232,5 +232,5 @@ def _stay(network: StoredNetwork, nodes: IntArray) -> Found:
     The result has the form of an expansion in which each node leads to itself.
     """
     allowed = network.allowed(nodes, nodes, nodes)
-    places = arange(len(nodes)) if allowed is None else np.flatnonzero(allowed)
+    places = np.arange(len(nodes)) if allowed is None else np.flatnonzero(allowed)
     return places, places, nodes[places]

@@ -27,8 +27,7 @@ from rayft.graph.cypher.operators.base import (
     pick,
     slices,
 )
-from rayft.graph.cypher.operators.expand import DIRECTIONS, Found
-from rayft.graph.cypher.operators.paths.steps import FLIPPED
+from rayft.graph.cypher.operators.expand import DIRECTIONS, FLIPPED, Found
 from rayft.graph.cypher.plan import Hop
 from rayft.graph.storage.base.distinct import among, common, distinct, without
 from rayft.graph.traversal.frontiers import searches_max

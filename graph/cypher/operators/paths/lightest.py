@@ -72,7 +72,8 @@ class LightestSearch:
         large: list[tuple[FoundPaths, list[int]]] = []
         held = HeldMemory(self._network.budget)
         for paths in self._by_floats(origin, target, every=every):
-            if (is_large := _are_large(paths)).any():
+            assert paths.totals is not None
+            if (is_large := paths.totals.data >= EXACT_FLOAT_MAX).any():
                 some = paths.take(is_large.nonzero()[0])
                 held.add(_STEP_BYTES * int(some.lengths.sum()))
                 if (totals := self._integer_totals(some)) is not None:
@@ -199,10 +200,8 @@ class LightestSearch:
         """Add up the weights of each path exactly. Returns None unless all are integers."""
         indexes, backwards = np.arange(len(paths.lengths)), self._network.backwards
         nodes, ends = paths.nodes(indexes).ravel(), paths.lengths.cumsum()
-        here, there = (
-            np.delete(nodes, ends + indexes),
-            np.delete(nodes, ends + indexes - paths.lengths),
-        )
+        here = np.delete(nodes, ends + indexes)
+        there = np.delete(nodes, ends + indexes - paths.lengths)
         ids = paths.relationships(indexes).ravel()
         weights = self._weigh(step_columns(ids, (there, here) if backwards else (here, there)))
         added, is_integral = self._first_weights(paths.lasts if backwards else paths.firsts)
@@ -299,12 +298,6 @@ class LightestSearch:
 
 def _are_integers(vector: Vector) -> bool:
     return vector.kind is Kind.INT or all(type(value) is int for value in vector.to_list())
-
-
-def _are_large(paths: FoundPaths) -> BoolArray:
-    assert paths.totals is not None
-    is_large: BoolArray = paths.totals.data >= EXACT_FLOAT_MAX
-    return is_large
 
 
 def _lightest(found: list[tuple[FoundPaths, list[int]]], *, every: bool) -> Iterator[FoundPaths]:

@@ -28,7 +28,6 @@ from rayft.graph.cypher.expressions.logic import is_value_error
 from rayft.graph.cypher.operators.base import (
     Execution,
     UnaryOperator,
-    arange,
     entity_ids,
     pick,
     slices,
@@ -144,7 +143,7 @@ class ReachOperator(UnaryOperator):
         if len(rows) > 1 and stepper.alike and not self.into:
             starts, numbers = numbered(sources[rows])
             if len(starts) < len(rows):
-                found = self._searched(execution, stepper, arange(len(starts)), starts, targets)
+                found = self._searched(execution, stepper, np.arange(len(starts)), starts, targets)
                 yield from _for_each_row(found, rows, numbers)
                 return
         yield from self._searched(execution, stepper, rows, sources, targets)
@@ -202,7 +201,7 @@ class ReachOperator(UnaryOperator):
             sizes[self] = batch.stop - batch.start  # the next chunk starts with this batch size
             origins = Origins.at(rows[batch], sources[rows[batch]])
             if self.into:
-                each = arange(len(origins.rows))
+                each = np.arange(len(origins.rows))
                 detours = _Detours(stepper, origins.rows, targets[origins.rows], self.length)
                 yield from detours.search(origins, each, each, each)
             else:
@@ -236,7 +235,7 @@ class ReachOperator(UnaryOperator):
         if any(map(len, undecided)):
             searches, nodes = np.divmod(np.concatenate(undecided), stepper.width)
             detours = _Detours(stepper, origins.rows[searches], nodes, self.length)
-            yield from detours.step_aside(origins, searches, arange(len(nodes)))
+            yield from detours.step_aside(origins, searches, np.arange(len(nodes)))
 
 
 def _common_relationships(chunk: Chunk, names: tuple[str, ...]) -> list[int] | None:
@@ -278,7 +277,7 @@ def _ends_of_few(stepper: Stepper, trails: Origins) -> list[Reached] | None:
         left -= stepper.degree(trails.nodes, backwards=False)
         if left < 0:
             return None
-        parts = stepper.follow(trails, arange(len(trails.rows)), trails.nodes)
+        parts = stepper.follow(trails, np.arange(len(trails.rows)), trails.nodes)
         trails = trails.longer(*map(np.concatenate, zip(*parts, strict=True)))
         if trails.length >= stepper.minimum:
             ends = np.divmod(distinct(trails.rows * stepper.width + trails.nodes), stepper.width)
@@ -320,7 +319,9 @@ class _Detours:
         parts = self._stepper.follow(trails, needed, trails.nodes[needed])
         parents, relationships, nodes = map(np.concatenate, zip(*parts, strict=True))
         # Try each trail's first extension before any second one, which may then be unnecessary.
-        turns = np.argsort(arange(len(parents)) - np.searchsorted(parents, parents), kind="stable")
+        turns = np.argsort(
+            np.arange(len(parents)) - np.searchsorted(parents, parents), kind="stable"
+        )
         for batch in _batches(self._stepper, len(turns), len(needed)):
             undecided = self._limits[goals] >= self._minimum
             owners, goals = owners[undecided], goals[undecided]
@@ -343,7 +344,8 @@ class _Detours:
         starts = np.searchsorted(owners, parents)
         counts = np.searchsorted(owners, parents, "right") - starts
         if counts.max() <= _TARGETS_MAX:
-            searches, goals = np.repeat(arange(len(parents)), counts), goals[spans(starts, counts)]
+            searches = np.repeat(np.arange(len(parents)), counts)
+            goals = goals[spans(starts, counts)]
             limits = self._limits[goals] - trails.length
             found = distances_between(
                 self._stepper, trails.take(searches), self._nodes[goals], limits

@@ -20,16 +20,17 @@ from rayft.graph.cypher.operators.base import (
     Execution,
     Operator,
     UnaryOperator,
-    arange,
     concat_chunks,
     pick,
+    slices,
+    with_row_numbers,
 )
 from rayft.graph.cypher.operators.paths.automaton import Automaton
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.storage.base.distinct import without
 from rayft.graph.values.references import PathRef
-from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
+from rayft.graph.values.vector import BoolArray, Chunk, IntArray
 
 # Deepening the search gets expensive for an input row once many of its trails reach the depth
 # limit. The row then gets a breadth-first search for its shortest walk (``automaton.py``). "Many"
@@ -83,7 +84,7 @@ class SelectPathsOperator(UnaryOperator):
                 found = self._found(execution, self.quick, chunk)
                 if found is not None:
                     done = found.columns[self.row].data
-                    yield from self._joined(execution, chunk, done, found, arange(found.length))
+                    yield from self._joined(execution, chunk, done, found, np.arange(found.length))
                     waiting = without(waiting, done)
             asked = np.zeros(chunk.length, dtype=np.bool_)
             shortest: dict[int, int] = {}  # maps a row to the length of its shortest accepted walk
@@ -167,9 +168,7 @@ class SelectPathsOperator(UnaryOperator):
     ) -> Iterator[Chunk]:
         """Join input row ``rows[i]`` with the path in row ``chosen[i]`` of ``found``."""
         added = {name: found.columns[name].take(chosen) for name in self.names}
-        whole = pick(chunk, rows, added)
-        for start in range(0, whole.length, execution.chunk_rows):
-            yield whole.slice(start, start + execution.chunk_rows)
+        return slices(pick(chunk, rows, added), execution.chunk_rows)
 
     def _found(
         self,
@@ -181,7 +180,7 @@ class SelectPathsOperator(UnaryOperator):
         within: IntArray | None = None,
     ) -> Chunk | None:
         """Collect a plan's paths for ``rows``. ``limit`` bounds the number of repetitions."""
-        numbered = rows.with_columns({self.row: Vector(Kind.INT, arange(rows.length))})
+        numbered = with_row_numbers(rows, self.row)
         inner = execution.inner(numbered, self.row).limited(0)
         if cut is not None:
             inner = replace(inner, hops_max=limit, cut=cut, within=within)
@@ -216,10 +215,7 @@ class SelectPathsOperator(UnaryOperator):
         first = np.ones(len(order), dtype=np.bool_)
         first[1:] = ordered[1:] != ordered[:-1]
         counted = first.copy()
-        if self.groups:
-            counted[1:] |= long[1:] != long[:-1]
-        else:
-            counted[:] = True
+        counted[1:] |= long[1:] != long[:-1] if self.groups else True
         # The rank of each path within its row; with ``groups``, the rank of its length.
         number = np.cumsum(counted, dtype=np.int64)
         number -= np.repeat(number[first], np.diff(np.flatnonzero(first), append=len(order)))

@@ -215,11 +215,7 @@ class ShortestPathOperator(UnaryOperator):
         return [_by_rows(self._columns(held))], held_bytes, searches.waiting.tolist()
 
     def _known(self, chunk: Chunk, name: str) -> list[int | None]:
-        vector, valid = entity_ids(chunk.columns[name], Kind.NODE)
-        ids: list[int] = vector.tolist()
-        if valid is None:
-            return list(ids)
-        return [id if ok else None for id, ok in zip(ids, valid.tolist(), strict=True)]
+        return Vector(Kind.NODE, *entity_ids(chunk.columns[name], Kind.NODE)).to_list()
 
 
 class _RowSearch:

@@ -28,7 +28,6 @@ from rayft.graph.traversal.subgraph import FloatArray
 from rayft.graph.values.references import boxed
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
-FLIPPED = {"out": "in", "in": "out", "both": "both"}
 # Results are not cached if a parameter is a string or list that is longer than this.
 _KEY_LENGTH_MAX = 64
 
@@ -185,8 +184,7 @@ class Steps:
         """
         mask = differs(chunk, self.distinct_from, rows, relationships)
         if self.test is not None and len(rows):
-            step = step_columns(relationships, ends)
-            step.update(more or {})
+            step = step_columns(relationships, ends) | (more or {})
             try:
                 passed = accepted_rows(self.test.vector(execution, chunk, rows, step))
             except GraphError as error:

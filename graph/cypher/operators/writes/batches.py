@@ -11,7 +11,7 @@ from dataclasses import replace
 
 from rayft.graph.authorization.restricted.view import stored_root
 from rayft.graph.cypher.operators.apply import sorted_by
-from rayft.graph.cypher.operators.base import Execution, arange, concat_chunks
+from rayft.graph.cypher.operators.base import Execution, concat_chunks, with_row_numbers
 from rayft.graph.cypher.operators.writes.statement_writer import writer_of
 from rayft.graph.cypher.runtime.evaluation import Context, EntityPart
 from rayft.graph.errors import CorruptionError, GraphError
@@ -25,7 +25,7 @@ from rayft.graph.storage.reading.accesses import (
 )
 from rayft.graph.storage.reading.recorded import RecordedReads
 from rayft.graph.storage.schema import NODE, RELATIONSHIP
-from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
+from rayft.graph.values.vector import Chunk, IntArray, Kind
 
 _Write = Callable[[Execution, Chunk], Iterable[Chunk]]
 
@@ -89,7 +89,7 @@ def in_batch(write: _Write, execution: Execution, rows: Chunk) -> list[Chunk]:
     columns = writer_of(execution).row_columns
     (rows,) = in_row_order(execution, [rows])
     columns.append(column := f"@batch{len(columns)}")
-    numbered = rows.with_columns({column: Vector(Kind.INT, arange(rows.length))})
+    numbered = with_row_numbers(rows, column)
     return [chunk.without(column) for chunk in write(execution, numbered)]
 
 

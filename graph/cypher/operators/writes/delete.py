@@ -99,8 +99,6 @@ def _gather(vector: Vector, nodes: list[IntArray], relationships: list[IntArray]
     node_ids: list[int] = []
     relationship_ids: list[int] = []
     for value in vector.to_list():
-        if value is None:
-            continue
         if type(value) is NodeRef:
             node_ids.append(value.id)
         elif type(value) is RelationshipRef:
@@ -108,7 +106,7 @@ def _gather(vector: Vector, nodes: list[IntArray], relationships: list[IntArray]
         elif type(value) is PathRef:
             node_ids.extend(value.nodes)
             relationship_ids.extend(value.relationships)
-        else:
+        elif value is not None:
             raise CypherTypeError(
                 f"Expected a node, a relationship or a path to delete, but got {value!r}."
             )

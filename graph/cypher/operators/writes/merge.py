@@ -21,11 +21,11 @@ from rayft.graph.cypher.expressions.labels import given_names, rows_by_names
 from rayft.graph.cypher.operators.base import (
     Execution,
     Operator,
-    arange,
     concat_chunks,
     entity_ids,
     pick,
     slices,
+    with_row_numbers,
 )
 from rayft.graph.cypher.operators.expand import DIRECTIONS
 from rayft.graph.cypher.operators.writes.batches import BatchRows, unrecorded
@@ -96,7 +96,7 @@ class MergeOperator(WriteOperator, kw_only=True):
         nodes = self.blueprint.nodes
         relationships = self.blueprint.relationships
         for node, wanted in zip(nodes, values, strict=False):
-            groups = {node.labels: arange(joined.length)}
+            groups: dict[tuple[str, ...], IntArray] = {node.labels: np.arange(joined.length)}
             if node.names:
                 groups = rows_by_names(node.labels_of(joined, unrecorded(execution)))
             for labels, rows in groups.items():
@@ -176,7 +176,7 @@ class MergeOperator(WriteOperator, kw_only=True):
     def _matches(self, execution: Execution, rows: Chunk, values: _Values) -> _Found:
         """Find any pattern, by its plan."""
         row = self.plan.row
-        argument = rows.with_columns({row: Vector(Kind.INT, arange(rows.length))})
+        argument = with_row_numbers(rows, row)
         matches = consume(self.match, execution.inner(argument, row))
         ids = {
             name: np.concatenate([_NO_IDS, *(match.columns[name].data for match in matches)])

@@ -9,7 +9,7 @@ import numpy as np
 
 from rayft.graph.authorization.restricted.estimates import counts_of
 from rayft.graph.cypher.expressions.labels import rows_by_names
-from rayft.graph.cypher.operators.base import Execution, arange
+from rayft.graph.cypher.operators.base import Execution
 from rayft.graph.cypher.operators.expand import relationships_between
 from rayft.graph.cypher.operators.scans import all_ids
 from rayft.graph.storage.base.distinct import distinct
@@ -62,7 +62,7 @@ def matching_nodes(
             if key is not None and key in found:
                 found[key].append(id)
     each = [*map(found.__getitem__, keys)]
-    return arange(len(keys)).repeat([*map(len, each)]), np.fromiter(chain(*each), np.int64)
+    return np.arange(len(keys)).repeat([*map(len, each)]), np.fromiter(chain(*each), np.int64)
 
 
 def _candidates(
@@ -154,7 +154,7 @@ def matching_neighbours(
     counts = [len(matches.get(key, ())) for key in keys]
     with execution.budget.reserving(_MATCH_BYTES * sum(counts)):
         pairs = np.concatenate([_NO_IDS.reshape(0, 2), *(arrays[k] for k in keys if k in arrays)])
-        return np.vstack((arange(len(keys)).repeat(counts), pairs.T))
+        return np.vstack((np.arange(len(keys)).repeat(counts), pairs.T))
 
 
 def matching_relationships(

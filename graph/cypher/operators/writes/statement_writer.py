@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from itertools import chain
 from operator import itemgetter
-from typing import Any, cast
+from typing import Any
 
 import numpy as np
 from msgspec import Struct
@@ -325,9 +325,9 @@ def map_of(value: Any, root: GraphReads) -> Mapping[str, Any] | None:
     if value is None or isinstance(value, dict):
         return value
     if type(value) is NodeRef:
-        return cast(Mapping[str, Any], root.node_properties(value.id))
+        return root.node_properties(value.id)
     if type(value) is RelationshipRef:
-        return cast(Mapping[str, Any], root.relationship_properties(value.id))
+        return root.relationship_properties(value.id)
     if isinstance(value, Node | Relationship):  # a virtual entity, which is not stored
         return dict(value.items())
     raise CypherTypeError(

@@ -6,14 +6,14 @@ from rayft.graph.cypher.operators.apply import sorted_by
 from rayft.graph.cypher.operators.base import (
     Execution,
     Operator,
-    arange,
     concat_chunks,
+    with_row_numbers,
 )
 from rayft.graph.cypher.operators.subquery import ApplyShape, applied
 from rayft.graph.cypher.operators.writes.clause import WriteOperator
 from rayft.graph.cypher.operators.writes.statement_writer import writer_of
 from rayft.graph.cypher.runtime.budget import chunk_bytes
-from rayft.graph.values.vector import Chunk, Kind, Vector
+from rayft.graph.values.vector import Chunk
 
 
 class WritingApplyOperator(WriteOperator, kw_only=True):
@@ -39,7 +39,7 @@ class WritingApplyOperator(WriteOperator, kw_only=True):
         if self.shape.unit:
             return [*applied(self.inner, self.shape, execution, rows)]
         found = []
-        numbered = rows.with_columns({row: Vector(Kind.INT, arange(rows.length))})
+        numbered = with_row_numbers(rows, row)
         for chunk in applied(self.inner, self.shape, execution, numbered):
             execution.budget.charge(chunk_bytes(chunk))
             found.append(chunk)

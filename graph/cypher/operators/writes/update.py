@@ -32,6 +32,7 @@ from rayft.graph.values.references import NodeRef, RelationshipRef, boxed, conca
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 _LABEL_ACTIONS = ("add_labels", "remove_labels")
+_KINDS: dict[type, Kind] = {NodeRef: Kind.NODE, RelationshipRef: Kind.RELATIONSHIP}
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,23 +104,17 @@ def _subjects(vector: Vector) -> Iterator[tuple[Kind, IntArray | None, IntArray]
             rows = np.flatnonzero(vector.valid)
             yield vector.kind, rows, vector.data[rows]
         return
-    found: dict[Kind, tuple[list[int], list[int]]] = {}
-    for row, value in enumerate(vector.to_list()):
-        if value is None:
-            continue
-        if type(value) is NodeRef:
-            kind = Kind.NODE
-        elif type(value) is RelationshipRef:
-            kind = Kind.RELATIONSHIP
-        else:
+    values = vector.to_list()
+    found: dict[Kind, list[int]] = {}
+    for row, value in enumerate(values):
+        if type(value) in _KINDS:
+            found.setdefault(_KINDS[type(value)], []).append(row)
+        elif value is not None:
             raise CypherTypeError(
                 f"Only nodes and relationships have properties to set, but got {value!r}."
             )
-        rows_ids = found.setdefault(kind, ([], []))
-        rows_ids[0].append(row)
-        rows_ids[1].append(value.id)
-    for kind, (rows_found, ids) in found.items():
-        yield kind, np.array(rows_found, dtype=np.int64), np.array(ids, dtype=np.int64)
+    for kind, places in found.items():
+        yield kind, np.array(places), np.array([values[row].id for row in places], dtype=np.int64)
 
 
 def _add(
@@ -202,11 +197,8 @@ def _named_rows(
 
 
 def _set(pending: WriteSet, kind: Kind, ids: IntArray, key: str, vector: Vector) -> None:
-    vector = stored(vector)
-    if kind is Kind.NODE:
-        pending.set_node_property(ids, key, vector)
-    else:
-        pending.set_relationship_property(ids, key, vector)
+    put = pending.set_node_property if kind is Kind.NODE else pending.set_relationship_property
+    put(ids, key, stored(vector))
 
 
 def _remove_others(

@@ -13,7 +13,7 @@ from typing import Any
 
 import numpy as np
 
-from rayft.graph.cypher.operators.base import Execution, arange
+from rayft.graph.cypher.operators.base import Execution
 from rayft.graph.cypher.operators.writes.statement_writer import stored, writer_of
 from rayft.graph.cypher.runtime.evaluation import Compiled, Context, EntityPart
 from rayft.graph.storage.base.distinct import distinct, is_ascending
@@ -70,7 +70,7 @@ def values_in_waves(
         last.values = checked_columns(new, wave.length, execution.budget.nested_properties)
         results.append(last.values)
     order = np.empty(rows.length, np.int64)
-    order[np.concatenate(waves)] = arange(rows.length)
+    order[np.concatenate(waves)] = np.arange(rows.length)
     return {key: concat_values([each[key] for each in results]).take(order) for key in values}
 
 
@@ -111,7 +111,7 @@ def _waves(ids: IntArray) -> list[IntArray]:
         return []
     order = ids.argsort(kind="stable")
     ascending = ids[order]
-    numbers = arange(len(ids)) - ascending.searchsorted(ascending)
+    numbers = np.arange(len(ids)) - ascending.searchsorted(ascending)
     sizes = np.bincount(numbers)
     if len(sizes) * _WAVE_ROWS_MIN > len(ids):
         return []

@@ -297,10 +297,8 @@ class PathMethodOperator(UnaryOperator):
         step, (fold, *others) = self.parts.expansion, self.parts.folds
         if others or not fold.is_plain_sum or step.reverse or step.only_shortest:
             return None
-        steps, sources = (
-            self.parts.listing.steps.bounded(execution),
-            group.columns[step.source].data,
-        )
+        steps = self.parts.listing.steps.bounded(execution)
+        sources = group.columns[step.source].data
         return surroundings(RowContext(execution, group), steps, fold.term, sources, reverse=False)
 
     def cheapest_route(self, execution: Execution, group: Chunk) -> Subgraph | None:
