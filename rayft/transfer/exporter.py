@@ -39,12 +39,8 @@ class ExportReader:
     ) -> None:
         self._transaction = transaction
         self._column_batches = column_batches
-        self.nodes = self._count("MATCH (n) WHERE NOT n:RayftImport RETURN count(n)")
-        self.relationships = self._count("MATCH ()-[r]->() RETURN count(r)")
-
-    def _count(self, query: str) -> int:
-        ((count,),) = self._transaction.run(query)
-        return int(count)
+        ((self.nodes,),) = transaction.run("MATCH (n) WHERE NOT n:RayftImport RETURN count(n)")
+        ((self.relationships,),) = transaction.run("MATCH ()-[r]->() RETURN count(r)")
 
     def schema(self) -> Sequence[str]:
         """The statements that create the graph's indexes, constraints and graph type."""

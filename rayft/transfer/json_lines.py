@@ -105,15 +105,14 @@ class JsonLinesWriter:
             kind = type_of(value)
             if _is_native(value, kind):
                 values[name] = value
-                continue
-            if kind == JSON:
+            elif kind == JSON:
                 values[name] = json_form(value)
                 if values[name] != value:
                     types[name] = kind
-                continue
-            texts = None if type(value) in TEMPORALS else member_texts(value)
-            values[name] = text_of(value) if texts is None else texts
-            types[name] = kind
+            else:
+                texts = None if type(value) in TEMPORALS else member_texts(value)
+                values[name] = text_of(value) if texts is None else texts
+                types[name] = kind
         record["properties"] = values
         if types:
             record["types"] = types

@@ -24,7 +24,7 @@ _ARGUMENTS: Final = ("append=True", "skip_existing=True", "key=")
 Key = tuple[str, tuple[str, ...]]  # a label and properties
 
 
-class _ImpliedNodes:
+class ImpliedNodes:
     """The source of the nodes that tables' references create if they are missing."""
 
     def __init__(self, tables: Sequence[MappedTable]) -> None:
@@ -140,7 +140,7 @@ def sources_of(
 
     That way, a reference creates a node only if no table contains it.
     """
-    return [*tables, *others, _ImpliedNodes(tables)] if tables else [*others]
+    return [*tables, *others, ImpliedNodes(tables)] if tables else [*others]
 
 
 def unique_keys(database: ImportTarget) -> list[Key]:

@@ -205,13 +205,9 @@ def _iso_date(text: str, reading: TextConventions) -> str:
         text = _ZONE_GAP.sub("", text).replace(" UTC", "Z")
         text = _HALF_DAY.sub(lambda m: f" {int(m[1]) % 12 + 12 * (m[3] == 'P')}{m[2]}", text)
     text = re.sub(r"(?<=\d) (?=\d:\d\d)", " 0", text)  # an hour with one digit
-    found = _YEAR_FIRST.fullmatch(text)
-    if found:
+    if found := _YEAR_FIRST.fullmatch(text):
         year, month, day, rest = found[1], int(found[2]), int(found[3]), found[4]
-    else:
-        found = WRITTEN_DATE.fullmatch(text)
-        if found is None:
-            return text.replace(" ", "T", 1) if re.match(r"\d{4}-\d\d-\d\d \d", text) else text
+    elif found := WRITTEN_DATE.fullmatch(text):
         first, second, year, rest = int(found[1]), int(found[3]), found[4], found[5]
         if len(year) == 2:
             if not (reading.century and reading.dates):
@@ -225,6 +221,8 @@ def _iso_date(text: str, reading: TextConventions) -> str:
                 "--dates mdy"
             )
         day, month = (first, second) if order == "dmy" else (second, first)
+    else:
+        return text.replace(" ", "T", 1) if re.match(r"\d{4}-\d\d-\d\d \d", text) else text
     return f"{year}-{month:02}-{day:02}" + (f"T{rest}" if rest else "")
 
 

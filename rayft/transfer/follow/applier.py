@@ -97,26 +97,18 @@ class Applier:
         found = changed_rows(source, self._followed, changes)
         refused = [self.screens[rows.table.mapped].refused_changes(rows) for rows in found]
         for _ in range(_CHECKS_MAX):
-            kept = self._sorted_out(found, refused, changes)
+            self.set_aside.roll_back()
+            for mapped, members in self._tables if changes.truncated else ():
+                if changes.truncated.intersection(member.oid for member in members):
+                    self.set_aside.remove_rows(self.screens[mapped].names)
+            kept = [
+                self.screens[rows.table.mapped].sorted_out(rows, bad, self.set_aside)
+                for rows, bad in zip(found, refused, strict=True)
+            ]
             difference, ids = self._difference(graph, kept, changes)
             if not (is_checked and self._refuse_violations(graph, difference, ids, kept, refused)):
                 return difference
         raise RefreshNeeded("rows go on breaking constraints")
-
-    def _sorted_out(
-        self,
-        found: Sequence[ChangedRows],
-        refused: Sequence[dict[int, Refusal]],
-        changes: NetChanges,
-    ) -> list[ChangedRows]:
-        self.set_aside.roll_back()
-        for mapped, members in self._tables if changes.truncated else ():
-            if changes.truncated.intersection(member.oid for member in members):
-                self.set_aside.remove_rows(self.screens[mapped].names)
-        return [
-            self.screens[rows.table.mapped].sorted_out(rows, bad, self.set_aside)
-            for rows, bad in zip(found, refused, strict=True)
-        ]
 
     def _refuse_violations(
         self,

@@ -73,7 +73,8 @@ def plan_migration(
     for one in successions:
         old, new = one.old, one.new
         if old and new and one.keeps_kind:
-            renamed = _renamed_properties(one) if sharing[new.scope] == 1 else {}
+            properties = [(a.property, b.property) for a, b in _surviving(one)]
+            renamed = _one_to_one(properties) if sharing[new.scope] == 1 else {}
             own, left = _property_steps(old, new, renamed, written, fallbacks, required)
             steps += [*own, *_lost_labels(old, new, news)]
             notes += (_still_required(new, column.property) for column in left)
@@ -147,10 +148,6 @@ def _surviving(one: Succession) -> Iterator[tuple[AppliedColumn, AppliedColumn]]
             yield old, new
 
 
-def _renamed_properties(one: Succession) -> dict[str, str]:
-    return _one_to_one([(old.property, new.property) for old, new in _surviving(one)])
-
-
 def _property_steps(
     old: AppliedTable,
     new: AppliedTable,
@@ -187,10 +184,12 @@ def _former_key(one: Succession, renamed: dict[str, str]) -> FormerKey | None:
     """The properties by which rows find their entities, if their key may not do that."""
     old, new = one.old, one.new
     assert old and new
-    pairs = [
-        (a, b) for a, b in _surviving(one) if renamed.get(a.property, a.property) == b.property
-    ]
-    steady = {a.property: b.property for a, b in pairs if _has_same_values(a, b)}
+    steady = {
+        a.property: b.property
+        for a, b in _surviving(one)
+        if renamed.get(a.property, a.property) == b.property
+        if (a.source_type, a.type) == (b.source_type, b.type)
+    }
     before: Sequence[str]
     before = old.key_properties or [column.property for column in old.columns if column.property]
     after = new.key_properties or [column.property for column in new.columns if column.property]
@@ -204,10 +203,6 @@ def _former_key(one: Succession, renamed: dict[str, str]) -> FormerKey | None:
     others = tuple(name for name in steady.values() if name not in new.key_properties)
     # Relationships also have their ends.
     return FormerKey(others, may_repeat) if others or new.type else None
-
-
-def _has_same_values(old: AppliedColumn, new: AppliedColumn) -> bool:
-    return (old.source_type, old.type) == (new.source_type, new.type)
 
 
 def _outdated_constraints(successions: Sequence[Succession]) -> Iterator[str]:

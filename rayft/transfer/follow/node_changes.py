@@ -15,7 +15,7 @@ import numpy as np
 from rayft.graph.storage.base.distinct import among, common, distinct
 from rayft.graph.storage.base.names import PART, ROWS
 from rayft.graph.values.vector import IntArray
-from rayft.transfer.entity_batches import Batch, Keys, key_text
+from rayft.transfer.entity_batches import Batch, Keys
 from rayft.transfer.existing import SEVERAL, Existing
 from rayft.transfer.follow.errors import RefreshNeeded
 from rayft.transfer.follow.followed_table import ChangedRows
@@ -26,6 +26,7 @@ from rayft.transfer.refresh.hashes import cell_hashes
 from rayft.transfer.refresh.matching import as_stored
 from rayft.transfer.refresh.shared_changes import SharedChanges
 from rayft.transfer.refresh.stored import StoredEntities, joined_ids, owners, read_each
+from rayft.transfer.table_import import ImpliedNodes
 
 NodeKey = tuple[str, tuple[str, ...]]  # a label, and the properties by which rows refer to it
 
@@ -202,13 +203,10 @@ class NodeChanges:
 
     def add_implied(self, tables: Sequence[ChangedRows]) -> None:
         """Add the nodes that references with the option ``create`` make or update."""
-        seen: dict[tuple[str, str], int] = {}
-        for with_properties in (True, False):
-            for changes in tables:
-                for batch in checked(changes.new.implied_nodes(seen, with_properties)):
-                    batch = batch.take(np.unique(batch.keys[0].texts(), return_index=True)[1])
-                    ids = self._with_new_ids(self.find(batch.keys[:1])[0])
-                    self._add_rows([MatchedRows(replace(batch, keys=()), ids, None)])
+        for batch in checked(ImpliedNodes([changes.new for changes in tables]).nodes()):
+            batch = batch.take(np.unique(batch.keys[0].texts(), return_index=True)[1])
+            ids = self._with_new_ids(self.find(batch.keys[:1])[0])
+            self._add_rows([MatchedRows(replace(batch, keys=()), ids, None)])
 
     def find_stored(self, columns: Sequence[Keys]) -> list[IntArray]:
         """Look nodes up in the graph as it is."""
@@ -240,12 +238,8 @@ class NodeChanges:
     def new_keys(self, key: NodeKey) -> dict[str, int]:
         """Map the key of each node that a changed row stands for to the node's id."""
         if key not in self._new_keys:
-            found = self._new_keys[key] = {}
-            for rows in self._rows_with(key):
-                columns = (rows.properties[name].to_list() for name in key[1])
-                for node, *values in zip(rows.ids.tolist(), *columns, strict=True):
-                    if None not in values:
-                        found[key_text(values)] = node
+            pairs = (pair for rows in self._rows_with(key) for pair in rows.by_key(key[1]))
+            self._new_keys[key] = dict(pairs)
         return self._new_keys[key]
 
     def deleted_by_label(self) -> dict[str, list[int]]:
@@ -254,7 +248,5 @@ class NodeChanges:
 
     def rekeyed(self, key: NodeKey) -> list[int]:
         """The stored nodes whose value of ``key`` changes."""
-        ids = []
-        for rows in self._rows_with(key):
-            ids += rows.ids[np.any([rows.differs[name] for name in key[1]], axis=0)].tolist()
-        return ids
+        ids = [rows.ids[rows.changed_in(key[1])] for rows in self._rows_with(key)]
+        return [node for some in ids for node in some.tolist()]

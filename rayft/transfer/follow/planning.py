@@ -98,9 +98,8 @@ class FollowRequest:
 class FollowPlan:
     plan: ImportPlan  # adapted to the graph type
     tables: list[tuple[MappedTable, Sequence[Member]]]  # each with the members that store its rows
-    records: list[AppliedTable]  # one for each of ``tables``
     applied: AppliedMapping  # with the steps from the earlier one
-    migration: Migration
+    migration: Migration  # its ``tables`` has a record for each of the plan's
     digest: str  # of everything that decides what a changed row means for the graph
     watch: CatalogWatch
     left_out: list[str]  # why each table that is set aside cannot be followed
@@ -287,9 +286,7 @@ class Planner:
         left_out = [problems[0] for problems in snapshot.unfit.values()]
         notes = [*plan.files.notes, *outdated.notes, *self._notes, *migration.notes]
         shown = list(dict.fromkeys(exposures(successions, self._guards)))
-        return FollowPlan(
-            plan, tables, records, applied, migration, digest, watch, left_out, notes, shown
-        )
+        return FollowPlan(plan, tables, applied, migration, digest, watch, left_out, notes, shown)
 
     def _successions(
         self, mapped: Sequence[MappedTable], records: Sequence[AppliedTable]

@@ -186,16 +186,14 @@ class RelationshipChanges:
                 if self._ends.get(ids.item(row)) != pair:
                     ids[row] = NEW
             self._kept.update(ids[ids < NEW].tolist())
-            pending.append((batch, ids, changes))
-        for (batch, ids, changes), (_, _, of_changes) in zip(pending, new, strict=True):
+            pending.append(MatchedRows(batch, ids, changes))
+        for (batch, ids, _), (_, changes, of_changes) in zip(pending, new, strict=True):
             self._take_over(changes, batch, ids)
             count = int(np.count_nonzero(ids >= NEW))
             ids[ids >= NEW] = NEW + 1 + self._created_count + np.arange(count)
             self._created_count += count
             of_changes[changes.new_changes[batch.lines - 1]] = ids
-        for rows in compared(
-            self._database, [MatchedRows(*one) for one in pending], of_nodes=False
-        ):
+        for rows in compared(self._database, pending, of_nodes=False):
             self.types[rows.names[0]].rows.append(rows)
         self.deleted -= self._kept
         return found

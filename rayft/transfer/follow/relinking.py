@@ -27,7 +27,7 @@ from rayft.transfer.follow.set_aside import (
 )
 from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.refresh.difference import NEW, RefreshRows
-from rayft.transfer.refresh.stored import read_pages
+from rayft.transfer.refresh.stored import read_rows
 
 _FORMER_KEY: Final = "rows of {} still refer to a former key"
 
@@ -135,10 +135,8 @@ class Relinking:
             yield _Loose(place, Unlinked(link, key, 0, properties))
 
     def _read(self, ids: list[int], keys: Sequence[str], *, of_nodes: bool) -> list[Sequence[Any]]:
-        if not keys:
-            return [()] * len(ids)
-        pages = read_pages(self._database, np.array(ids, np.int64), keys, of_nodes=of_nodes)
-        return [row for _, page in pages for row in zip(*(c.to_list() for c in page), strict=True)]
+        rows = read_rows(self._database, np.array(ids, np.int64), keys, of_nodes=of_nodes)
+        return [row[1:] for row in rows]
 
     def _look_up(self, link: Link, loose: Sequence[_Loose]) -> None:
         """Create the relationships whose ends exist, and set the others aside."""

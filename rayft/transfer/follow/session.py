@@ -125,7 +125,7 @@ class Session:
             gives_way=gives_way,
         ) as snapshot:
             plan = Planner(memory.request, graph, snapshot, self._database, self._applied).plan()
-            integers = [[c.name for c in one.columns if c.was_integer] for one in plan.records]
+            integers = [[c.name for c in t.columns if c.was_integer] for t in plan.migration.tables]
             applier = Applier(plan.tables, integers)
             applier.set_aside.tables = plan.left_out
             yield plan, FollowedPlan(applier, plan.digest, plan.watch, schema), snapshot.position
@@ -261,7 +261,7 @@ class Session:
         owned = followed.applier.patterns()
         graph.refuse_rivals(owned)
         goes_on(graph, [])
-        pairs = zip(tables, plan.records, strict=True)
+        pairs = zip(tables, plan.migration.tables, strict=True)
         former_keys = {t.table.origin: r.former_key for t, r in pairs if r.former_key is not None}
         refresh = TableRefresh(
             graph, followed.applier, former_keys, self._check, has_filled=self._is_same_source

@@ -25,7 +25,6 @@ from rayft.transfer.follow.followed_table import Link, links_of
 from rayft.transfer.follow.node_changes import NodeKey
 from rayft.transfer.follow.row_names import RowName, RowNames, shown_key
 from rayft.transfer.import_target import ImportTarget
-from rayft.transfer.refresh.constraint_check import changed_in
 from rayft.transfer.refresh.difference import NEW, Difference, Violation
 
 NAMES_MAX: Final = 10
@@ -165,32 +164,23 @@ class SetAside:
 
     # ----------------------------------------------------------------- unique values
 
-    def _free_conflicts(
-        self, graph: ImportTarget, is_affected: Callable[[Constraint], bool]
-    ) -> Iterator[Place]:
+    def _free_conflicts(self, graph: ImportTarget, written: Difference | None) -> Iterator[Place]:
         by_constraint: dict[Constraint, list[Place]] = defaultdict(list)
         for place, conflict in islice(self._conflicts.items(), _WATCHED_CONFLICTS_MAX):
             by_constraint[conflict.constraint].append(place)
         for constraint, places in by_constraint.items():
-            if is_affected(constraint):
+            if written is None or written.may_free(constraint):
                 values = [self._conflicts[place].values for place in places]
                 held = {number for number, _ in constraint.holders(graph, values)}
                 yield from (place for number, place in enumerate(places) if number not in held)
 
     def has_free_values(self, graph: ImportTarget, written: Difference | None) -> bool:
         """Whether a unique value has become free, perhaps by ``written``, that a row waits for."""
-
-        def is_affected(constraint: Constraint) -> bool:
-            if written is None or written.handovers(of_nodes=constraint.of_nodes).deleted:
-                return True
-            groups = written.rows(of_nodes=constraint.of_nodes)
-            return any(changed_in(rows, constraint.properties).any() for rows in groups)
-
-        return any(self._free_conflicts(graph, is_affected))
+        return any(self._free_conflicts(graph, written))
 
     def ignore_free_values(self, graph: ImportTarget) -> None:
         """Stop watching the values that are free already, such as those of hidden entities."""
-        while free := list(self._free_conflicts(graph, lambda constraint: True)):
+        while free := list(self._free_conflicts(graph, None)):
             for place in free:
                 del self._conflicts[place]
 

@@ -164,11 +164,10 @@ class ChangeStream:
             self.drain("the source has new tables or keys")
         elif time.monotonic() - self._checked_at > _CHECK_SECONDS:
             self._checked_at = time.monotonic()
-            if schema_version(self._graph) != plan.schema:
-                if plan.applier.set_aside.has_refusals() or not self._is_current():
-                    self.drain("the constraints of the graph have changed")
-            else:
+            if schema_version(self._graph) == plan.schema:
                 self._check_conflicts(None)
+            elif plan.applier.set_aside.has_refusals() or not self._is_current():
+                self.drain("the constraints of the graph have changed")
 
     def _check_conflicts(self, difference: Difference | None) -> None:
         if self._plan.applier.set_aside.has_free_values(self._graph, difference):

@@ -60,9 +60,9 @@ class TransactionGatherer:
     def add(self, message: Message | None, size_bytes: int) -> None:
         """Raises ``RefreshNeeded`` for the open transaction. ``batch`` stays valid."""
         members = self._applier.members
-        self._has_changes |= isinstance(message, RowChange | Truncate)
-        if isinstance(message, RowChange):
-            if message.table in members:
+        if isinstance(message, RowChange | Truncate):
+            self._has_changes = True
+            if isinstance(message, Truncate) or message.table in members:
                 self._add_change(message, size_bytes)
         elif isinstance(message, Begin):
             self._open, self._open_bytes, self._has_changes = [], 0, False
@@ -71,8 +71,6 @@ class TransactionGatherer:
             self._commit(message.position)
         elif isinstance(message, Keepalive) and self._open is None:
             self.batch.position = max(self.batch.position, message.position)
-        elif isinstance(message, Truncate):
-            self._add_change(message, size_bytes)
         elif isinstance(message, TableLayout) and message.table in members:
             _check_layout(message, members[message.table])
 

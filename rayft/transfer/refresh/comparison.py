@@ -18,13 +18,7 @@ from rayft.graph.storage.base.distinct import among, common, distinct, without
 from rayft.graph.values.vector import BoolArray, IntArray
 from rayft.transfer.checked_writes import key_rule
 from rayft.transfer.entities import Origin, Skipped
-from rayft.transfer.entity_batches import (
-    Batch,
-    Keys,
-    Matching,
-    NodeIdentity,
-    key_text,
-)
+from rayft.transfer.entity_batches import Batch, Keys, Matching, NodeIdentity
 from rayft.transfer.existing import SEVERAL, Existing
 from rayft.transfer.id_table import NOWHERE, IdTable
 from rayft.transfer.import_target import ImportTarget
@@ -117,23 +111,20 @@ class TableComparison:
         matcher.add(replace(batch, retyped=batch.match_by or ()), former_key)
 
     def _reported(self, batches: Iterable[Batch]) -> Iterator[Batch]:
+        """Yield the batches with rows. Note their bad rows, and what their writes must check."""
+        difference = self._difference
         for batch in batches:
             self._progress(len(batch) + len(batch.skipped))
             for row in batch.skipped:
                 if self._following:
                     self._following.bad_rows.append(row)
                 if not (self._following and row.is_reference):
-                    self._difference.bad_rows.skip(row)
+                    difference.bad_rows.skip(row)
             if len(batch):
-                self._add_rules(batch)
+                if self._following is None:  # a subscriber is its tables' only writer
+                    rules = difference.relationship_rules if batch.ends else difference.node_rules
+                    rules.update(key_rule(batch, names[0]) for names in batch.names if names)
                 yield batch
-
-    def _add_rules(self, batch: Batch) -> None:
-        """Note what the writes of a batch must check. A subscriber is its tables' only writer."""
-        if self._following is None:
-            difference = self._difference
-            rules = difference.relationship_rules if batch.ends else difference.node_rules
-            rules.update(key_rule(batch, names[0]) for names in batch.names if names)
 
     def _compare_nodes(self, batches: Iterable[Batch]) -> IntArray:
         """Compare the node rows with the graph, and return the node id of each row."""
@@ -184,11 +175,13 @@ class TableComparison:
             ids = joined_ids([ids for labels, ids in nodes.items() if is_meant(labels)])
             return distinct(ids[ids < NEW])
 
-        gained, lost = self._difference.gained_labels, self._difference.lost_labels
+        gained = self._difference.gained_labels
+        lost = self._difference.lost_labels
         kept = without(having(bool), np.fromiter(self._nodes.shared.listings, np.int64))
         named = {one for labels in nodes for one in labels if (labels[0], one) not in self._implied}
         for label in dict.fromkeys(chain(*nodes)):
-            wanted, stored = having({label}.issubset), self._nodes.members(label).ids
+            wanted = having({label}.issubset)
+            stored = self._nodes.members(label).ids
             gained[label] = without(wanted, stored)
             if label in named:
                 lost[label] = common(without(stored, wanted), kept)
@@ -224,9 +217,8 @@ class TableComparison:
             changes = self._relationships.changes[name]
             is_meant = stored.claimed | self._are_between(stored, ~stored.claimed, pairs)
             changes.stored_count = int(np.count_nonzero(is_meant))
-            changes.removed = stored.ids[is_meant & ~stored.claimed]
-            kept = self._following.kept_relationships if self._following else changes.removed[:0]
-            changes.removed = without(changes.removed, kept)
+            kept = self._following.kept_relationships if self._following else stored.ids[:0]
+            changes.removed = without(stored.ids[is_meant & ~stored.claimed], kept)
             listed = without(others.ids[self._are_between(others, is_listed, pairs)], kept)
             columns = self._relationships.columns[name]
             self._relationships.shared.release(changes, listed, [name], (), columns)
@@ -343,11 +335,8 @@ class TableComparison:
             if identity.label in rows.names and rows.properties.keys() >= {*identity.properties}:
                 rows = rows.take(np.flatnonzero(~among(rows.ids, others)))
                 outdated.append(rows.ids)
-                columns = (rows.properties[name].to_list() for name in identity.properties)
-                for node, *key in zip(rows.ids.tolist(), *columns, strict=True):
-                    if None not in key:
-                        text = key_text(key)
-                        written[text] = node if written.get(text, node) == node else SEVERAL
+                for text, node in rows.by_key(identity.properties):
+                    written[text] = node if written.get(text, node) == node else SEVERAL
         return written, distinct(joined_ids(outdated))
 
 

@@ -15,8 +15,8 @@ from rayft.graph.values.vector import IntArray
 from rayft.transfer.constraints import Constraint, checkable_constraints
 from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.mapping.model import TableMapping
-from rayft.transfer.refresh.difference import NEW, Difference, RefreshRows, Violation
-from rayft.transfer.refresh.stored import StoredEntities, joined_ids, read_pages
+from rayft.transfer.refresh.difference import NEW, Difference, Violation
+from rayft.transfer.refresh.stored import StoredEntities, joined_ids, read_rows
 
 
 def check_constraints(
@@ -40,14 +40,8 @@ def _is_only_key(
     created_by = {
         r.key for m in mappings for r in (*m.ends, *m.references) if r.create and r.label == owner
     }
-    is_changed = any(changed_in(rows, key).any() for rows in difference.rows(of_nodes=True))
+    is_changed = any(rows.changed_in(key).any() for rows in difference.rows(of_nodes=True))
     return is_matched and created_by <= {key} and not is_changed
-
-
-def changed_in(rows: RefreshRows, properties: Sequence[str]) -> np.ndarray:
-    """Return a mask of the rows that overwrite any of ``properties``."""
-    masks = [rows.differs[name] for name in properties if name in rows.differs]
-    return np.asarray(np.any([np.zeros(len(rows.ids), np.bool_), *masks], axis=0))
 
 
 class _ConstraintCheck:
@@ -81,14 +75,10 @@ class _ConstraintCheck:
 
     def _future_values(self) -> dict[int, list[Any]]:
         """Map the id of each affected entity to its constrained values after the refresh."""
-        constraint, values = self._constraint, dict[int, list[Any]]()
+        constraint = self._constraint
         properties, stored = constraint.properties, self._affected_ids()
-        for some, page in read_pages(
-            self._database, stored, properties, of_nodes=constraint.of_nodes
-        ):
-            columns = (column.to_list() for column in page)
-            for entity, *cells in zip(stored[some].tolist(), *columns, strict=True):
-                values[entity] = cells
+        found = read_rows(self._database, stored, properties, of_nodes=constraint.of_nodes)
+        values = {entity: cells for entity, *cells in found}
         for rows in self._groups:
             is_added = (rows.ids >= NEW) & (constraint.owner in rows.names)
             for entity in rows.ids[is_added].tolist():
@@ -105,9 +95,7 @@ class _ConstraintCheck:
     def _affected_ids(self) -> IntArray:
         """The ids of stored entities that gain the label, or whose constrained values change."""
         constraint = self._constraint
-        ids = joined_ids(
-            [rows.ids[changed_in(rows, constraint.properties)] for rows in self._groups]
-        )
+        ids = joined_ids([one.ids[one.changed_in(constraint.properties)] for one in self._groups])
         if len(ids):  # a node may have labels that the input does not name
             members = StoredEntities(
                 self._database, constraint.owner, of_nodes=constraint.of_nodes

@@ -1,7 +1,7 @@
 """``Difference``: the changes that a refresh must make under its options, and their counts."""
 
 from collections import Counter, defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
@@ -14,7 +14,7 @@ from rayft.graph.storage.confirmations import Confirmation
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 from rayft.transfer.constraints import Constraint
 from rayft.transfer.entities import FileProblem, Skipped
-from rayft.transfer.entity_batches import Batch
+from rayft.transfer.entity_batches import Batch, key_text
 from rayft.transfer.importer import ImportReport
 from rayft.transfer.refresh.stored import joined_ids
 from rayft.transfer.refresh.summary import REMOVED_FRACTION_MAX, RefreshSummary
@@ -68,6 +68,17 @@ class RefreshRows:
     @property
     def changed(self) -> IntArray:
         return np.flatnonzero(np.any([*self.differs.values()], axis=0))
+
+    def changed_in(self, properties: Sequence[str]) -> BoolArray:
+        """Return a mask of the rows that overwrite any of ``properties``."""
+        masks = [self.differs[name] for name in properties if name in self.differs]
+        return np.asarray(np.any([np.zeros(len(self.ids), np.bool_), *masks], axis=0))
+
+    def by_key(self, key: Sequence[str]) -> Iterator[tuple[str, int]]:
+        """Yield the text of each row's key, with its entity. A key with a null is left out."""
+        columns = (self.properties[name].to_list() for name in key)
+        rows = zip(self.ids.tolist(), *columns, strict=True)
+        return ((key_text(values), entity) for entity, *values in rows if None not in values)
 
     def take(self, numbers: IntArray) -> RefreshRows:
         if len(numbers) == len(self.ids):
@@ -203,6 +214,12 @@ class Difference:
         """Return the added and changed rows of all labels (``of_nodes``) or of all types."""
         named = self.labels if of_nodes else self.types
         return [rows for changes in named.values() for rows in (*changes.rows, *changes.released)]
+
+    def may_free(self, constraint: Constraint) -> bool:
+        """Whether a unique value of a constraint may become free before the additions."""
+        groups = self.rows(of_nodes=constraint.of_nodes)
+        updates = (rows.changed_in(constraint.properties).any() for rows in groups)
+        return bool(self.handovers(of_nodes=constraint.of_nodes).deleted) or any(updates)
 
     def deleted(self, *, of_nodes: bool) -> IntArray:
         """Return the ids of the nodes (``of_nodes``) or relationships that the refresh deletes."""

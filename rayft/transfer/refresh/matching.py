@@ -221,15 +221,9 @@ class Matcher:
         found = []
         for name in self._places | self._stored:
             own = ids[joined_ids(self._places[name])]
-            stored = self._stored.get(name)
-            changes = self.changes.get(name)
+            count = self.changes[name].stored_count if name in self.changes else 0
             # Without that, the input stands for only some of these entities.
-            is_whole = (
-                stored is not None
-                and changes is not None
-                and not self._database.part
-                and (0 < changes.stored_count == len(stored.ids))
-            )
+            is_whole = not self._database.part and 0 < count == len(self._stored[name].ids)
             bounds = bounds_of(distinct(own[own < NEW]))
             if bounds or is_whole:
                 keys = tuple(self.columns[name])

@@ -20,7 +20,7 @@ class SharedChanges(SharedEntities):
     """Takes all rows first, then the entities that may have lost theirs, and then ``finish``."""
 
     def __init__(self, database: ImportTarget, *, of_nodes: bool, answer: str = "") -> None:
-        super().__init__(database, of_nodes=of_nodes, takes_unclaimed=answer == "take")
+        super().__init__(database, of_nodes=of_nodes, answer=answer)
         self._rows: list[tuple[RefreshRows, IntArray, ListedRows]] = []
         self.lost_labels: dict[str, list[int]] = defaultdict(list)
         self._leaves_unclaimed = answer == "leave"

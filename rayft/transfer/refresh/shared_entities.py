@@ -17,7 +17,7 @@ from rayft.graph.values.vector import BoolArray, IntArray, Vector
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.entity_batches import KEY_SEPARATOR, Batch, Matching, id_text
 from rayft.transfer.import_target import ImportTarget
-from rayft.transfer.refresh.stored import owners, read_pages, rows_of
+from rayft.transfer.refresh.stored import owners, read_rows, rows_of
 
 
 class ListedRows(NamedTuple):
@@ -31,15 +31,13 @@ class ListedRows(NamedTuple):
 class SharedEntities:
     """The listings of nodes or of relationships, as a load changes them.
 
-    With ``takes_unclaimed``, a listing without a part becomes this part's, instead of staying.
+    With the ``answer`` "take", a listing without a part becomes this part's, instead of staying.
     """
 
-    def __init__(
-        self, database: ImportTarget, *, of_nodes: bool, takes_unclaimed: bool = False
-    ) -> None:
+    def __init__(self, database: ImportTarget, *, of_nodes: bool, answer: str = "") -> None:
         self.database = database
         self._of_nodes = of_nodes
-        self._parts = {database.part, ""} if takes_unclaimed else {database.part}
+        self._parts = {database.part, ""} if answer == "take" else {database.part}
         self._stored: dict[int, dict[str, Any]] = {}
         # The stored part and rows of the entities whose ``records`` have changed.
         self.assumed: dict[int, list[Any]] = {}
@@ -53,10 +51,8 @@ class SharedEntities:
     def read(self, ids: IntArray) -> None:
         """Read the listings of entities. Raises ``FileProblem``."""
         ids = np.array([one for one in set(ids.tolist()) if one not in self._stored], np.int64)
-        for some, page in read_pages(self.database, ids, (PART, ROWS), of_nodes=self._of_nodes):
-            columns = (column.to_list() for column in page)
-            for entity, part, rows in zip(ids[some].tolist(), *columns, strict=True):
-                self._stored[entity] = {PART: part, ROWS: rows}
+        listed = read_rows(self.database, ids, (PART, ROWS), of_nodes=self._of_nodes)
+        self._stored |= {entity: {PART: part, ROWS: rows} for entity, part, rows in listed}
         unlisted = [e for e in ids.tolist() if self._stored[e][PART] or not self._stored[e][ROWS]]
         query = f"RETURN i, {'labels(x)' if self._of_nodes else '[]'}, keys(x)"
         found = rows_of(self.database, np.array(unlisted), query, of_nodes=self._of_nodes)

@@ -172,6 +172,14 @@ def read_pages(
         start, size = start + count, min(PAGE_ROWS_MAX, 1 + count * _PAGE_BYTES // len(page))
 
 
+def read_rows(
+    database: ImportTarget, ids: IntArray, keys: Sequence[str], *, of_nodes: bool
+) -> Iterator[tuple[Any, ...]]:
+    """Yield the id of each entity, followed by its values of ``keys``."""
+    for some, page in read_pages(database, ids, keys, of_nodes=of_nodes):
+        yield from zip(ids[some].tolist(), *(column.to_list() for column in page), strict=True)
+
+
 def _encoded_ids(ids: IntArray) -> bytes:
     return encode_column(Vector(Kind.INT, ids))
 
