@@ -90,9 +90,7 @@ class NumberVector:
     @staticmethod
     def from_big_endian(kind: int, data: bytes) -> NumberVector:
         """Make a vector from big-endian bytes. Raises ``ValueError`` as the constructor does."""
-        size = _DTYPES[kind].itemsize
-        whole = data[: len(data) - len(data) % size]
-        if len(whole) != len(data):
+        if len(data) % _DTYPES[kind].itemsize:
             return NumberVector(kind, data)  # the constructor raises the error
         swapped = np.frombuffer(data, _DTYPES[kind].newbyteorder(">")).astype(_DTYPES[kind])
         return NumberVector(kind, swapped.tobytes())

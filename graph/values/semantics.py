@@ -269,14 +269,7 @@ def _compare_maps(a: dict[str, Any], b: dict[str, Any], work: Work) -> int | Non
     left, right = (len(a), sorted(a)), (len(b), sorted(b))
     if left != right:
         return -1 if left < right else 1
-    work.enter(len(a))
-    order: int | None = 0
-    for key in left[1]:
-        order = compare(a[key], b[key], work)
-        if order != 0:
-            break
-    work.level -= 1
-    return order
+    return compare([a[key] for key in left[1]], [b[key] for key in left[1]], work)
 
 
 # ----------------------------------------------------------------------------- orderability

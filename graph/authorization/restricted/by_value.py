@@ -123,7 +123,7 @@ class ValueJudge:
         return False
 
     def _case_test(self, name: str | None, condition: PropertyCondition | None) -> Test:
-        judged, has_name = self._judged, _always
+        judged, has_name = self._judged, always
         if name is not None:
             has_name = (
                 judged.label_test(name) if self._of_nodes else partial(_has_type, self._root, name)
@@ -148,7 +148,7 @@ def _memoized(
     return is_allowed
 
 
-def _always(_: int, /) -> bool:
+def always(_: int, /) -> bool:
     return True
 
 

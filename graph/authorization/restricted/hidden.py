@@ -79,14 +79,11 @@ class _HiddenSet:
         if (states := self.place[0]()) is not None:
             states.pop(self.place[1], None)
 
-    def _pay(self, work: int) -> bool:
-        """Add the credit for checking ``work`` ids, and return whether the search is due."""
-        self._credit += work + _READ_IDS
-        return self._credit >= self._price
-
     def _continue(self, work: int, step: Callable[[], int]) -> None:
-        """Take steps of the search, unless another thread does. ``step`` returns its cost."""
-        if not self._searching.acquire(blocking=False):
+        """Add the credit for ``work`` ids, and take the steps that are due, unless another thread
+        does. ``step`` returns its cost."""
+        self._credit += work + _READ_IDS
+        if self._credit < self._price or not self._searching.acquire(blocking=False):
             return
         try:
             allowance = _SEARCHED_PER_CHECKED * (work + _READ_IDS)
@@ -129,8 +126,7 @@ class HiddenNodes(_HiddenSet):
 
     def search(self, root: Root, work: int, allowed: Callable[[IntArray], BoolArray]) -> None:
         """Note that a read checks ``work`` ids, and continue the search if that is due."""
-        if self._pay(work):
-            self._continue(work, lambda: self._step(root, allowed))
+        self._continue(work, lambda: self._step(root, allowed))
 
     def _step(self, root: Root, allowed: Callable[[IntArray], BoolArray]) -> int:
         ids = _NO_IDS
@@ -193,8 +189,7 @@ class HiddenRelationships(_HiddenSet):
 
     def search(self, root: Root, work: int) -> None:
         """Note that a read checks ``work`` ids, and continue the search if that is due."""
-        if self._pay(work):
-            self._continue(work, lambda: self._step(root))
+        self._continue(work, lambda: self._step(root))
 
     def _step(self, root: Root) -> int:
         if not self._priced:

@@ -146,10 +146,16 @@ class RestrictedReads(CheckedWrites):
 
         A self-loop has one endpoint, and any other relationship has two.
         """
-        if "types" in self._counts:
-            return self._scanned_type_counts(type)
-        counts = self._known_type_counts(type, 2 * self._root.relationship_count)
-        return counts or self._scanned_type_counts(type)
+        if "types" not in self._counts:
+            if known := self._known_type_counts(type, 2 * self._root.relationship_count):
+                return known
+            self._counts["types"] = self._count_types()
+        if type is None:
+            count, ends = self._counts["types"].sum(axis=0).tolist()
+        else:
+            number = self._root.type_id(type)
+            count, ends = (0, 0) if number is None else self._counts["types"][number].tolist()
+        return count, ends
 
     def _known_type_counts(self, type: str | None, work: int) -> tuple[int, int] | None:
         """Like ``_type_counts``; None if only a scan, which checks ``work`` ids, can tell."""
@@ -167,16 +173,6 @@ class RestrictedReads(CheckedWrites):
         if shown is None:
             all_count, all_ends = _counts_without(root, hidden, None)
             return all_count - count, all_ends - ends
-        return count, ends
-
-    def _scanned_type_counts(self, type: str | None) -> tuple[int, int]:
-        if "types" not in self._counts:
-            self._counts["types"] = self._count_types()
-        if type is None:
-            count, ends = self._counts["types"].sum(axis=0).tolist()
-        else:
-            number = self._root.type_id(type)
-            count, ends = (0, 0) if number is None else self._counts["types"][number].tolist()
         return count, ends
 
     def _count_types(self) -> IntArray:

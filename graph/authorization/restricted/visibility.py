@@ -16,7 +16,7 @@ from functools import partial
 import numpy as np
 
 from rayft.graph.authorization.privileges import AccessRule
-from rayft.graph.authorization.restricted.by_value import ValueJudge
+from rayft.graph.authorization.restricted.by_value import ValueJudge, always
 from rayft.graph.authorization.restricted.hidden import (
     HiddenNodes,
     HiddenRelationships,
@@ -303,7 +303,7 @@ class Visibility:
         """Return a predicate for the visibility of a node, valid until the root changes."""
         rule = self.rules.nodes
         if rule.allows_all:
-            return _always
+            return always
         # To test a single label is as fast as a lookup among the hidden nodes.
         is_simple = not rule.condition_keys and len(rule.denied) + len(rule.granted or ()) == 1
         hidden = None if is_simple else self.hidden_nodes()
@@ -365,10 +365,6 @@ def _label_test(rule: AccessRule, root: Root) -> Test:
         return granted is None or any([has_label(node) for has_label in granted])  # noqa: C419
 
     return test
-
-
-def _always(_: int, /) -> bool:
-    return True
 
 
 def _both(first: Test, second: Test, entity: int) -> bool:

@@ -18,6 +18,13 @@ def aggregate_item(name: str, value: Expression) -> AggregateItem:
     return AggregateItem(name, "count", (), False)
 
 
+def counted_variable(item: AggregateItem) -> str | None:
+    """Return ``x`` if the aggregate is ``count(x)`` of a variable, without DISTINCT; else None."""
+    if item.function != "count" or item.distinct or not item.arguments:
+        return None
+    return item.arguments[0].name if isinstance(item.arguments[0], Variable) else None
+
+
 def heeds_duplicates(item: AggregateItem) -> bool:
     return not item.distinct and not definition_of(item.function).ignores_duplicates
 

@@ -59,10 +59,6 @@ def _counted(step: p.CountMatches) -> _Use:
     return (*found, step.weight, *[measure.name for measure in step.measures]), anchor
 
 
-def _scanned(step: Scan) -> _Use:
-    return (step.variable,), ()
-
-
 def _entry[Node: p.Plan](
     kind: type[Node], use: Callable[[Node], _Use]
 ) -> tuple[type, Callable[[p.Plan], _Use]]:
@@ -71,7 +67,7 @@ def _entry[Node: p.Plan](
 
 
 _ENTRIES = (
-    *[_entry(kind, _scanned) for kind in get_args(Scan)],
+    *[_entry(kind, lambda s: ((s.variable,), ())) for kind in get_args(Scan)],
     _entry(p.Aggregation, lambda s: ((*dict(s.keys), *[item.name for item in s.aggregates]), ())),
     _entry(p.Apply, lambda s: (dict(s.names), s.imports)),
     _entry(p.AsEntity, lambda s: ((s.variable,), (s.variable,))),
@@ -219,12 +215,10 @@ def read_for(step: p.Plan, asked: Iterable[str]) -> Names:
         return needed
     step = narrow
     bound, read = map(_names, _use(step))
-    if isinstance(step, p.Apply):
+    if isinstance(step, (p.Apply, p.Cartesian)):
         return (needed - bound) | read
     if isinstance(step, p.Memoize):
         return (needed - bound) | read | free_variables(step.equal and step.equal[0])
-    if isinstance(step, p.Cartesian):
-        return needed - bound
     if isinstance(step, p.HashJoin):
         return (needed - bound) | free_variables(step.left_keys)
     if isinstance(step, (p.CountMatches, p.KeepOrder)):

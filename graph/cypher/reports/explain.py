@@ -255,7 +255,5 @@ def _name(node: p.Plan) -> str:
 
 def _identifiers(node: p.Plan) -> list[str]:
     """The variables that a plan node binds, excluding internal columns."""
-    names = sorted(bound_by(node))
-    return [
-        name for name in dict.fromkeys(map(written_name, names)) if not name.startswith(p.HIDDEN)
-    ]
+    names = dict.fromkeys(map(written_name, sorted(bound_by(node))))
+    return [name for name in names if not name.startswith(p.HIDDEN)]

@@ -154,8 +154,7 @@ def _counted(node: p.CountMatches) -> str:
     tests = [name(variable) + labels_text((label,)) for variable, label in pattern.labels]
     tests += [f"{name(one)} <> {name(other)}" for one, other in pattern.unequal]
     for link in pattern.links:
-        step = arrow(link.types, link.direction, link.relationship if link.tests else None)
-        path = f"({name(link.source)}){step}({name(link.target)})"
+        path = _step(link, link.relationship if link.tests else None)
         own = " AND ".join(map(text, link.tests))
         if link.role == "each":
             paths.append(path)
@@ -164,13 +163,10 @@ def _counted(node: p.CountMatches) -> str:
             negation = "NOT" if link.role == "none" else ""
             tests.append(_words(negation, "EXISTS {", path, own and f"WHERE {own}", "}"))
     where = " AND ".join(tests)
-    by = _names(node.outputs)
     given = [] if node.weight is None else [f"count(*) AS {name(node.weight)}"]
     given += [f"{m.function}({text(m.value)}) AS {name(m.name)}" for m in node.measures]
-    matched = _words(", ".join(paths), where and f"WHERE {where}")
-    return _words(
-        matched, _words("WITH", ", ".join(filter(None, [by, *given]))) if by or given else ""
-    )
+    kept = ", ".join(filter(None, [_names(node.outputs), *given]))
+    return _words(", ".join(paths), where and f"WHERE {where}", kept and f"WITH {kept}")
 
 
 def _ends(node: p.ExpandEnds) -> str:
@@ -235,10 +231,6 @@ def _roll_up(node: p.RollUp) -> str:
 def _join(node: p.HashJoin) -> str:
     pairs = zip(node.left_keys, node.right_keys, strict=True)
     return " AND ".join(text(s.Binary("=", left, right)) for left, right in pairs)
-
-
-def _apply(node: p.Apply) -> str:
-    return f"sees {_names(node.imports)}" if node.imports else ""
 
 
 # writes
@@ -322,7 +314,7 @@ _DETAILS: dict[type, Callable[[Any], str]] = {
     p.RollUp: _roll_up,
     p.HashJoin: _join,
     p.Memoize: lambda n: _names(n.keys) + (f"; by {text(n.equal[1])}" if n.equal else ""),
-    p.Apply: _apply,
+    p.Apply: lambda n: f"sees {_names(n.imports)}" if n.imports else "",
     p.Create: _created,
     p.Update: lambda n: " ".join(map(_update, n.items)),
     p.Delete: lambda n: listed(n.expressions),

@@ -42,10 +42,8 @@ def _lines(node: dict[str, Any], depth: int) -> Iterator[tuple[str, dict[str, An
     while stack:
         node, depth = stack.pop()
         yield "| " * depth + "+" + node["operatorType"], node
-        first, *others = node["children"] or [None]
-        if first is not None:
-            stack.append((first, depth))
-        stack.extend((other, depth + 1) for other in reversed(others))
+        stack.extend((first, depth) for first in node["children"][:1])
+        stack.extend((other, depth + 1) for other in reversed(node["children"][1:]))
 
 
 def _cell(arguments: dict[str, Any], key: str, form: str) -> str:

@@ -35,7 +35,7 @@ from typing import NamedTuple
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
-from rayft.graph.cypher.algebra.aggregates import heeds_duplicates, takes_weights
+from rayft.graph.cypher.algebra.aggregates import counted_variable, heeds_duplicates, takes_weights
 from rayft.graph.cypher.algebra.columns import DEPENDENT, bound_by, extended, narrowed, read_for
 from rayft.graph.cypher.algebra.effects import is_random_step, steps
 from rayft.graph.cypher.algebra.properties import sorts, streams_in_order, work_of
@@ -187,7 +187,7 @@ class _Rewriter:
         if not isinstance(step, p.Optional) or is_random_step(plan) or is_random_step(step):
             return plan
         names = {name for name in bound_by(step) if _marked(step.inner, name, "") is step.inner}
-        counting = [item for item in plan.aggregates if _counted_variable(item) in names]
+        counting = [item for item in plan.aggregates if counted_variable(item) in names]
         others = tuple(item for item in plan.aggregates if item not in counting)
         if not counting or any(map(heeds_duplicates, others)):
             return plan
@@ -204,7 +204,7 @@ class _Rewriter:
         It becomes ``count(*)``, or the count of a marker column if an OPTIONAL MATCH binds ``x``.
         """
         for number, item in enumerate(plan.aggregates):
-            if (counted := _counted_variable(item)) is not None:
+            if (counted := counted_variable(item)) is not None:
                 mark = self._fresh("found")
                 rows = _marked(plan.input, counted, mark)
                 if rows is not None:
@@ -492,11 +492,10 @@ def _as_degree(gathered: Gathered, first: p.Step, needed: Names) -> p.Degree | N
         if not 0 < first.nodes <= first.rows or not may_move:
             return None
         nodes = node_scan(first, source, labels)
+        predicates: list[s.Expression]
         predicates = [s.HasLabels(s.Variable(source), (label,)) for label in labels[1:]]
-        for predicate in (
-            *predicates,
-            *(test.predicate for test in tests if isinstance(test, p.Filter)),
-        ):
+        predicates += [test.predicate for test in tests if isinstance(test, p.Filter)]
+        for predicate in predicates:
             nodes = p.Filter(nodes, predicate, rows=nodes.rows)
     elif labels or tests or gathered.anchor != source:
         return None
@@ -523,13 +522,6 @@ def _helps_few_rows(rows: _WeightedPlan, reader: p.Plan) -> bool:
     items = reader.aggregates if isinstance(reader, p.Aggregation) else ()
     has_degree = rows.weight is not None or isinstance(rows.plan, p.Degree)
     return has_degree and all(len(item.arguments) < 2 for item in items)
-
-
-def _counted_variable(item: p.AggregateItem) -> str | None:
-    """Return ``x`` if the aggregate is ``count(x)`` of a variable, without DISTINCT; else None."""
-    if item.function != "count" or item.distinct or not item.arguments:
-        return None
-    return item.arguments[0].name if isinstance(item.arguments[0], s.Variable) else None
 
 
 def _stops_sooner(listing: p.Plan, counting: p.Plan) -> bool:

@@ -105,20 +105,21 @@ def _lists_among(path: p.BuildPath) -> set[str] | None:
 
 def _with_lengths(step: _Step, path: p.BuildPath, lists: set[str]) -> _Step:
     """Rewrite reads of a path's length, ends and elements to use the underlying columns."""
-    nodes = call("nodes", Variable(path.variable))
+    whole = Variable(path.variable)
+    nodes = call("nodes", whole)
+    steps = call("relationships", whole)
     sizes = [call("size", Variable(name)) for name in path.relationships if name in lists]
     sizes += [Literal(1)] * (len(path.relationships) - len(sizes))
-    lengths = dict.fromkeys(_lengths_of(path), length := reduce(partial(Binary, "+"), sizes))
+    length = reduce(partial(Binary, "+"), sizes)
+    lengths = dict.fromkeys((call("length", whole), call("size", steps)), length)
     lengths[call("size", nodes)] = Binary("+", length, Literal(1))
     for end, at in (("head", 0), ("last", -1)):
         lengths[call(end, nodes)] = lengths[Index(nodes, Literal(at))] = Variable(path.nodes[at])
     if not lists:
-        steps = call("relationships", Variable(path.variable))
         lengths[nodes] = ListLiteral(tuple(map(Variable, path.nodes)))
         lengths[steps] = ListLiteral(tuple(map(Variable, path.relationships)))
 
     elif len(path.relationships) > 1:
-        steps = call("relationships", Variable(path.variable))
         folds = [e for e in descendants(own_parts(step)) if type(e) is Reduce and e.source == steps]
         lengths |= {fold: _by_parts(fold, path, lists) for fold in folds}
 
@@ -127,8 +128,7 @@ def _with_lengths(step: _Step, path: p.BuildPath, lists: set[str]) -> _Step:
             return substitute(node, lengths)
         return node if isinstance(node, p.Plan) and node is not step else None
 
-    changed: _Step = rewrite(step, visit)
-    return changed
+    return rewrite(step, visit)
 
 
 def _by_parts(fold: Reduce, path: p.BuildPath, lists: set[str]) -> Expression:
@@ -147,9 +147,3 @@ def _by_parts(fold: Reduce, path: p.BuildPath, lists: set[str]) -> Expression:
         else:
             value = substitute(fold.body, {total: value, Variable(fold.variable): Variable(name)})
     return value
-
-
-def _lengths_of(path: p.BuildPath) -> list[Expression]:
-    """Return the equivalent expressions ``length(p)`` and ``size(relationships(p))``."""
-    whole = Variable(path.variable)
-    return [call("length", whole), call("size", call("relationships", whole))]

@@ -9,6 +9,7 @@ from itertools import chain
 from typing import Any
 
 from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.syntax.trees import conjuncts
 
 # The pseudo property key for a pattern that selects a node by its id.
 BY_ID = None
@@ -80,7 +81,9 @@ class AnchorFinder:
         """Yield each constrained property key of a node pattern, with its possible values."""
         if isinstance(node.properties, s.MapLiteral):
             yield from ((key, self._values(value)) for key, value in node.properties.items)
-        for test in (*_conjuncts(node.where), *_conjuncts(where)):
+        for test in (*conjuncts(node.where), *conjuncts(where)):
+            if not isinstance(test, s.Binary):
+                continue
             sides = [(test.left, test.right), (test.right, test.left)]
             for own, other in {"=": sides, "IN": sides[:1]}.get(test.operator, ()):
                 values = (self._values if test.operator == "=" else self._elements)(other)
@@ -111,12 +114,6 @@ class AnchorFinder:
         if lists is None or not all(type(one) is list for one in lists):
             return None
         return None if sum(map(len, lists)) > self._values_max else list(chain(*lists))
-
-
-def _conjuncts(test: s.Expression | None) -> list[s.Binary]:
-    if not isinstance(test, s.Binary):
-        return []
-    return _conjuncts(test.left) + _conjuncts(test.right) if test.operator == "AND" else [test]
 
 
 def _is_variable(expression: s.Expression, node: s.NodePattern) -> bool:

@@ -121,19 +121,11 @@ _NUMBERS: Final = {
     "L": "month",
     "d": "day",
     "H": "hour",
-    "h": "",
-    "k": "",
-    "K": "",
     "m": "minute",
     "s": "second",
     "n": "nano",
     "D": "dayOfYear",
-    "e": "",
-    "w": "",
-    "Y": "",
-    "Q": "",
-    "A": "",
-    "q": "",
+    **dict.fromkeys("hkKewYQAq", ""),
 }
 # The most common letters and counts, whose text is just the number in a field.
 _PLAIN: Final = {
@@ -385,8 +377,6 @@ def _resolve(fields: Fields) -> None:
 def _expression(letter: str, count: int, tight: bool) -> str:
     if letter in "AN" and not tight:
         return r"\d{1,14}"
-    if letter == "S":
-        return rf"\d{{{count}}}"
     if letter == "I":
         return r"\.\d{1,9}|"
     if letter in "ML" and count > 2:
@@ -405,7 +395,7 @@ def _expression(letter: str, count: int, tight: bool) -> str:
         return r"Z|(?:GMT|UTC)?[+-]\d\d?(?::?\d\d)?(?::?\d\d)?|GMT|UTC"
     if letter in "uy" and count != 2:
         return rf"\d{{{count}}}" if tight else r"[+-]?\d{4,9}"
-    if tight or count > 1:
+    if tight or count > 1 or letter == "S":
         return rf"\d{{{count}}}"
     return r"\d{1,9}"
 

@@ -163,15 +163,10 @@ def offset_seconds(value: Any) -> int | None:
         return None
     if zone is UTC or zone is pytz.utc:
         return 0
-    if type(value) is driver.DateTime:
-        if not isinstance(zone, _FIXED_ZONES):
-            offset = zone.utcoffset(_native_moment(value, zone))
-        else:
-            offset = zone.utcoffset(None)
-    else:
-        offset = zone.utcoffset(None)
-        if offset is None:  # a named zone has no offset without a date
-            offset = zone.utcoffset(native.datetime(1970, 1, 1, tzinfo=zone))
+    if type(value) is driver.DateTime and not isinstance(zone, _FIXED_ZONES):
+        offset = zone.utcoffset(_native_moment(value, zone))
+    elif (offset := zone.utcoffset(None)) is None:  # a named zone has no offset without a date
+        offset = zone.utcoffset(native.datetime(1970, 1, 1, tzinfo=zone))
     assert offset is not None
     return int(offset.days * 86_400 + offset.seconds)
 
@@ -386,6 +381,25 @@ def _quotient(value: int, unit: int) -> tuple[int, int]:
 # ----------------------------------------------------------------------------- components
 
 
+_MONTHS, _DAYS, _SECONDS = range(3)  # as in the cells of a ``TemporalVector``
+# For each component of a duration: its source field, its unit, and its modulus (0: none).
+DURATION_FIELDS = {
+    "years": (_MONTHS, 12, 0),
+    "quarters": (_MONTHS, 3, 0),
+    "months": (_MONTHS, 1, 0),
+    "monthsOfYear": (_MONTHS, 1, 12),
+    "monthsOfQuarter": (_MONTHS, 1, 3),
+    "quartersOfYear": (_MONTHS, 3, 4),
+    "weeks": (_DAYS, 7, 0),
+    "days": (_DAYS, 1, 0),
+    "daysOfWeek": (_DAYS, 1, 7),
+    "hours": (_SECONDS, 3_600, 0),
+    "minutes": (_SECONDS, 60, 0),
+    "minutesOfHour": (_SECONDS, 60, 60),
+    "seconds": (_SECONDS, 1, 0),
+    "secondsOfMinute": (_SECONDS, 1, 60),
+}
+FRACTIONS = {"milliseconds": 1_000_000, "microseconds": 1_000, "nanoseconds": 1}
 _FIELDS = {
     name.lower(): name
     for name in (
@@ -415,26 +429,9 @@ _FIELDS = {
         "date",
         "time",
         "datetime",
-        "years",
-        "quarters",
-        "months",
-        "weeks",
-        "days",
-        "hours",
-        "minutes",
-        "seconds",
-        "milliseconds",
-        "microseconds",
-        "nanoseconds",
-        "quartersOfYear",
-        "monthsOfQuarter",
-        "monthsOfYear",
-        "daysOfWeek",
-        "minutesOfHour",
-        "secondsOfMinute",
-        "millisecondsOfSecond",
-        "microsecondsOfSecond",
-        "nanosecondsOfSecond",
+        *DURATION_FIELDS,
+        *FRACTIONS,
+        *[f"{name}OfSecond" for name in FRACTIONS],
     )
 }
 
@@ -526,29 +523,13 @@ def _zone_component(value: Any, key: str) -> Any:
 
 
 def _duration_component(value: driver.Duration, key: str) -> int | None:
-    months, days = value.months, value.days
+    key = SINGULARS.get(key, key)
     nanos = value.seconds * NANOS_PER_SECOND + value.nanoseconds
     seconds, fraction = divmod(nanos, NANOS_PER_SECOND)
-    parts: dict[str, int] = {
-        "years": _quotient(months, 12)[0],
-        "quarters": _quotient(months, 3)[0],
-        "months": months,
-        "weeks": _quotient(days, 7)[0],
-        "days": days,
-        "hours": _quotient(seconds, 3600)[0],
-        "minutes": _quotient(seconds, 60)[0],
-        "seconds": seconds,
-        "milliseconds": nanos // 1_000_000,
-        "microseconds": nanos // 1_000,
-        "nanoseconds": nanos,
-        "quartersOfYear": _quotient(_quotient(months, 3)[0], 4)[1],
-        "monthsOfQuarter": _quotient(months, 3)[1],
-        "monthsOfYear": _quotient(months, 12)[1],
-        "daysOfWeek": _quotient(days, 7)[1],
-        "minutesOfHour": _quotient(_quotient(seconds, 60)[0], 60)[1],
-        "secondsOfMinute": _quotient(seconds, 60)[1],
-        "millisecondsOfSecond": fraction // 1_000_000,
-        "microsecondsOfSecond": fraction // 1_000,
-        "nanosecondsOfSecond": fraction,
-    }
-    return parts.get(SINGULARS.get(key, key))
+    if unit := FRACTIONS.get(key.removesuffix("OfSecond")):
+        return (fraction if key.endswith("OfSecond") else nanos) // unit
+    if key not in DURATION_FIELDS:
+        return None
+    part, unit, count = DURATION_FIELDS[key]
+    whole = _quotient((value.months, value.days, seconds)[part], unit)[0]
+    return _quotient(whole, count)[1] if count else whole

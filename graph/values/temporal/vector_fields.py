@@ -8,7 +8,14 @@ from functools import cache
 
 import numpy as np
 
-from rayft.graph.values.temporal.values import NANOS_PER_SECOND, SINGULARS, field_name, zone_name
+from rayft.graph.values.temporal.values import (
+    DURATION_FIELDS,
+    FRACTIONS,
+    NANOS_PER_SECOND,
+    SINGULARS,
+    field_name,
+    zone_name,
+)
 from rayft.graph.values.temporal.vector import (
     DAY,
     DAYS,
@@ -159,21 +166,6 @@ _OF_TICKS = {
     "microsecond": (1_000, 1_000_000),
     "nanosecond": (1, NANOS_PER_SECOND),
 }
-# For each component of a duration: its source field, its unit, and its modulus (0: none).
-_OF_DURATIONS = {
-    "years": (MONTHS, 12, 0),
-    "quarters": (MONTHS, 3, 0),
-    "months": (MONTHS, 1, 0),
-    "monthsOfYear": (MONTHS, 1, 12),
-    "weeks": (DAYS, 7, 0),
-    "days": (DAYS, 1, 0),
-    "hours": (SECONDS, 3_600, 0),
-    "minutes": (SECONDS, 60, 0),
-    "minutesOfHour": (SECONDS, 60, 60),
-    "seconds": (SECONDS, 1, 0),
-    "secondsOfMinute": (SECONDS, 1, 60),
-}
-_FRACTIONS = {"milliseconds": 1_000_000, "microseconds": 1_000, "nanoseconds": 1}
 
 
 def component_vector(vector: TemporalVector, key: str) -> Vector | None:
@@ -197,11 +189,11 @@ def _component(type: TemporalType, cells: IntArray, key: str) -> IntArray | None
 
 
 def _duration_component(cells: IntArray, key: str) -> IntArray | None:
-    if key in _FRACTIONS:
-        return (cells[:, SECONDS] * NANOS_PER_SECOND + cells[:, NANOS]) // _FRACTIONS[key]
-    if key not in _OF_DURATIONS:
+    if key in FRACTIONS:
+        return (cells[:, SECONDS] * NANOS_PER_SECOND + cells[:, NANOS]) // FRACTIONS[key]
+    if key not in DURATION_FIELDS:
         return None
-    part, unit, count = _OF_DURATIONS[key]
+    part, unit, count = DURATION_FIELDS[key]
     whole = toward_zero(cells[:, part], unit)
     return np.fmod(whole, count) if count else whole
 

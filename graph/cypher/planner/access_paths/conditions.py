@@ -4,7 +4,7 @@ Each comparison is examined in both directions. Lookups by id or index, ordered 
 filters of plain scans all use this module.
 """
 
-from collections.abc import Iterator, Sequence, Set
+from collections.abc import Iterable, Iterator, Sequence, Set
 from dataclasses import replace
 from functools import reduce
 from itertools import takewhile
@@ -109,6 +109,16 @@ def readings(test: s.Expression) -> Iterator[tuple[s.Expression, str, s.Expressi
 def equal_sides(test: s.Expression) -> list[tuple[s.Expression, s.Expression]]:
     """For ``a = b``, return ``[(a, b), (b, a)]``. For any other predicate, return ``[]``."""
     return [(left, right) for left, operator, right in readings(test) if operator == "="]
+
+
+def upper_bounds(
+    tests: Iterable[s.Expression],
+) -> Iterator[tuple[s.Expression, bool, s.Expression]]:
+    """Yield (value, is inclusive, bound) for each predicate that sets a constant upper bound."""
+    for test in tests:
+        for value, operator, bound in readings(test):
+            if operator in ("<", "<=", "=") and isinstance(bound, (s.Literal, s.Parameter)):
+                yield value, operator != "<", bound
 
 
 def links_of(test: s.Expression) -> list[s.Expression]:

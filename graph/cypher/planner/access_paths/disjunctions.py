@@ -47,7 +47,7 @@ def with_disjunctions(
     wanted: Conditions, best: AccessPath | None, access: Access
 ) -> AccessPath | None:
     """Return ``best``, or the union for an OR if that has fewer estimated rows."""
-    others = [each for each in wanted.tests if not _is_disjunction(each)]
+    others = [t for t in wanted.tests if not (isinstance(t, Binary) and t.operator == "OR")]
     if len(others) == len(wanted.tests):
         return best
     guarded: list[tuple[list[AccessPath], list[Expression]]] = []
@@ -76,10 +76,6 @@ def with_disjunctions(
         if best is not None:
             best = _with_guards(best, lookups, guards, wanted.known)
     return best
-
-
-def _is_disjunction(test: Expression) -> bool:
-    return isinstance(test, Binary) and test.operator == "OR"
 
 
 def _with_guards(

@@ -10,8 +10,12 @@ forty times as fast.
 
 from collections.abc import Sequence
 
-from rayft.graph.cypher import syntax as s
-from rayft.graph.cypher.algebra.aggregates import aggregate_item, heeds_duplicates, takes_weights
+from rayft.graph.cypher.algebra.aggregates import (
+    aggregate_item,
+    counted_variable,
+    heeds_duplicates,
+    takes_weights,
+)
 from rayft.graph.cypher.planner.logical.joins import whole_patterns
 from rayft.graph.cypher.planner.logical.operators import (
     Grouping,
@@ -35,15 +39,7 @@ def counted_by(reader: LogicalOperator) -> Names | None:
     items = [aggregate_item(name, value) for name, value in reader.aggregates]
     if not all(map(takes_weights, items)) or not any(map(heeds_duplicates, items)):
         return None
-    values = tuple(value for _, value in reader.aggregates if not _counts_variable(value))
-    return mentioned((reader.keys, values))
-
-
-def _counts_variable(aggregate: s.Expression) -> bool:
-    match aggregate:
-        case s.FunctionCall("count", (s.Variable(),), distinct=False):
-            return True
-    return False
+    return mentioned((reader.keys, tuple(item for item in items if counted_variable(item) is None)))
 
 
 def split_by_length(operators: Sequence[LogicalOperator]) -> list[list[LogicalOperator]]:

@@ -44,7 +44,7 @@ class LogicalOperator:
     @property
     def has_effects(self) -> bool:
         """Whether the operator writes, calls a procedure or commits."""
-        return False
+        return isinstance(self, (Mutation, ProcedureJoin))
 
 
 @dataclass(frozen=True)
@@ -152,10 +152,6 @@ class ProcedureJoin(LogicalOperator):
 
     call: s.CallProcedure
 
-    @property
-    def has_effects(self) -> bool:
-        return True
-
 
 @dataclass(frozen=True)
 class Unnest(LogicalOperator):
@@ -221,10 +217,6 @@ class Mutation(LogicalOperator):
     """Applies an updating clause to all rows before the next operator sees any of them."""
 
     clause: s.Create | s.Delete | s.Foreach | s.Merge | s.Remove | s.Set
-
-    @property
-    def has_effects(self) -> bool:
-        return True
 
 
 def join_with(

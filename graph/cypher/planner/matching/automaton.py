@@ -14,10 +14,7 @@ from rayft.graph.cypher.binder.unrolling import repetition
 from rayft.graph.cypher.plan import EDGE, FROM, STEP, Transition
 from rayft.graph.cypher.planner.context import Scope
 from rayft.graph.cypher.planner.matching.pattern_graph import own_tests, step_test
-from rayft.graph.cypher.planner.matching.remainders import (
-    STEP_TYPES,
-    on_error,
-)
+from rayft.graph.cypher.planner.matching.remainders import STEP_TYPES
 from rayft.graph.cypher.syntax.trees import conjuncts
 from rayft.graph.cypher.syntax.variables import (
     all_of,
@@ -92,7 +89,7 @@ class _Builder:
         renamed = {name: to for name, to in names.items() if name and name not in self.scope}
         parts = [rename_variables(part, renamed) for test in tests for part in conjuncts(test)]
         return all_of(
-            on_error(part, passes=True) if predicate_can_fail(part, STEP_TYPES) else part
+            s.Fallback(part, otherwise=True) if predicate_can_fail(part, STEP_TYPES) else part
             for part in parts
             if set() < free_variables(part) - self.scope.keys() <= {EDGE, FROM, STEP}
             and not (has_pattern(part) or is_random(part))

@@ -97,8 +97,7 @@ class Edge:
 def of_step(function: s.Lambda) -> s.Expression:
     """A lambda's body, with its variables renamed to the columns of a step."""
     names = dict(zip(function.variables, p.STEP_COLUMNS, strict=False))
-    body: s.Expression = rename_variables(function.body, names)
-    return body
+    return rename_variables(function.body, names)
 
 
 def step_test(path: s.PathPattern) -> s.Expression | None:

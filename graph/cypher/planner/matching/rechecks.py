@@ -46,7 +46,6 @@ from rayft.graph.cypher.planner.matching.remainders import (
     compared_value,
     evaluating,
     is_repeatable,
-    on_error,
     step_conditions,
 )
 from rayft.graph.cypher.syntax.variables import Names, free_variables, has_pattern
@@ -249,7 +248,7 @@ class Rechecks:
             test = each.expression
             if (each.tested or id(test) in self._copies) and predicate_can_fail(test, self._types):
                 # Ignore errors here, since a step test or a later clause has the same predicate.
-                tests.append(Predicate(on_error(test, passes=True), each.variables))
+                tests.append(Predicate(s.Fallback(test, otherwise=True), each.variables))
             else:
                 tests.append(self._shared.get(id(test)) or self._share(test, each.variables))
         count_work(len(tests) * EXPRESSION_WORK)

@@ -21,7 +21,6 @@ from rayft.graph.cypher.planner.matching.remainders import (
     StepConditions,
     is_number,
     is_repeatable,
-    on_error,
 )
 from rayft.graph.cypher.syntax.kinds import NODE, RELATIONSHIP
 from rayft.graph.cypher.syntax.variables import (
@@ -105,7 +104,7 @@ class RemainderPlanner:
         if edge.weight is not None:
             # Give a hop with an invalid weight the cost 0. Its error matters only if the best path
             # then uses that hop.
-            has_weight = on_error(is_number(edge.weight), passes=False)
+            has_weight = s.Fallback(is_number(edge.weight), otherwise=False)
             edge.weight = s.Case(None, ((has_weight, edge.weight),), s.Literal(0))
         if edge.searched:
             edge.path = edge.path or self._context.fresh("p")
@@ -181,7 +180,7 @@ class RemainderPlanner:
         labels = {name: {*(() if name in bound else old.labels.get(name, ()))} for name in nodes}
         graph, known = PatternGraph(nodes, labels), {*self._scope, *nodes}
         for edge in sorted(edges, key=lambda edge: not edge.needs & names <= known):
-            if edge.needs & names <= known and (edge in added or _is_deterministic(edge)):
+            if edge.needs & names <= known and (edge in added or is_repeatable(edge.test)):
                 graph.edges.append(edge)
                 known |= _variables_of(edge)
         graph.paths = [step for step in old.paths if read_for(step, bound_by(step)) <= known]
@@ -215,11 +214,7 @@ def _result(plan: p.Plan, value: s.Expression) -> p.Plan:
 
 def _is_accepted(steps: StepConditions) -> s.Expression:
     """Build a predicate that is true if all fallible hop conditions hold without an error."""
-    return joined_by("AND", [on_error(test, passes=False) for test in steps.fallible])
-
-
-def _is_deterministic(edge: Edge) -> bool:
-    return edge.test is None or is_repeatable(edge.test)
+    return joined_by("AND", [s.Fallback(test, otherwise=False) for test in steps.fallible])
 
 
 def _variables_of(edge: Edge) -> set[str]:

@@ -29,12 +29,7 @@ STEP_TYPES = {p.EDGE: RELATIONSHIP, p.FROM: NODE, p.STEP: NODE}
 _NO_WEIGHT = s.Literal("the weight of a step in a path must be a number.")
 
 
-def on_error(test: s.Expression, *, passes: bool) -> s.Expression:
-    """Wrap a predicate so that it evaluates to ``passes`` instead of raising an error."""
-    return s.Fallback(test, otherwise=passes)
-
-
-def is_repeatable(test: s.Expression | tuple[s.Expression, ...]) -> bool:
+def is_repeatable(test: s.Expression | tuple[s.Expression, ...] | None) -> bool:
     """Whether a predicate may be evaluated twice, and its error be postponed."""
     return not asserts(test) and not is_random_condition(test)
 
@@ -74,7 +69,7 @@ class StepConditions(NamedTuple):
 
     def applied(self, *first: s.Expression, failure_passes: bool) -> Edge:
         """Return the edge with all conditions. An error in one counts as ``failure_passes``."""
-        caught = [on_error(test, passes=failure_passes) for test in self.fallible]
+        caught = [s.Fallback(test, otherwise=failure_passes) for test in self.fallible]
         test = all_of([*first, *caught, *self.others])
         if self.edge.group is None:
             return replace(self.edge, test=test)

@@ -24,7 +24,7 @@ from rayft.graph.cypher.algebra.effects import asserts, is_random_condition
 from rayft.graph.cypher.algebra.failures import predicate_can_fail
 from rayft.graph.cypher.algebra.types import call
 from rayft.graph.cypher.plan import EDGE, FROM, PREVIOUS, STEP, STEP_COLUMNS, WALKED
-from rayft.graph.cypher.planner.access_paths.conditions import readings
+from rayft.graph.cypher.planner.access_paths.conditions import upper_bounds
 from rayft.graph.cypher.planner.matching.pattern_graph import Edge, PatternGraph, Predicate
 from rayft.graph.cypher.syntax.kinds import NODE, RELATIONSHIP
 from rayft.graph.cypher.syntax.trees import REDUCED_PAIR, conjuncts
@@ -102,13 +102,9 @@ def length_bound(graph: PatternGraph, edge: Edge) -> tuple[s.Expression, bool] |
     paths = [path.variable for path in graph.paths if edge.variable in path.relationships]
     lengths = [call("size", s.Variable(edge.variable))]
     lengths += [call("length", s.Variable(name)) for name in paths]
-    for length, how, limit in (r for t in graph.predicates for r in readings(t.expression)):
-        if (
-            length in lengths
-            and how in ("<", "<=", "=")
-            and type(limit) in (s.Literal, s.Parameter)
-        ):
-            return limit, how != "<"
+    for length, is_closed, limit in upper_bounds(each.expression for each in graph.predicates):
+        if length in lengths:
+            return limit, is_closed
     return None
 
 
@@ -232,9 +228,7 @@ def _pair_tests(test: s.Expression, lists: _Lists) -> list[s.Expression]:
         return s.Variable(column)
 
     found = rewrite(test.predicate, element)
-    if name in free_variables(found):
-        return []
-    return [found]
+    return [] if name in free_variables(found) else [found]
 
 
 def _shifted(value: s.Expression) -> tuple[s.Expression, int]:

@@ -13,7 +13,7 @@ from rayft.graph.cypher.algebra.columns import assigned_by
 from rayft.graph.cypher.algebra.effects import asserts, is_random_step, is_row_wise
 from rayft.graph.cypher.algebra.types import call, is_constant
 from rayft.graph.cypher.plan.walk import own_parts
-from rayft.graph.cypher.planner.access_paths.conditions import readings
+from rayft.graph.cypher.planner.access_paths.conditions import upper_bounds
 from rayft.graph.cypher.rules.paths.uses import PathUses
 from rayft.graph.cypher.syntax.trees import substitute
 from rayft.graph.cypher.syntax.variables import all_of, free_variables
@@ -41,10 +41,10 @@ def with_goal(
             # filters.
             if not is_random_step(least):
                 own += [p.Project(below, (*keys, (name, value))), *takewhile(_is_filter, rest)]
-    if not any(_upper_bounds(_conditions(own, set()))):
+    if not any(upper_bounds(_conditions(own, set()))):
         return step
     uses = PathUses(step, own, fresh)
-    for value, is_closed, bound in _upper_bounds(_conditions(uses.bare, set())):
+    for value, is_closed, bound in upper_bounds(_conditions(uses.bare, set())):
         column = uses.values.get(value, value) if _is_assigned_once(value, own) else None
         match uses.folds.get(column.name) if isinstance(column, s.Variable) else None:
             case p.PATH_LENGTH if step.longest is None:
@@ -60,7 +60,7 @@ def with_bounds(step: p.ShortestPath, readers: Sequence[p.Plan]) -> p.ShortestPa
     names = {name for name in (step.path, step.relationship, step.total) if name}
     lengths = [call("length", s.Variable(str(step.path)))]
     lengths.append(call("size", s.Variable(str(step.relationship))))
-    for value, is_closed, bound in _upper_bounds(_conditions(readers, names)):
+    for value, is_closed, bound in upper_bounds(_conditions(readers, names)):
         if step.weight is not None and value == s.Variable(str(step.total)):
             return replace(step, heaviest=bound)
         if step.weight is None and value in lengths:
@@ -88,13 +88,3 @@ def _conditions(readers: Sequence[p.Plan], names: set[str]) -> Iterator[s.Expres
             return
         if isinstance(step, p.Filter):
             yield step.predicate
-
-
-def _upper_bounds(
-    tests: Iterator[s.Expression],
-) -> Iterator[tuple[s.Expression, bool, s.Expression]]:
-    """Yield (value, is inclusive, bound) for each predicate that sets a constant upper bound."""
-    for test in tests:
-        for value, operator, bound in readings(test):
-            if operator in ("<", "<=", "=") and isinstance(bound, (s.Literal, s.Parameter)):
-                yield value, operator != "<", bound

@@ -209,8 +209,7 @@ class _MethodChooser:
         def visit(inner: p.Plan) -> p.Plan:
             return inner if inner is method.listing else self.visit(inner, [Exit(method)])[0]
 
-        changed: p.Plan = with_inner_plans(method, visit)
-        return changed
+        return with_inner_plans(method, visit)
 
 
 def _rejoined(rewritten: list[p.Plan], rest: list[p.Plan]) -> list[p.Plan]:

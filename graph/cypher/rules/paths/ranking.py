@@ -54,11 +54,9 @@ def ranked(
     if any(is_random_step(each) or asserts(own_parts(each)) for each in passed):
         return None
     uses = PathUses(step, passed, fresh)
-    if (order := _order_of(uses, top)) is None:
+    if (order := _order_of(uses, top)) is None or order[0].operator not in ("+", "*"):
         return None
     fold, descending = order
-    if fold.operator not in ("+", "*"):
-        return None
     ties = len(top.items) > 1
     is_plain = step.into and step.mode is None and step.relationship not in needed_below(tests)
     if is_plain and (fold, descending, count, ties) == (p.PATH_LENGTH, False, s.Literal(1), False):
@@ -93,11 +91,8 @@ def first_paths(
         return None
     if step.maximum is not None and step.maximum <= _LISTED_HOPS_MAX:
         return None
-    if not all(
-        isinstance(each, Exit) or (drops_no_rows(each) and not sorts(each)) for each in passed
-    ):
-        return None
-    if any(asserts(own_parts(each)) for each in passed if not isinstance(each, Exit)):
+    steps = [each for each in passed if not isinstance(each, Exit)]
+    if any(not drops_no_rows(each) or sorts(each) or asserts(own_parts(each)) for each in steps):
         return None
     name = fresh(f"{p.HIDDEN}length")
     lengths = p.Extend(step, ((name, call("size", s.Variable(str(step.relationship)))),))
@@ -159,12 +154,9 @@ def shortest(step: p.VariableExpand) -> p.ShortestPath:
 
 def as_expansion(search: p.ShortestPath, relationships: str) -> p.VariableExpand | None:
     """Express a search for all shortest paths between two bound nodes as an expansion."""
-    is_plain = (
-        search.weight is None and search.minimum <= 1 and search.count in (None, s.Literal(1))
-    )
-    if not (search.every and all(search.bound) and is_plain) or p.WALKED in free_variables(
-        search.test
-    ):
+    if search.weight is not None or search.minimum > 1 or search.count not in (None, s.Literal(1)):
+        return None
+    if not search.every or not all(search.bound) or p.WALKED in free_variables(search.test):
         return None
     return p.VariableExpand(
         search.input,

@@ -72,10 +72,8 @@ def until_reduced(readers: Sequence[p.Plan]) -> tuple[list[p.Plan], p.Plan | Non
     ends = [at for at, e in enumerate(later) if isinstance(e, (Exit, p.Aggregation, p.Project))]
     if not ends or isinstance(later[ends[0]], Exit):
         return passed, top
-    names, (first, descending) = (
-        needed_below(later[: ends[0] + 1]).union(dict(top.items)),
-        top.items[0],
-    )
+    names = needed_below(later[: ends[0] + 1]).union(dict(top.items))
+    first, descending = top.items[0]
     item = p.AggregateItem(f"{p.HIDDEN}rows", "count", (), False)
     if wanted == Literal(1):
         item = p.AggregateItem(first, "max" if descending else "min", (Variable(first),), False)
@@ -91,8 +89,7 @@ def counting_paths_once(step: p.VariableExpand, readers: list[p.Plan]) -> list[p
     passed, consumer = until_consumer(readers)
     if not isinstance(consumer, p.Aggregation) or any(type(each) is Exit for each in readers):
         return readers
-    keeps_rows = all(isinstance(each, (p.BuildPath, p.Filter, p.SemiApply)) for each in passed)
-    if not keeps_rows:
+    if not all(isinstance(each, (p.BuildPath, p.Filter, p.SemiApply)) for each in passed):
         return readers
     builders = [each for each in passed if isinstance(each, p.BuildPath)]
     paths = [(Variable(e.variable),) for e in builders if step.relationship in e.relationships]
