@@ -81,12 +81,10 @@ def count_graph(run: Callable[[str], Iterable[Any]], after_id: int | None = None
     """
     counts = EntityCounts()
     newer = "" if after_id is None else f" id(x) > {after_id:d}"
-    for entity, query in (
-        ("node", _NODE_COUNTS.format(newer and f" AND{newer}")),
-        ("relationship", _RELATIONSHIP_COUNTS.format(newer and f" WHERE{newer}")),
-    ):
-        for names, count in run(query):
-            counts.add(entity, names, count)
+    for labels, count in run(_NODE_COUNTS.format(newer and f" AND{newer}")):
+        counts.add("node", labels, count)
+    for types, count in run(_RELATIONSHIP_COUNTS.format(newer and f" WHERE{newer}")):
+        counts.add("relationship", types, count)
     return counts
 
 
@@ -168,8 +166,7 @@ class SourceGraph(ExitStack):
         kept = {}
         for name, value in properties.items():
             try:
-                is_plain = type(value) in _PLAIN
-                kept[name] = value if is_plain else _extension(value, self._nested)
+                kept[name] = value if type(value) in _PLAIN else _extension(value, self._nested)
             except GraphError as error:
                 reason = "a type that Rayft lacks, or a value beyond its limits"
                 if isinstance(error, NestedValueError):

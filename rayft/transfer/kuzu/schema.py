@@ -5,8 +5,6 @@
 declared columns in order. In a file of relationships, the keys of both end nodes come first.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace

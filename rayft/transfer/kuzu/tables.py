@@ -94,16 +94,16 @@ class KuzuTable(Table):
         columns = []
         for (name, kind), cells in zip(self._declared.types.items(), block.columns, strict=True):
             parse = parser_of(kind)
-            values: dict[Any, Any] = {
-                None: None,
-                "": "" if parse is str else b"" if kind == "BLOB" else None,
-            }
-            for text in () if parse is str else set(cells) - values.keys():
+            if parse is str:
+                columns.append(cells)
+                continue
+            values: dict[Any, Any] = {None: None, "": b"" if kind == "BLOB" else None}
+            for text in set(cells) - values.keys():
                 try:
                     values[text] = parse(text)
                 except ValueError as error:
                     values[text] = ValueError(f"column {name!r}: {error}")
-            columns.append(cells if parse is str else list(map(values.__getitem__, cells)))
+            columns.append(list(map(values.__getitem__, cells)))
             if ValueError in set(map(type, values.values())):
                 wrong |= {row: str(v) for row, v in enumerate(columns[-1]) if type(v) is ValueError}
         broken = [*block.broken, *((block.lines.item(row), why) for row, why in wrong.items())]

@@ -45,8 +45,7 @@ def type_column(draft: MappingDraft) -> str:
         return ""
     columns = {names.words(name): name for name in draft.id_columns if name != table.split_by}
     found = (columns[words] for words in _RELATIONSHIP_TYPES if words in columns)
-    profile = draft.profile
-    return next((n for n in found if profile.is_filled(n) and _is_text(draft, n)), "")
+    return next((n for n in found if draft.profile.is_filled(n) and _is_text(draft, n)), "")
 
 
 def _is_text(draft: MappingDraft, column: str) -> bool:
@@ -159,7 +158,7 @@ class Documents:
 
     def _end(self, draft: MappingDraft, column: str) -> _End | None:
         """Find the nodes of other tables that a column of text names."""
-        evidence = self._evidence(draft, draft.profile.members.get(column, column))
+        evidence = self._of_members(draft, column)
         targets = [t for t in self.with_pools(evidence, self._targets) if not evidence.is_own(t)]
         targets = [t for t in targets if evidence.is_text or evidence.naming(t) == 3]
         best = max(
@@ -201,7 +200,7 @@ class Documents:
             for flag, (name, target) in zip(("from", "to"), ends, strict=True)
         ]
         flags += [("type-column", f"{table.name}.{kind}")] * bool(kind)
-        lacking = (target for name, target in ends if self._lacks_nodes(draft, name, target))
+        lacking = (t for name, t in ends if self._of_members(draft, name).share(t) < 1)
         return flags + [("create-nodes", "")] * any(target.label for target in lacking)
 
     def explains(self, draft: MappingDraft, column: str) -> bool:
@@ -210,14 +209,14 @@ class Documents:
             return False
         return (draft, column) in self._unique_columns or bool(self.relationship_flags(draft))
 
-    def _lacks_nodes(self, draft: MappingDraft, column: str, target: Target) -> bool:
-        return self._evidence(draft, draft.profile.members.get(column, column)).share(target) < 1
+    def _of_members(self, draft: MappingDraft, column: str) -> Evidence:
+        return self._evidence(draft, draft.profile.members.get(column, column))
 
     def _list_targets(
         self, draft: MappingDraft, column: str, keys: Sequence[Target]
     ) -> tuple[Target, ...]:
         """The nodes that the members of a column's lists may name."""
-        evidence = self._evidence(draft, draft.profile.members[column])
+        evidence = self._of_members(draft, column)
         known = {str(target) for target in self._targets}
         targets = [*self._targets, *(target for target in keys if str(target) not in known)]
         verdict = judge_foreign_key(evidence, self.with_pools(evidence, targets))
@@ -232,12 +231,9 @@ class Documents:
         if draft.named.kind or draft.kind == RELATIONSHIPS or self._options.kind_of(table):
             return []
         for name in draft.id_columns if draft.subject[-1] not in names.EDGE_TABLES else ():
-            is_type = names.words(name) in _OBJECT_TYPES and _is_text(draft, name)
-            if (
-                is_type
-                and 1 < len(profile.values(name)) <= TYPES_MAX
-                and profile.has_variants(name)
-            ):
+            if names.words(name) not in _OBJECT_TYPES or not _is_text(draft, name):
+                continue
+            if 1 < len(profile.values(name)) <= TYPES_MAX and profile.has_variants(name):
                 return [("split", flag_value(table, name))]
         return []
 
@@ -275,10 +271,10 @@ class Documents:
             choices = {f"link {start} to {end}{creating}": flags, "keep them as nodes": as_nodes}
             yield "its rows seem to be relationships.", choices
         else:
+            settled = {*draft.references, *draft.flagged(self._options.reference)}
             lists = (one for one in draft.plain_columns if one in draft.profile.members)
-            for column in (one for one in lists if one not in draft.references):
-                is_answered = column in draft.flagged(self._options.reference)
-                targets = () if is_answered else self._list_targets(draft, column, keys())
+            for column in (one for one in lists if one not in settled):
+                targets = self._list_targets(draft, column, keys())
                 answers = {f"link it to {target}": str(target) for target in targets}
                 answers["keep it as a property"] = "none"
                 choices = {a: [("reference", f"{name}.{column}={to}")] for a, to in answers.items()}
@@ -287,18 +283,14 @@ class Documents:
 
     def offers(self, draft: MappingDraft) -> Iterator[Choice]:
         """Yield what else flags could make of a table."""
-        name = draft.profile.table.name
+        table = draft.profile.table
         if draft.kind == RELATIONSHIPS and self._is_undecided(draft):
             if flags := self._unstated_ends(draft):
-                yield Choice(f"link all rows of {name}", tuple(flags))
+                yield Choice(f"link all rows of {table.name}", tuple(flags))
             elif not draft.type_column and (column := type_column(draft)):
-                flag = ("type-column", f"{name}.{column}")
+                flag = ("type-column", f"{table.name}.{column}")
                 yield Choice(f"take the types from {column!r}", (flag,))
-        yield from self._nested_lists(draft)
-
-    def _nested_lists(self, draft: MappingDraft) -> Iterator[Choice]:
-        """Offer the lists of objects that are stored within a property as tables."""
-        table = draft.profile.table
+        # The lists of objects that are stored within a property could be tables.
         if isinstance(table, JsonTable):
             ignored = draft.profile.with_role("IGNORE")
             inner = [flag_value(table, name) for name in table.object_lists if name not in ignored]

@@ -210,10 +210,9 @@ class MappingDraft:
         type_column = self.type_column or "".join(profile.with_role("TYPE")[:1])
         kind = "".join(self.named.names[:1])
         start, end = self.ends
-        if end.many and not (kind or type_column or self.type):
-            kind = names.list_type(end.columns[0], names.words(end.label))
         if not (kind or type_column):
-            kind = self.type or names.type_of_table(profile.table.name, self.subject)
+            of_list = names.list_type(end.columns[0], names.words(end.label)) if end.many else ""
+            kind = self.type or of_list or names.type_of_table(profile.table.name, self.subject)
         return replace(common, type=kind, type_column=type_column, start=start, end=end)
 
 

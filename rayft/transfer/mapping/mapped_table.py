@@ -75,9 +75,8 @@ class MappedTable:
             if name in mapping.key and column.declared
             if column.type != table.column_types.get(name)
         )
-        self._matching = Matching.UPDATE
-        if (append and not mapping.key) or self.is_export:
-            self._matching = Matching.NEVER
+        are_new = (append and not mapping.key) or self.is_export
+        self._matching = Matching.NEVER if are_new else Matching.UPDATE
 
     def with_mapping(
         self,
@@ -124,8 +123,7 @@ class MappedTable:
             keys = [self._own_keys(rows)] if mapping.key or mapping.references else []
             names, kinds = rows.names(mapping.label_columns, mapping.labels, are_labels=True)
             batch = rows.batch(names, kinds, keys, rows.properties(self._own_columns))
-            match_by = mapping.key_properties or None
-            yield self._matched(batch, match_by)
+            yield self._matched(batch, mapping.key_properties or None)
 
     def implied_nodes(
         self, seen: dict[tuple[str, str], int], with_properties: bool
@@ -230,8 +228,10 @@ class MappedTable:
         """
         mapping = self.mapping
         lists = [one.columns[0] for one in references if one.many]
-        members = {name: _member_column(mapping.column(name)) for name in lists}
-        mapping = replace(mapping, columns={**mapping.columns, **members})
+        for name in lists:
+            column = self.mapping.column(name)
+            member = replace(column, type=column.type.removesuffix("[]"), escaped=False)
+            mapping = replace(mapping, columns={**mapping.columns, name: member})
         blocks = without_footers(self.table) if mapping.skip_footer else self.table.blocks()
         if self.rows_max:
             blocks = (take_records(b, np.arange(len(b.lines)) < self.rows_max) for b in blocks)
@@ -259,10 +259,6 @@ class MappedTable:
         return TableBlock(block.lines[rows], columns, block.broken, block.file)
 
 
-def _member_column(column: ImportColumn) -> ImportColumn:
-    return replace(column, type=column.type.removesuffix("[]"), escaped=False)
-
-
 def _members(column: ImportColumn, cell: Any) -> list[Any]:
     if isinstance(cell, str) and column.is_list:
         texts = split_list(cell, column.reading.array_delimiter, column.escaped)
@@ -277,9 +273,7 @@ class _RowConverter:
     def __init__(self, table: Table, mapping: TableMapping, block: TableBlock) -> None:
         self._file = table.addresses.get(block.file, block.file) or table.origin
         self._mapping = mapping
-        # Spaces around an id are padding in text files, and data elsewhere.
-        self._is_text = table.is_text
-        self._allows_nested = table.allows_nested
+        self._table = table
         self._block = block
         self._raw = dict(zip(table.header, block.columns, strict=True))
         self._cells: dict[str, Sequence[Any]] = {}
@@ -325,7 +319,7 @@ class _RowConverter:
     def vector(self, name: str) -> Vector:
         if name not in self._vectors:
             column = self._mapping.column(name)
-            vector, wrong = column.vector(self.cells(name), self._allows_nested)
+            vector, wrong = column.vector(self.cells(name), self._table.allows_nested)
             self._vectors[name] = vector
             for row, reason in wrong.items():
                 short = reason if len(reason) < _SHOWN_CHARS else f"{reason[:_SHOWN_CHARS]}..."
@@ -353,7 +347,8 @@ class _RowConverter:
         """
         types = tuple(self._mapping.column(name).type for name in names)
         identity = NodeIdentity(label, key, types) if key else None
-        if len(names) == 1 and (integers := self._integers(names[0])) is not None:
+        may_be_integers = len(names) == 1 and types[0] != "string"
+        if may_be_integers and (integers := self.vector(names[0])).kind is Kind.INT:
             for row in np.flatnonzero(integers.null_mask()).tolist():
                 self.refuse(row, missing)
             return Keys(space, integers.data, identity)
@@ -362,21 +357,15 @@ class _RowConverter:
             self.refuse(row, missing)
         return Keys(space, found, identity)
 
-    def _integers(self, name: str) -> Vector | None:
-        """Return a column as an integer vector, or None if it has another type."""
-        if self._mapping.column(name).type == "string":
-            return None
-        vector = self.vector(name)
-        return vector if vector.kind is Kind.INT else None
-
     def _id_texts(self, name: str) -> TextCells:
         column = self._mapping.column(name)
         texts = TextCells.of(self.cells(name)) if column.type in ("string", NATIVE) else None
         if texts is None:
             values = self.vector(name).to_list()
             texts = TextCells.picked([None if one is None else id_text(one) for one in values])
-        # ``cells`` has trimmed other columns already, except within quotes.
-        return texts.stripped() if self._is_text and not column.trimmed else texts
+        # Spaces around an id are padding in text files, and data elsewhere. ``cells`` has trimmed
+        # other columns already, except within quotes.
+        return texts.stripped() if self._table.is_text and not column.trimmed else texts
 
     def names(
         self, columns: Sequence[str], given: Sequence[str], *, are_labels: bool = False

@@ -232,9 +232,8 @@ class MappingFile:
             else:
                 entries.append(proposed[table][0])
                 self.notes.append(f"{table.origin} is new, and was added to the mapping")
-        files = options.of_files(self.options)
         seen = tuple(sorted({*new.seen_tables, *self.document.seen_tables}))
-        return _document(entries, files, seen)
+        return _document(entries, options.of_files(self.options), seen)
 
     def _was_removed(self, named: NamedTable, options: MappingOptions) -> bool:
         """Whether a table without an entry was left out on purpose, and no flag asks for it now."""
@@ -411,9 +410,8 @@ def _entries(
         entry.delimiter = "" if options.delimiter or table.delimiter == "," else table.delimiter
         entry.dialect = "" if options.dialect else table.dialect
         entry.decimal, entry.dates = _conventions(columns)  # type: ignore[assignment]
-        if any(
-            c.type == "double" and c.declared and not c.reading.decimal for c in columns.values()
-        ):
+        doubles = (one for one in columns.values() if one.type == "double" and one.declared)
+        if not all(one.reading.decimal for one in doubles):
             entry.decimal = ""  # a declared double column accepts either decimal separator
         columns = _with_all_nulls(columns, table, options)
         typed = options.typed_columns(table)

@@ -108,9 +108,8 @@ class MappingOptions:
 
     def encoding_of(self, path: Path) -> str:
         pairs = (text.rpartition("=") for text in reversed(self.of_files().convention))
-        return next(
-            (v for n, _, v in pairs if n.lower() == table_name(path).lower()), self.encoding
-        )
+        own = (value for name, _, value in pairs if name.lower() == table_name(path).lower())
+        return next(own, self.encoding)
 
     def of_files(self, saved: MappingOptions | None = None) -> MappingOptions:
         """Keep only the options for parsing files, taking any that are unset from ``saved``."""

@@ -51,6 +51,7 @@ HASHED_CELLS_MAX: Final = 20_000_000
 _MEMBERS_MAX: Final = 200_000  # the most members of one column's lists that are hashed
 SAMPLE_VALUES: Final = 200
 _SAMPLE_ROWS: Final = 1_000
+_INDEX_NAMES: Final = ("index", "level_0")
 _PANDAS_NAMES: Final = ("Unnamed: ", "__index_level_")
 _ROLE: Final = re.compile(
     r":(ID|LABEL|TYPE|IGNORE)\b|(?i:^:(id|label|type|ignore)\b|:(start|end)_id\b|:id\()"
@@ -88,9 +89,9 @@ class TableProfile:
         # For each column with lists of possible ids, the name under which their members are hashed.
         self.members: dict[str, str] = {}
         self._member_counts: Counter[str] = Counter()
-        self._is_read = False
-        # Each column's guess, and the column as its header declares it.
-        self._guesses: dict[str, tuple[TypeGuess, ImportColumn]] = {}
+        # For each column whose type neither a header, a flag nor a schema has declared: its guess,
+        # and the column as its header gives it.
+        self.guesses: dict[str, tuple[TypeGuess, ImportColumn]] = {}
         # The decimal separators and date orders that some column shows unambiguously.
         self._settled: set[str] = set()
         self._type_notes: dict[str, str] = {}
@@ -134,22 +135,19 @@ class TableProfile:
         for name in () if self.is_neo4j or self.table.is_declared else self.table.header[:3]:
             column, samples = self.columns[name], self.samples[name]
             is_unnamed = name == column.name == "column 1" or column.name.startswith(_PANDAS_NAMES)
-            is_index = column.name in ("index", "level_0") and self.counts_from_zero(name)
+            is_count = bool(samples) and samples == list(map(str, range(len(samples))))
+            is_index = column.name in _INDEX_NAMES and is_count and self.distinct_share(name) == 1
             if is_index or (is_unnamed and samples and all(map(str.isdigit, samples))):
                 found.append(name)
         return found
-
-    def counts_from_zero(self, name: str) -> bool:
-        samples = self.samples[name]
-        is_count = bool(samples) and samples == [str(number) for number in range(len(samples))]
-        return is_count and self.distinct_share(name) == 1
 
     def with_role(self, role: str) -> tuple[str, ...]:
         return tuple(name for name, column in self.columns.items() if column.role == role)
 
     @cached_property
     def _hashes(self) -> dict[str, IntArray]:
-        self._read()
+        if self.is_neo4j:  # the constructor has read any other table
+            self._read()
         empty = np.arange(0)
         return {name: np.concatenate([empty, *some]) for name, some in self._pieces.items()}
 
@@ -221,9 +219,6 @@ class TableProfile:
         return self._shares[names]
 
     def _read(self) -> None:
-        if self._is_read:
-            return
-        self._is_read = True
         nulls = frozenset(self._options.null) or self.table.null_marks or None
         guesses = {
             name: TypeGuess(self.table, nulls)
@@ -247,7 +242,8 @@ class TableProfile:
             way for g in guesses.values() if len(g.conventions) == 1 for way in g.conventions
         }
         for name, guess in guesses.items():
-            self._guesses[name] = guess, self.columns[name]
+            if not self.table.is_declared:
+                self.guesses[name] = guess, self.columns[name]
             self._set_type(name, guess.result(self.columns[name], self._settled))
             if guess.has_dates:
                 self.dated.add(name)
@@ -268,15 +264,10 @@ class TableProfile:
             self._type_notes[name] = guessed.note
             self.notes.append(guessed.note)
 
-    @property
-    def guessed_columns(self) -> list[str]:
-        """The columns whose type neither a header, a flag nor a schema has declared."""
-        return [] if self.table.is_declared else list(self._guesses)
-
     def adopt_type(self, name: str, kind: str) -> None:
         """Replace a column's guessed type with its type in the graph (``kind``), if any."""
-        if kind and name in self._guesses and not self.table.is_declared:
-            guess, column = self._guesses[name]
+        if kind and name in self.guesses:
+            guess, column = self.guesses[name]
             self._set_type(name, guess.result_as(kind, column, self._settled))
 
     def note_misfits(self) -> None:
@@ -306,10 +297,10 @@ class TableProfile:
     def _blocks(self) -> Iterator[TableBlock]:
         """Yield the table's blocks without its footer row."""
         table = self.table
-        may_have_footer = table.is_typed_in and not self.is_neo4j
-        blocks = without_footers(table, self._note_footer) if may_have_footer else table.blocks()
+        is_informal = table.is_typed_in and not self.is_neo4j
+        blocks = without_footers(table, self._note_footer) if is_informal else table.blocks()
         for number, block in enumerate(blocks):
-            if number == 0:
+            if number == 0 and is_informal and len(block.lines):
                 self._refuse_second_header(block)
                 self._refuse_data_as_header(block)
             yield block
@@ -328,8 +319,6 @@ class TableProfile:
 
     def _refuse_data_as_header(self, block: TableBlock) -> None:
         """Refuse a table whose header looks like data: its cells recur below, or are values."""
-        if not self.table.is_typed_in or self.is_neo4j or not len(block.lines):
-            return
         header = [column.name for column in self.columns.values()]  # --column may rename them
         if len(header) in (2, 3):  # an edge list
             starts, ends = ([*cells[:_SAMPLE_ROWS]] for cells in block.columns[:2])
@@ -361,7 +350,7 @@ class TableProfile:
 
     def _refuse_second_header(self, block: TableBlock) -> None:
         """Refuse a table whose first row of data looks like a second header."""
-        if not self.table.is_typed_in or self.is_neo4j or len(block.lines) < 3:
+        if len(block.lines) < 3:
             return
         firsts = [
             cells[0]
@@ -392,15 +381,13 @@ class TableProfile:
         self._member_counts[name] += len(members)
         if members and may_be_ids:
             self.members[name] = own = f"{name}[]"
-            self._pieces.setdefault(own, [])
-            self.samples.setdefault(own, [])
             self._hash(own, members, nulls)
 
     def _hash(self, name: str, cells: Sequence[Any], nulls: frozenset[str]) -> None:
         self._hash_members(name, cells, nulls)
         hashes = cell_hashes(cells, nulls)
-        self._pieces[name].append(hashes)
-        if not self.samples[name]:
+        self._pieces.setdefault(name, []).append(hashes)
+        if not self.samples.get(name):
             rows = np.sort(np.unique(hashes, return_index=True)[1])
             rows = rows[hashes[rows] != MISSING][:SAMPLE_VALUES]
             if type(cells) is TypedCells and isinstance(cells.vector, FloatLists):

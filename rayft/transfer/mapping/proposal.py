@@ -215,6 +215,7 @@ class _Proposer:
             if not draft.kind and not draft.is_open:
                 self._settle_kind(draft)
         self._documents.fill_pools()
+        kept = self._options.keep_column
         for draft in drafts:
             self._set_type_column(draft)
             for text, choices in self._documents.doubts(draft, lambda: self._targets):
@@ -224,14 +225,14 @@ class _Proposer:
                 self._complete_key(draft)
             self._extract(draft)
             self._adopt_referred_types(draft)
-            self._keep_columns(draft)
+            draft.kept.update(draft.profile.columns if "*" in kept else draft.flagged(kept))
+            self._declared.keep_columns(draft)
             self._declared.set_types(draft, draft.flagged(self._options.column))
             self._declared.find_rounded(draft, draft.flagged(self._options.column))
             draft.profile.note_misfits()
             table = draft.profile.table
-            table.has_guessed_key = bool(draft.key) and not (
-                draft.key_is_given or table.source_table
-            )
+            is_certain = draft.key_is_given or table.source_table
+            table.has_guessed_key = bool(draft.key) and not is_certain
             proposal.notes += [f"{table.origin}: {note}" for note in draft.profile.notes]
         later, proposal.questions = proposal.questions, []
         # Questions about columns come first, because their answers may settle the other questions.
@@ -246,11 +247,6 @@ class _Proposer:
                 proposal.notes.append(_NOT_STORED)
                 break
         return proposal
-
-    def _keep_columns(self, draft: MappingDraft) -> None:
-        chosen = self._options.keep_column
-        draft.kept.update(draft.profile.columns if "*" in chosen else draft.flagged(chosen))
-        self._declared.keep_columns(draft)
 
     def _extract(self, draft: MappingDraft) -> None:
         chosen = draft.flagged(self._options.extract)
@@ -281,10 +277,9 @@ class _Proposer:
 
     def _set_kind(self, draft: MappingDraft) -> None:
         profile, options = draft.profile, self._options
-        has_ends = profile.with_role("START_ID") or profile.with_role("END_ID")
-        has_ends = has_ends or tuple(end.table for end in profile.table.ends)
-        if draft.flagged(options.start) and draft.flagged(options.end):
-            has_ends = ("",)
+        has_flags = draft.flagged(options.start) and draft.flagged(options.end)
+        has_roles = profile.with_role("START_ID") or profile.with_role("END_ID")
+        has_ends = has_flags or has_roles or profile.table.ends
         has_nodes = profile.is_neo4j or draft.flagged(options.extract)
         are_nodes = has_nodes or profile.table.is_aside
         by_header = RELATIONSHIPS if has_ends else NODES if are_nodes else ""
@@ -307,7 +302,7 @@ class _Proposer:
             owner = min(known.intersection(profile.samples[draft.type_column]), default="")
         elif not (of_nodes or draft.named.names):
             owner = names.type_of_table(profile.table.name, draft.subject)
-        for name in profile.guessed_columns:
+        for name in profile.guesses:
             stored = profile.columns[name].name
             profile.adopt_type(name, self._types.type_of(owner, stored, of_nodes=of_nodes))
 
@@ -419,9 +414,7 @@ class _Proposer:
         clear = [n for n in ids[:1] if not names.stem(n) or names.likeness(n, draft.subject) == 3]
         if self._declared.is_complete(draft):
             draft.key = tuple(name for name in clear if name in unique)
-        elif unique and (
-            not clear or unique[0] == clear[0] or profile.distinct_share(*clear) < 0.5
-        ):
+        elif unique and (clear in ([], unique[:1]) or profile.distinct_share(*clear) < 0.5):
             draft.key = (unique[0],)
         # The database declares no primary key here, or each type of object may have its own ids.
         elif table.foreign_keys or self._documents.split_flags(draft):
@@ -462,13 +455,11 @@ class _Proposer:
         profile, label = draft.profile, "".join(draft.labels[:1])
         used = [r for d in self._drafts for r in (*d.ends, *d.references.values())]
         wanted = {r.key for r in used if r.label == label}
-        candidates: list[tuple[str, ...]]
         columns = (*draft.id_columns, *profile.row_numbers)
-        candidates = [(n,) for n in columns if (profile.columns[n].name,) in wanted]
-        may_guess = not (draft.named.kind or self._declared.is_complete(draft))
-        if may_guess and (numbering := draft.numbering()):
-            candidates.append(numbering)
-        draft.key = next((key for key in candidates if profile.distinct_share(*key) == 1), ())
+        referred = (name for name in columns if (profile.columns[name].name,) in wanted)
+        draft.key = next(((name,) for name in referred if profile.distinct_share(name) == 1), ())
+        if not (draft.key or draft.named.kind or self._declared.is_complete(draft)):
+            draft.key = draft.numbering()
 
     # ----------------------------------------------------------------- references
 
@@ -487,9 +478,8 @@ class _Proposer:
                 named = [n for n in texts if not names.is_id_like(n)]
                 unique = [n for n in unique if n == others[0] or n in named]
                 unique += profile.row_numbers[:1]
-            natural = draft.natural_key(self._others(draft))
-            if self._declared.is_complete(draft):  # today's values do not make a column a key
-                natural = ""
+            is_complete = self._declared.is_complete(draft)  # then today's values make no key
+            natural = "" if is_complete else draft.natural_key(self._others(draft))
             for name in dict.fromkeys([*draft.key[: len(draft.key) == 1], *unique]):
                 is_key = draft.key == (name,) or name == natural
                 space, stored = draft.space if is_key else None, profile.columns[name].name
@@ -696,15 +686,6 @@ class _Proposer:
             if names_table or draft.profile.has_repeats(column):
                 draft.profile.notes.append(f"{column!r} matches no key, and stays a property")
 
-    def _ask_for_end(
-        self, draft: MappingDraft, column: str, candidates: Sequence[Target], flag: str
-    ) -> None:
-        draft.is_open = True
-        name = f"{draft.profile.table.name}.{column}"
-        choices = {f"to {target}": [(flag, f"{name}={target}")] for target in candidates}
-        choices["to new nodes"] = [(flag, f"{name}={_IMPLIED_LABEL}")]
-        self._ask(draft, f"to which nodes does the column {column!r} refer?", choices)
-
     # ----------------------------------------------------------------- relationships
 
     def _find_edge_list(self, draft: MappingDraft) -> None:
@@ -847,13 +828,16 @@ class _Proposer:
         pooled = [t for t in self._table_targets if t.space == "" and evidence.share(t) > 0]
         if has_members and (len(pooled) > 1 or all(t.space == "" for t in fitting)):
             return shared
-        if verdict.target:
-            target = verdict.target
+        if target := verdict.target:
             is_implied = target.label == _IMPLIED_LABEL and not target.columns
             return replace(target.reference(columns[0]), create=create or is_implied)
         fitting = fitting or [target for target in self._table_targets if target.is_key]
         if fitting:
-            self._ask_for_end(draft, columns[0], fitting, flag)
+            draft.is_open = True
+            name = f"{profile.table.name}.{columns[0]}"
+            choices = {f"to {target}": [(flag, f"{name}={target}")] for target in fitting}
+            choices["to new nodes"] = [(flag, f"{name}={_IMPLIED_LABEL}")]
+            self._ask(draft, f"to which nodes does the column {columns[0]!r} refer?", choices)
             return None
         if column.role and not create:
             return shared
@@ -880,12 +864,12 @@ class _Proposer:
         draft.kind = NODES
         if self._stands_for_label(draft):
             return
+        flagged = draft.flagged(self._options.reference)
+        has_stated_list = any(one.many for name, one in draft.references.items() if name in flagged)
+        is_object = _is_derived(draft) and draft.key and draft.subject[-1] not in names.EDGE_TABLES
         if (
             len(references) == 2
-            and not self._has_stated_list(draft)
-            and not (
-                _is_derived(draft) and draft.key and draft.subject[-1] not in names.EDGE_TABLES
-            )
+            and not (has_stated_list or is_object)
             and not (is_referred_to or draft.has_own_id or self._are_twins(draft, ends))
             and self._declared.has_both_ends(draft, ends)
         ):
@@ -903,10 +887,6 @@ class _Proposer:
                     draft.key = _relationship_key(draft, ends)
         elif not (draft.key or draft.key_is_given or is_referred_to or references or draft.doubts):
             self._ask_for_kind(draft)
-
-    def _has_stated_list(self, draft: MappingDraft) -> bool:
-        flagged = draft.flagged(self._options.reference)
-        return any(one.many for name, one in draft.references.items() if name in flagged)
 
     def _are_twins(self, draft: MappingDraft, ends: Sequence[str]) -> bool:
         """Whether two guessed ends are the same node in each row, which would give only loops."""

@@ -30,7 +30,6 @@ def reshaped(
 ) -> tuple[list[NamedTable], list[tuple[str, str]]]:
     """Apply the flags. Returns the tables, and each flag and value that names nothing in them."""
     found = list(tables)
-    unused = []
     # A list within a list can only be named when the outer one is a table.
     waiting = list(dict.fromkeys(options.unnest))
     while ready := [t for t in waiting if any(_list_in(one, t) for one in found)]:
@@ -39,7 +38,7 @@ def reshaped(
         text = next(trees, ready[0])
         waiting.remove(text)
         found = [new for one in found for new in _unnested(one, text, found)]
-    unused += [("unnest", text) for text in waiting]
+    unused = [("unnest", text) for text in waiting]
     for text in dict.fromkeys(options.split):
         new = [new for one in found for new in _split(one, text, found)]
         unused += [("split", text)] * (new == found)
@@ -49,9 +48,8 @@ def reshaped(
 
 def _list_in(named: NamedTable, text: str) -> str:
     table = named.table
-    if not isinstance(table, JsonTable):
-        return ""
-    return column_among(table.name, table.object_lists, text)
+    lists = table.object_lists if isinstance(table, JsonTable) else ()
+    return column_among(table.name, lists, text)
 
 
 def _free_name(name: str, parent: JsonTable, tables: Sequence[NamedTable]) -> str:
@@ -75,7 +73,7 @@ def _unnested(named: NamedTable, text: str, tables: Sequence[NamedTable]) -> Ite
     child = parent.derived(name, flag_value(parent, column), partial(_members, parent, column, key))
     if key:
         child.nesting = Nesting(f"{parent.name}_{key}", parent.name, key)
-    if parent.row_count > 1 and not key:
+    elif parent.row_count > 1:
         text = f"nothing would say to which row of {parent.name} a row belongs: those have no id"
         child.omissions[f"{name}:parents"] = text
     if any(row for _, row in _without(parent, column)):
@@ -193,9 +191,7 @@ def _split(named: NamedTable, text: str, tables: Sequence[NamedTable]) -> Iterat
             "that holds the type of each object"
         )
     # A row that is no object has no columns, and is reported with the first table.
-    if not any(
-        _kind(row, column) == "" for _, row in whole.rows() if isinstance(row, dict) and row
-    ):
+    if all(_kind(row, column) for _, row in whole.rows() if isinstance(row, dict) and row):
         kinds.pop("", None)
     for place, kind in enumerate(kinds):
         name = _free_name(kind, whole, tables) if kind else whole.name

@@ -1,7 +1,5 @@
 """What the catalog of a SQL database declares: its tables, with their columns and keys."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Sequence
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple

@@ -212,11 +212,9 @@ def _chosen(
     chosen = []
     for one in relations:
         if request.names or request.queries:
-            names = [
-                name for name in request.names if means_table(name, one.name, one.qualified_name)
-            ]
             is_table = one.why_left_out in ("", OTHER_SCHEMAS)
-            if any(is_table or not name.endswith(".*") for name in names):
+            wanted = (name for name in request.names if is_table or not name.endswith(".*"))
+            if any(means_table(name, one.name, one.qualified_name) for name in wanted):
                 chosen.append(one)
         elif one.why_left_out:
             # An omission is named like its table or schema. The others need no name.

@@ -8,7 +8,6 @@ period columns.
 import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from decimal import Decimal
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
@@ -70,7 +69,9 @@ class ParquetTable(Table):
                 has_variants |= any(map(Variants(file).are_in, fields.types))
             names |= dict.fromkeys(self._partitions[path])
         self._names = list(names)
-        whole = _data_set(paths[0]) if is_part(paths[0]) else paths[0]
+        whole = paths[0]
+        if is_part(whole):
+            whole = next(folder for folder in whole.parents if "=" not in folder.name)
         super().__init__(table_name(paths[0]), str(whole), self._names, count, paths)
         if whole.is_dir() and parts_in(whole) == self.paths:
             self.sources = [whole]  # save the folder: a later export has other part files
@@ -133,7 +134,8 @@ class ParquetTable(Table):
                         (array,), (finer,) = table[name].chunks, in_nanos[name].chunks
                         is_decimal = arrow.types.is_decimal(array.type)
                         if is_decimal and self.read_as.get(name) == "string":
-                            array = arrow.array(list(map(_digits, array.to_pylist())), "string")
+                            digits = [n if n is None else f"{n:f}" for n in array.to_pylist()]
+                            array = arrow.array(digits, "string")
                         try:
                             found = column_cells(array, finer, leaves)
                             if variants.are_in(array.type):
@@ -194,10 +196,6 @@ def parts_in(folder: Path) -> list[Path]:
     return found
 
 
-def _data_set(part: Path) -> Path:
-    return next(folder for folder in part.parents if "=" not in folder.name)
-
-
 def _range_index(file: Any) -> dict[str, range]:
     """The named range indexes, which pandas stores only in a Parquet file's metadata."""
     indexes = (file.schema_arrow.pandas_metadata or {}).get("index_columns", ())
@@ -205,10 +203,6 @@ def _range_index(file: Any) -> dict[str, range]:
     ranges = {str(one["name"]): range(one["start"], one["stop"], one["step"]) for one in named}
     # A program that has filtered the rows may have kept the metadata.
     return {name: index for name, index in ranges.items() if len(index) == file.metadata.num_rows}
-
-
-def _digits(number: Decimal | None) -> str | None:
-    return None if number is None else format(number, "f")
 
 
 def _has_zones(kind: Any) -> bool:

@@ -5,6 +5,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from itertools import islice, pairwise
+from statistics import multimode
 from typing import Any, Final
 
 from rayft.actors.base.csv_reader import BadRecord, read_records
@@ -63,14 +64,10 @@ def header_place(rows: Sequence[Sequence[Any]]) -> int:
     has_index = len(rows[0]) == 2 and filled[0] == [1]
     if has_index or first > max(len(rows) - first, _TITLES):
         return 0
-    span = _usual(places[-1] - places[0] + 1 for places in filled[first:])
+    span = max(multimode(places[-1] - places[0] + 1 for places in filled[first:]))
     if span == 1 and len(rows[0]) == len(rows[first]):
         return 0
     return next((n for n in range(first, len(rows)) if len(filled[n]) >= span - 1), first)
-
-
-def _usual(numbers: Iterable[int]) -> int:
-    return max(Counter(numbers).items(), key=lambda pair: pair[::-1])[0]
 
 
 def above_header(rows: Sequence[Sequence[Any]], place: int) -> str:
@@ -115,7 +112,5 @@ def _regularity(sample: Sequence[str], delimiter: str) -> tuple[int, int]:
 
     Returns (number of records, cells per record) for the most common width above one.
     """
-    widths = Counter(len(cells) for _, cells in _sampled(sample, delimiter))
-    widths.pop(1, None)
-    width, count = max(widths.items(), key=lambda item: (item[1], item[0]), default=(0, 0))
-    return count, width
+    widths = Counter(len(cells) for _, cells in _sampled(sample, delimiter) if len(cells) > 1)
+    return max(((count, width) for width, count in widths.items()), default=(0, 0))

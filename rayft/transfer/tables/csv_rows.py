@@ -9,6 +9,7 @@ others (``csv_types.py``). Only the last row settles that, so the rows first go 
 import re
 import tempfile
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from itertools import chain
 from math import isfinite
 from typing import Any, Final
@@ -220,12 +221,10 @@ def typed_form(value: Any) -> Any:
     if type(value) is list and _PLAIN.issuperset(map(type, value)):
         return value
     value = with_local_times(value)
-    if _has_entities(value):
-        return encode_json(json_value(value))
-    try:
-        return json_form(value)
-    except TypeError:  # a type that only the driver knows
-        return encode_json(json_value(value))
+    if not _has_entities(value):
+        with suppress(TypeError):  # a type that only the driver knows
+            return json_form(value)
+    return encode_json(json_value(value))
 
 
 def _has_entities(value: Any) -> bool:

@@ -159,7 +159,6 @@ class CsvTable(Table):
     def _blocks(self, file: TextFile, dialect: CsvDialect) -> Iterator[TableBlock]:
         """Yield the records of one file below its header, in blocks."""
         own = self._layouts[file]
-        header_line = own.header_line
         names = _folded(self._layout.header)
         found = _folded(own.header)
         order = range(len(names)) if found == names else list(map(found.index, names))
@@ -174,10 +173,10 @@ class CsvTable(Table):
                 others = (c for n, c in enumerate(block.columns) if n != self._types_place)
                 block.columns = list(map(_unguarded_cells, others))
             elif not self._layout.has_graph_header:
-                block = _without_frame(block, header_line, file.lines)
+                block = _without_frame(block, own.header_line, file.lines)
             constant = ([partition.get(name)] * len(block.lines) for name in self._partitions)
             block.columns = [*block.columns, *map(TextCells.picked, constant)]
-            block.broken = [(line, why) for line, why in block.broken if line > header_line]
+            block.broken = [(line, why) for line, why in block.broken if line > own.header_line]
             block.file = str(file.path)
             if len(block.lines) or block.broken:
                 yield block

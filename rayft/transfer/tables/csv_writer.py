@@ -135,19 +135,17 @@ class CsvWriter:
     def finish(self) -> Sequence[str]:
         """Write the headers, and a file of arguments for ``neo4j-admin``."""
         self.close()
-        arguments, escaped = [], False
+        arguments = []
         for key, tables in self._tables.items():
             for table in tables:
                 header = table.path.with_name(table.path.stem + HEADER_END)
                 header.write_text(table.header(self._raw) + "\n", "utf-8")
                 arguments.append(f"--{key[0]}=./{header.name},./{table.path.name}")
-                escaped |= table.escaped
         arguments.append("--multiline-fields=true")
         (self._folder / ARGUMENTS_FILE).write_text("\n".join(arguments) + "\n", "utf-8")
-        notes = json_notes(
-            kind for tables in self._tables.values() for t in tables for kind in t.types.values()
-        )
-        if escaped:
+        written = [table for tables in self._tables.values() for table in tables]
+        notes = json_notes(kind for table in written for kind in table.types.values())
+        if any(table.escaped for table in written):
             notes.append(
                 "some text would be a formula in a spreadsheet, or has a delimiter in a list. It "
                 "was marked with ' or \\, which rayft import undoes. Neo4j does not: use --raw "

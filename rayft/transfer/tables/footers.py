@@ -31,9 +31,7 @@ def without_footers(
     for block, following in pairwise(chain(table.blocks(), [None])):
         assert block is not None
         is_last = following is None or following.file != block.file
-        sums = None
-        if is_last and len(block.lines):
-            sums = _footer_sums(table, block)
+        sums = _footer_sums(table, block) if is_last and len(block.lines) else None
         if sums is not None:
             report(line := block.lines.item(-1))
             others = _texts(c[-1] for n, c in enumerate(block.columns) if n not in sums)

@@ -1,6 +1,7 @@
 """Frames of pandas, polars and Arrow as tables. Their rows are numbered from 0."""
 
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from typing import Any
 
 import numpy as np
@@ -28,23 +29,18 @@ class FrameTable(Table):
         super().__init__(name, name, (), frame.row_count)
         self.allows_nested = nested
         self.header = list(frame.readers)  # spaces in these names are significant
-        self._frame = frame
-        self._adjust = adjust
+        self._cells = partial(plain_cells, frame, adjust=adjust)
         self._kept = kept
 
     def blocks(self) -> Iterator[TableBlock]:
         for start in range(0, self.row_count, BLOCK_ROWS):
             stop = min(start + BLOCK_ROWS, self.row_count)
-            block = TableBlock(np.arange(start, stop), self._columns(start, stop))
+            try:
+                columns = [self._cells(name, start, stop) for name in self.header]
+            except ValueError as error:
+                raise FileProblem(f"{self.origin}: {error}") from None
+            block = TableBlock(np.arange(start, stop), columns)
             yield block if self._kept is None else take_records(block, self._kept[start:stop])
-
-    def _columns(self, start: int, stop: int) -> list[Sequence[Any]]:
-        try:
-            return [
-                plain_cells(self._frame, name, start, stop, self._adjust) for name in self.header
-            ]
-        except ValueError as error:
-            raise FileProblem(f"{self.origin}: {error}") from None
 
 
 def plain_cells(frame: Frame, name: str, start: int, stop: int, adjust: Adjust) -> Sequence[Any]:

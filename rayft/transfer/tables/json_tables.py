@@ -162,6 +162,10 @@ class JsonTable(Table):
 def json_tables(file: TextFile, nested: bool, spool: SpoolFile) -> list[Table]:
     """Read the tables of a JSON or JSON Lines file. Raises ``FileProblem`` if it has none."""
     path, name = file.path, table_name(file.path)
+
+    def table_of(name: str, origin: str, rows: list[Any]) -> JsonTable:
+        return JsonTable(name, origin, path, partial(enumerate, rows, 1), nested, spool)
+
     filled = (row for _, row in JsonLines(file)())
     if isinstance(next(filled, None), dict) and next(filled, None) is not None:
         return [JsonTable(name, str(path), path, JsonLines(file), nested, spool)]
@@ -176,9 +180,8 @@ def json_tables(file: TextFile, nested: bool, spool: SpoolFile) -> list[Table]:
         is_keyed = isinstance(document, dict) and all(type(v) is dict for v in document.values())
         if is_keyed and not _is_wrapper(document):
             raise FileProblem(f"{path} is not a table: write its rows as a list of objects")
-        rows = document if isinstance(document, list) else [document]
-        return [JsonTable(name, str(path), path, partial(enumerate, rows, 1), nested, spool)]
-    tables: list[JsonTable] = []
+        return [table_of(name, str(path), document if isinstance(document, list) else [document])]
+    tables: list[Table] = []
     by_position = [key for key in _LINKS if _names_by_position(lists.get(key), lists.get("nodes"))]
     if by_position:
         nodes = enumerate(lists["nodes"])
@@ -190,26 +193,21 @@ def json_tables(file: TextFile, nested: bool, spool: SpoolFile) -> list[Table]:
             column = _free_key(rows, "list")
             rows = [{**row, column: key} if isinstance(row, dict) else row for row in rows]
         is_wrapper = len(lists) == 1 and key in ("data", "rows", "records", "results", "items")
-        numbered = partial(enumerate, rows, 1)
-        tables.append(
-            JsonTable(name if is_wrapper else key, f"{path}[{key}]", path, numbered, nested, spool)
-        )
-        tables[-1].part = key
+        table = table_of(name if is_wrapper else key, f"{path}[{key}]", rows)
+        table.part = key
         if key in by_position:
-            tables[-1].ends = tuple(ForeignKey((end,), f"{path}[nodes]", ()) for end in _ENDS)
-            tables[-1].notes.append(
-                "the values of source and target are positions in the list of nodes"
-            )
+            table.ends = tuple(ForeignKey((end,), f"{path}[nodes]", ()) for end in _ENDS)
+            table.notes.append("the values of source and target are positions in the list of nodes")
         elif by_position and key == "nodes":
-            tables[-1].primary_key, tables[-1].is_numbered = (_POSITION,), True
+            table.primary_key = (_POSITION,)
+            table.is_numbered = True
+        tables.append(table)
     syntax = _NETWORKX if "nodes" in lists else ()
     rest = {k: v for k, v in document.items() if not (k in lists or k in syntax or v in _EMPTY)}
     if rest:
-        tables.append(
-            JsonTable(f"{name}_file", str(path), path, partial(enumerate, [rest], 1), nested, spool)
-        )
+        tables.append(table_of(f"{name}_file", str(path), [rest]))
         tables[-1].is_aside = True
-    return [*tables]
+    return tables
 
 
 def _free_key(rows: list[Any], name: str) -> str:

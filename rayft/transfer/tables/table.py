@@ -105,8 +105,7 @@ def _distinct(header: Sequence[str | None]) -> list[str]:
     seen: Counter[str] = Counter()
     names = []
     for number, cell in enumerate(header, 1):
-        text = cell or ""
-        name = text.strip() or f"column {number}"
+        name = (cell or "").strip() or f"column {number}"
         seen[name] += 1
         names.append(name if seen[name] == 1 else f"{name} #{seen[name]}")
     return names

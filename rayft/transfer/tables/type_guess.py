@@ -26,7 +26,7 @@ from rayft.graph.values.vector import IntArray, Kind
 from rayft.transfer.tables.cell_forms import PATTERNS, TEXT_NAMES, Form, is_rounded
 from rayft.transfer.tables.csv_blocks import NULL_WORDS
 from rayft.transfer.tables.csv_columns import NATIVE, ImportColumn
-from rayft.transfer.tables.native_values import PLAIN_TYPES, native_value, rounded_member
+from rayft.transfer.tables.native_values import native_value, rounded_member
 from rayft.transfer.tables.table import Table
 from rayft.transfer.typed_text import WRITTEN_DATE
 
@@ -177,7 +177,7 @@ class TypeGuess:
                 self._rounded[""] = found
         if list in kinds and not self._rounded_member:
             self._rounded_member = next(filter(None, map(rounded_member, cells)), "")
-        if self.unstorable or not kinds - PLAIN_TYPES & {list, dict, tuple}:
+        if self.unstorable or kinds.isdisjoint((list, dict, tuple)):
             return
         for line, cell in zip(lines.tolist(), cells, strict=True):
             try:
@@ -229,11 +229,8 @@ class TypeGuess:
     def _with_short_years(self, column: ImportColumn) -> Guessed | None:
         """Read dates such as 11/8/16, if the user has given their order. They might be versions."""
         order = column.reading.dates
-        if (
-            not (order and self._sample)
-            or self._natives
-            or TEXT_NAMES["double"].search(column.name)
-        ):
+        is_text = self._sample and not self._natives
+        if not (order and is_text) or TEXT_NAMES["double"].search(column.name):
             return None
         dates = list(map(WRITTEN_DATE.fullmatch, self._sample))
         if not all(one and len(one[4]) == 2 for one in dates):
@@ -319,11 +316,9 @@ class TypeGuess:
         keep each as it is.
         """
         natives = self._natives
-        if self._seen and not of_texts:
-            return ""
-        if not natives:
-            return of_texts if self._seen else ""
         of_texts = of_texts if self._seen else ""
+        if not natives or (self._seen and not of_texts):
+            return of_texts
         if natives <= _NUMBERS and of_texts in ("", "long", "double"):
             if natives == {int} and of_texts != "double":
                 return "long"
