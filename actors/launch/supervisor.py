@@ -466,7 +466,7 @@ class Supervisor:
             self._plan.queries,
             self._bolt_of(plan),
             self._plan.transport,
-            self._command,
+            command=self._command,
         )
         place = (self._plan.bolt_address, plan.bolt_port, self._advertised(plan))
         start = handle.start.remote(*place, plan.process, server_id not in self._served)
