@@ -123,7 +123,8 @@ class ValueJudge:
         return False
 
     def _case_test(self, name: str | None, condition: PropertyCondition | None) -> Test:
-        judged, has_name = self._judged, always
+        judged = self._judged
+        has_name = always
         if name is not None:
             has_name = (
                 judged.label_test(name) if self._of_nodes else partial(_has_type, self._root, name)
