@@ -76,9 +76,7 @@ def schema_write_set(
             if index.constraint is None:
                 write_set.drop_index(index.name, True)
     elif command.target == "index":
-        # Memgraph's DROP describes an index, and never means one that a constraint owns.
-        own = (info for info in root.indexes() if info.constraint is None)
-        name = _name(command) or _name_among(command, own)
+        name = _name(command) or _index_name(command, root)
         if name and not (command.if_exists and name not in root.schema.indexes):
             write_set.drop_index(name, command.if_exists)
     else:
@@ -230,6 +228,11 @@ def stored_types(wanted: ValueType, *, with_vectors: bool = False) -> str:
             members = [str(member).removesuffix(" NOT NULL") for member in one.element.alternatives]
             names.append(f"LIST<{' | '.join(members)} NOT NULL>")
     return joined_types(names, with_vectors=with_vectors)
+
+
+def _index_name(command: SchemaCommand, root: GraphReads) -> str | None:
+    """Find the index that Memgraph's DROP describes, ignoring those that constraints own."""
+    return _name_among(command, (info for info in root.indexes() if info.constraint is None))
 
 
 def _name_among(command: SchemaCommand, infos: Iterable[IndexInfo | ConstraintInfo]) -> str | None:

@@ -247,10 +247,10 @@ def test_a_table_sorts_all_rows_and_tells_texts_from_numbers(page: Any) -> None:
     run_query(
         page,
         """UNWIND range(1, 1500) AS x
-        RETURN x, toString(x) AS s, CASE x WHEN 1499 THEN range(1, 768) END AS e""",
+        RETURN x AS number, toString(x) AS s, CASE x WHEN 1499 THEN range(1, 768) END AS e""",
     )
-    click(page, "x")
-    click(page, "x")
+    click(page, "number")
+    click(page, "number")
     newest(page).locator("tbody tr:first-child", has_text="1500").wait_for()
     cells = newest(page).locator("tbody tr").nth(1).locator("td").all_inner_texts()
     assert cells == ["2", "1499", '"1499"', "[1, 2, 3, … 765 more] Show all"]
