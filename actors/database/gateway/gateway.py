@@ -16,7 +16,6 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-import psutil
 from ray.exceptions import ActorUnavailableError
 
 from rayft.actors.platform import driver_without_pandas  # noqa: F401  # before neo4j
@@ -594,8 +593,12 @@ class Gateway:
                 self._note_certificate()
             self._note_groups()
             self._review()
-            if not psutil.pid_exists(self._supervisor_pid):
+            try:  # unlike psutil.pid_exists, this works while clients hold all file descriptors
+                os.kill(self._supervisor_pid, 0)
+            except ProcessLookupError:
                 os._exit(0)
+            except PermissionError:
+                pass
 
 
 def _is_on_loopback(server: Introduction) -> bool:
