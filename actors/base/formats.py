@@ -100,6 +100,8 @@ RESTORED_RELATIONSHIPS = 14
 BRANCH_REVERTS = 14
 # From this format on, a log entry names what its commits have found to be right.
 FINDINGS = 14
+# From this format on, a new branch's record names what its parent hides and then deletes.
+RECORDED_HIDING = 14
 
 
 def require(needed: int, in_force: int, what: str) -> None:

@@ -83,8 +83,9 @@ class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
     restored_state: str = ""  # of a branch that a restore has brought: its ``work_state`` then
     reverts: BranchReverts | None = None
     # Of a branch: the labels and keys by which its parent may have hidden an entity of the base,
-    # and then deleted it (``execution/older_branches.py``). Older releases ignore this field.
-    hidden_by: tuple[str, ...] = ()
+    # and then deleted some of it (``execution/older_branches.py``). None if the branch began before
+    # all servers recorded that.
+    hidden_by: tuple[str, ...] | None = None
 
     @property
     def is_branch(self) -> bool:
@@ -104,7 +105,7 @@ class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
         """The fields to store. The last eight are omitted until they are used."""
         fields = structs.astuple(self)[:-2]
         reverts = self.reverts and structs.astuple(self.reverts)
-        if self.hidden_by:
+        if self.hidden_by is not None:
             return *fields, reverts, self.hidden_by
         if reverts:
             return *fields, reverts
@@ -122,13 +123,16 @@ class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
 
         Only the group that holds the graph knows their current values.
         """
+        hidden_by = None
+        if self.hidden_by is not None and other.hidden_by is not None:
+            hidden_by = tuple(sorted({*self.hidden_by, *other.hidden_by}))
         return structs.replace(
             self,
             uuid=other.uuid,
             capture=other.capture,
             ttl_runs=other.ttl_runs,
             closed_schema=other.closed_schema,
-            hidden_by=tuple(sorted({*self.hidden_by, *other.hidden_by})),
+            hidden_by=hidden_by,
         )
 
 

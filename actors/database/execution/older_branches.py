@@ -3,7 +3,10 @@
 A branch is an earlier state of its parent, so to read such data there is to read the past. What
 the parent still has is compared with the base when a transaction begins. What it deletes is
 compared at that commit, by every server. If a label or a key that any privilege tests differs then,
-the entity may have been hidden, and the branch's record keeps that name in ``hidden_by``.
+the entity may have been hidden, and the branch's record keeps that name in ``hidden_by``. The same
+holds when such a label or key changes again, if the entity has lost any data of the base by then.
+
+A branch from before format 14 has no such record, so all that its parent has lost counts as hidden.
 """
 
 from collections.abc import Callable
@@ -33,7 +36,7 @@ else:
     conflicts = LazyModule("rayft.graph.branches.conflicts")
     hidden_since = LazyModule("rayft.graph.branches.hidden_since")
 
-# A deletion is compared in the state machine's thread. So that is done only for the newest
+# A commit is compared in the state machine's thread. So that is done only for the newest
 # branches, and for fewer if it is large. For the others, it counts as one of hidden data.
 _COMPARED_BRANCHES_MAX: Final = 32
 _COMPARED_ENTITIES_MAX: Final = 1 << 22
@@ -57,7 +60,10 @@ def check_branch(transaction: OpenTransaction, restrictions: Restrictions) -> No
     if restrictions in passed:
         return
     now = parent.recent_root() if view is None else view.root
-    if _may_show_hidden(branch.record, base.recent_root(), now, restrictions):
+    roots = base.recent_root(), now
+    if _has_lost_hidden(branch.record, *roots, restrictions) or hidden_since.has_hidden_since(
+        *roots, restrictions
+    ):
         raise _needs_past(branch.record)
     if view is not None:
         branch.checked_users = view.index, passed | {restrictions}
@@ -70,18 +76,24 @@ def check_merge(
     plan: Callable[[], BranchMerge],
 ) -> None:
     """Raise ``GraphError`` if conflicts may show or restore what was hidden and then deleted."""
-    if _may_show_hidden(branch, sides.base, sides.parent, restrictions):
+    if _has_lost_hidden(branch, sides.base, sides.parent, restrictions):
+        if plan().conflict_count:
+            raise _needs_past(branch)
+    elif hidden_since.has_hidden_since(sides.base, sides.parent, restrictions):
         planned = plan()
         is_cut = len(planned.conflicts) < planned.conflict_count
         if is_cut or conflicts.Reason.DELETED_IN_PARENT in {c.reason for c in planned.conflicts}:
             raise _needs_past(branch)
 
 
-def _may_show_hidden(
+def _has_lost_hidden(
     branch: DatabaseRecord, base: Root, parent: Root, restrictions: Restrictions
 ) -> bool:
-    has_deleted = hidden_since.tests_any(restrictions, branch.hidden_by)
-    return has_deleted or hidden_since.has_hidden_since(base, parent, restrictions)
+    """Whether the parent may have deleted data of the base while it was hidden from a user."""
+    tested = hidden_since.tested_names(restrictions)
+    if branch.hidden_by is None:
+        return bool(tested) and hidden_since.has_lost_any(base, parent)
+    return not tested.isdisjoint(branch.hidden_by)
 
 
 def _needs_past(branch: DatabaseRecord) -> GraphError:
@@ -111,21 +123,21 @@ def note_deletions(
 
     Whatever cannot be compared, because a graph is damaged, may have been hidden.
     """
-    deleted = None
+    step = None
     with suppress(DamageError):
-        deleted = None if root is None else hidden_since.deleted_between(parent.view(), root)
-    count = sum(map(len, deleted.values())) if deleted else 1
+        step = None if root is None else hidden_since.ParentStep(parent.view(), root, names)
+    count = 1 if step is None else step.entity_count
     if not count:
         return
     for age, branch in enumerate(reversed(databases.with_branches(parent)[1:])):
         assert branch.base is not None, "it is a branch"
-        known = branch.record.hidden_by
+        if (known := branch.record.hidden_by) is None:
+            continue
         found = names.difference(known)
         has_time = age < _COMPARED_BRANCHES_MAX and age * count < _COMPARED_ENTITIES_MAX
-        if found and deleted and has_time:
+        if found and step and has_time:
             with suppress(DamageError):
-                roots = branch.base.view(), parent.view()
-                found = frozenset(hidden_since.differing_names(*roots, deleted, found))
+                found = frozenset(step.hiding_names(branch.base.view(), found))
         if found:
             hidden_by = tuple(sorted(found.union(known)))
             databases.update_record(branch, structs.replace(branch.record, hidden_by=hidden_by))

@@ -313,6 +313,7 @@ class CommandQueue:
             int(self._runtime.time_of_day() * 1000),
             self._settings.databases_max,
             self._guard.identity(context.request),
+            self._replica.format >= formats.RECORDED_HIDING,
         )
 
     def _change_databases(self, context: RequestContext, change: DatabaseChange) -> None:

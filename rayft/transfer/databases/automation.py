@@ -34,8 +34,13 @@ def omitted_automation(query: Query, in_target: Query | None = None) -> list[str
     if triggers := _rows(query, "SHOW TRIGGERS"):
         names = ", ".join(literal(row["trigger name"]) for row in triggers)
         found.append(f"the triggers {names}. DUMP DATABASE has their statements")
-    lacking = _denials(query, "HOME") - (_denials(in_target) if in_target else set())
-    if lacking:
+    denials = _denials(query, "HOME")
+    if denials is None and in_target:
+        found.append(
+            "the denials, if there are any, without which hidden data is readable. To check them, "
+            "the source's user needs SHOW PRIVILEGE"
+        )
+    elif denials and (lacking := denials.difference((in_target and _denials(in_target)) or ())):
         found.append(
             f"the denials for {listed(sorted({role for role, *_ in lacking}))}, without which "
             "hidden data is readable. First give them to the target: SHOW PRIVILEGES AS COMMANDS "
@@ -44,11 +49,14 @@ def omitted_automation(query: Query, in_target: Query | None = None) -> list[str
     return found
 
 
-def _denials(query: Query, *further_graphs: str) -> set[tuple[str, ...]]:
-    """The role, action, resource and segment of each denial that hides data in a database."""
-    names = (row["name"].partition("@")[0] for row in _rows(query, "CALL db.info()"))
-    graphs = {"*", *further_graphs, *names}
-    rows = (row for row in _rows(query, _DENIALS) if row["graph"] in graphs)
+def _denials(query: Query, *further_graphs: str) -> set[tuple[str, ...]] | None:
+    """The role, action, resource and segment of each denial that hides data; None if unknown."""
+    try:
+        names = (row["name"].partition("@")[0] for row in query("CALL db.info()"))
+        graphs = {"*", *further_graphs, *names}
+        rows = [row for row in query(_DENIALS) if row["graph"] in graphs]
+    except neo4j.exceptions.Neo4jError, RayftError:
+        return None
     return {(r["role"] or "a user", r["action"], r["resource"], r["segment"]) for r in rows}
 
 

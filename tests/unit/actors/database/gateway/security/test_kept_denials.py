@@ -166,6 +166,17 @@ def test_a_copy_needs_the_denials_or_a_choice_and_an_export_names_them(
     assert as_bob(site, SALARY, "other") == [[None]]
 
 
+def test_a_copier_who_cannot_list_the_denials_must_choose(site: Site) -> None:
+    user = f"CREATE USER ann SET PASSWORD '{PASSWORD}' CHANGE NOT REQUIRED"
+    run(site, DENIAL, "CREATE DATABASE other", user, "GRANT ROLE reader TO ann")
+    with pytest.raises(rayft.RayftError, match="nothing was imported"):
+        copy_database(site, "staff", "other", source_username="ann")
+    assert as_bob(site, SALARY, "other") == []
+    with pytest.warns(UserWarning, match="needs SHOW PRIVILEGE"):
+        copy_database(site, "staff", "other", source_username="ann", yes=True)
+    assert as_bob(site, SALARY, "other") == [[9]]
+
+
 # --- Drawn sequences ------------------------------------------------------------------------------
 
 NAMES = ("staff", "people", "spare", "neo4j")
@@ -206,7 +217,7 @@ def carry_out(site: Groups, text: str, folder: Path, rng: random.Random) -> None
 
 
 def copy_database(site: Site, source: str, target: str, **options: Any) -> None:
-    options |= {"source_username": ADMINISTRATOR, "source_password": PASSWORD}
+    options = {"source_username": ADMINISTRATOR, "source_password": PASSWORD} | options
     with rayft.connect(site.address(), auth=(ADMINISTRATOR, PASSWORD), database=target) as db:
         db.import_files(f"bolt://{site.address()}", source_database=source, **options)
 
@@ -308,6 +319,8 @@ def test_an_older_branch_does_not_show_what_is_hidden_today(
     [
         (SECRET, "MATCH (n:Doc) SET n:Other, n.text = 'b' CREATE (n)-[:CITES]->(:Secret)"),
         (SECRET, "MATCH (n) DETACH DELETE n"),
+        (SECRET, "MATCH (n:Doc) SET n:Secret, n.more = 1; MATCH (n:Doc) REMOVE n:Secret"),
+        (BY_LEVEL.format("(e)"), "MATCH (n:Doc) SET n.level = 2; MATCH (n:Doc) SET n.level = 0"),
         (SECRET, "CREATE (n) SET n:Secret; MATCH (n) SET n.level = 4; MATCH (n) DETACH DELETE n"),
         (BY_LEVEL.format("(e)"), "MATCH (n:Doc) SET n.level = 2; MATCH (n:Note) DETACH DELETE n"),
         (BY_LEVEL.format("(e:Doc)"), "MATCH (d:Doc), (n:Note) SET d.level = 2, n.level = 4"),
@@ -360,6 +373,48 @@ def test_a_merge_neither_shows_nor_restores_what_was_hidden_and_deleted(
             as_bob(site, text, "staff")
     as_bob(site, "UPDATE BRANCH old ON CONFLICT KEEP PARENT", "staff")
     assert as_bob(site, TEXTS, "staff@old") == as_bob(site, TEXTS, "staff") == []
+
+
+@pytest.mark.parametrize(
+    "redaction",
+    [
+        "MATCH (n:Doc) REMOVE n.text",
+        "MATCH (n:Doc) SET n.text = 'b'",
+        "MATCH (n:Doc) REMOVE n:Doc",
+        "MATCH ()-[r]->() DELETE r",
+        "MATCH ()-[r]->() REMOVE r.level",
+    ],
+)
+def test_what_was_removed_from_a_hidden_node_is_not_revealed_with_it(
+    site: Site, redaction: str
+) -> None:
+    with_branch(site, SECRET, f"MATCH (n:Doc) SET n:Secret; {redaction}; MATCH (n) REMOVE n:Secret")
+    assert_closed(site)
+
+
+def test_no_conflict_shows_what_was_removed_from_a_hidden_node(site: Site) -> None:
+    with_branch(site, SECRET, "RETURN 1")
+    run(site, "MATCH (n:Doc) SET n.text = 'b'", on="staff@old")
+    redact = "MATCH (n:Doc) SET n:Secret", "MATCH (n:Doc) REMOVE n:Secret, n.text"
+    run(site, *redact, on="staff")
+    with pytest.raises(Forbidden, match="READ PAST"):
+        as_bob(site, "SHOW BRANCH CONFLICTS old", "staff")
+
+
+@pytest.mark.parametrize("loss", ["MATCH (n:Note) DETACH DELETE n", "MATCH (n:Doc) REMOVE n.text"])
+def test_a_branch_from_before_the_upgrade_counts_every_loss(
+    three: Site, loss: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with monkeypatch.context() as before:
+        before.setattr(formats, "RECORDED_HIDING", formats.NEWEST + 1)
+        with_branch(three, SECRET, "MATCH (n:Doc) SET n.more = 1 CREATE (n)-[:CITES]->(:Secret)")
+    assert as_bob(three, TEXTS, "staff@old") == [["a"]]
+    run(three, loss, on="staff")
+    three.settle()
+    for server in (1, 2, 3):
+        assert_closed(three, server=server)
+    run(three, "UPDATE BRANCH old", "MATCH (n:Doc) DETACH DELETE n", on="staff")
+    assert len(as_bob(three, TEXTS, "staff@old")) == 1
 
 
 def test_a_denial_between_the_label_and_the_deletion_counts(site: Site) -> None:
