@@ -52,6 +52,7 @@ class _Record(NamedTuple):
     confirmed: list[tuple[Confirmation, list[int]]]  # each with its bounds
     identities: set[Identity]
     rules: set[str]
+    is_incomplete: bool = False
 
 
 _RECORDS: Final = msgpack.Decoder(_Record)
@@ -90,7 +91,8 @@ class Assignments:
 
     @property
     def is_empty(self) -> bool:
-        return not (self._gathered or self._ids or self._confirmed or self.identities or self.rules)
+        has_cells = self._gathered or self._ids or self._confirmed
+        return not (has_cells or self.identities or self.rules or self.is_incomplete)
 
     def add(self, write_set: w.WriteSet) -> None:
         if write_set.confirmed:
@@ -120,14 +122,14 @@ class Assignments:
                 self.assign(column, ids)
 
     def extend(self, other: Assignments) -> None:
-        self.is_incomplete |= other.is_incomplete
         self.add_encoded(other.encode())
 
     def encode(self) -> bytes:
-        """Encode all but ``is_incomplete``. Ids that follow one another take hardly any space."""
+        """Encode the assignments. Ids that follow one another take hardly any space."""
         columns = [(column, self._encoded(column)) for column in self._ids | self._gathered]
         confirmed = [(each, ranges.bounds.tolist()) for each, ranges in self._confirmed.items()]
-        return msgpack.encode(_Record(columns, confirmed, self.identities, self.rules))
+        record = _Record(columns, confirmed, self.identities, self.rules, self.is_incomplete)
+        return msgpack.encode(record)
 
     def _encoded(self, column: Column) -> list[int] | bytes:
         if column not in self._ids and len(self._gathered[column]) <= _PLAIN_IDS_MAX:
@@ -145,6 +147,7 @@ class Assignments:
             self._confirmed[each].add(bounds)
         self.identities |= record.identities
         self.rules |= record.rules
+        self.is_incomplete |= record.is_incomplete
 
     def assign(self, column: Column, ids: IntArray | list[int] | array[int]) -> None:
         if not len(ids):
@@ -203,7 +206,9 @@ class Assignments:
         return found
 
     def names_rule(self, rule: Rule) -> bool:
-        return not self.rules.isdisjoint((rule.name, rule_target(rule.label, rule.properties)))
+        """Whether the commits may have asked for an index or constraint, or for its absence."""
+        names = rule.name, rule_target(rule.label, rule.properties)
+        return self.is_incomplete or not self.rules.isdisjoint(names)
 
     def may_concern(self, write_sets: Sequence[w.WriteSet]) -> bool:
         """Whether the commits may have named an entity or a rule that these write sets write."""

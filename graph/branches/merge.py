@@ -22,7 +22,7 @@ A *revert* is the merge of an earlier state, whose base is a later one. The enti
 revert has more conflicts, and so has the merge of a branch that holds one:
 
 * what the parent has *assigned* counts as changed, even if its value is the same. If the
-  assignments are incomplete, so does all that the merge would overwrite or delete;
+  assignments are incomplete, so does all that the merge would write;
 * an entity does not come back if the parent has deleted it again, or has ruled it out;
 * nor does it come back, or get back a key or label, beside a rival (``rivals.py``).
 
@@ -286,7 +286,10 @@ class _Merger:
             is_ruled_out[is_ruled_out] = ~self._have_taken_keys(ids[is_ruled_out])
         unwanted = ids[is_ruled_out | self._assigned.were_deleted(ids, of_nodes)]
         self._conflicts(Reason.DELETED_IN_PARENT, unwanted, of_nodes)
-        return unwanted
+        if not self._assigned.is_incomplete:
+            return unwanted
+        self._conflicts(Reason.UNRECORDED, _without(ids, unwanted), of_nodes)
+        return ids
 
     def _have_taken_keys(self, nodes: IntArray) -> BoolArray:
         """Whether another node of the parent has a unique key of each of the branch's nodes."""

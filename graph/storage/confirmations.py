@@ -4,6 +4,8 @@ Such a *finding* changes nothing in the graph. A database that keeps its past re
 commit, and a revert takes them for later writes (``branches/assignments.py``).
 """
 
+import threading
+from array import array
 from typing import Annotated, Final, NamedTuple
 
 import numpy as np
@@ -13,6 +15,11 @@ from rayft.graph.values.vector import IntArray
 
 # Ids are named by at most this many ranges. The closest are joined, which only confirms more.
 RANGES_MAX: Final = 50_000
+
+# The estimated memory of a distinct finding, and of one of its bounds.
+_FINDING_BYTES: Final = 256
+_BOUND_BYTES: Final = 40
+_CHANGING: Final = threading.Lock()  # held while any ``Findings`` change
 
 _Id = Annotated[int, Meta(ge=0, le=2**62)]
 
@@ -52,6 +59,42 @@ class Identity(NamedTuple):
 
 # A string is the name or the ``rule_target`` of an index or constraint that was to exist, or not.
 type Finding = Confirmation | Match | Identity | str
+
+
+class Findings(Struct, eq=False):
+    """The findings of a transaction. Any thread may add some, and its commits take them."""
+
+    size_bytes: int = 0
+    _ids: dict[Finding, array[int]] = {}  # only matches have ids, which their keys leave out
+
+    def add(self, finding: Finding) -> int:
+        """Add a finding, and return the bytes that it takes."""
+        ids = b""
+        if isinstance(finding, Match):
+            ids = np.asarray(finding.ids, np.int64).tobytes()
+            finding = Match(*finding[:3], 0)
+        size_bytes = len(ids)
+        with _CHANGING:
+            if (gathered := self._ids.get(finding)) is None:
+                gathered = self._ids[finding] = array("q")
+                bounds = finding.bounds if isinstance(finding, Confirmation) else ()
+                size_bytes += _FINDING_BYTES + _BOUND_BYTES * len(bounds)
+            gathered.frombytes(ids)
+            self.size_bytes += size_bytes
+        return size_bytes
+
+    def take(self) -> list[Finding]:
+        """Remove and return all findings."""
+        if not self.size_bytes:
+            return []
+        with _CHANGING:
+            taken = self._ids
+            self._ids = {}
+            self.size_bytes = 0
+        return [
+            one._replace(ids=np.frombuffer(ids, np.int64)) if isinstance(one, Match) else one
+            for one, ids in taken.items()
+        ]
 
 
 def rule_target(label: str, keys: tuple[str, ...]) -> str:

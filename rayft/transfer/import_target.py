@@ -209,17 +209,19 @@ def has_any(database: ImportTarget, name: str, ends: Sequence[str] = (), key: st
     return bool(database.run(f"MATCH {pattern_of(name, ends)}{condition} RETURN 1 LIMIT 1", {}))
 
 
-def _option(database: ImportTarget, option: str) -> list[Any]:
+def _option(database: ImportTarget, option: str, *, with_parent: bool = False) -> list[Any]:
     """The value of a database's option, as each server has it; empty if the user may not ask."""
     names = rows_if_allowed(database, "CALL db.info() YIELD name")
+    if with_parent:
+        names = [*names, *([name.partition("@")[0]] for (name,) in names if "@" in name)]
     shown = "SHOW DATABASE $name YIELD options"
     rows = [row for (name,) in names for row in database.run(shown, {"name": name})]
     return [(options or {}).get(option) for (options,) in rows]
 
 
-def keeps_past(database: ImportTarget) -> bool:
+def keeps_past(database: ImportTarget, *, with_parent: bool = False) -> bool:
     """Whether a database keeps its past, or its user may not ask."""
-    values = _option(database, "pastRetention")
+    values = _option(database, "pastRetention", with_parent=with_parent)
     return not values or any(value is not None for value in values)
 
 

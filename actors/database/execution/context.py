@@ -38,7 +38,7 @@ from rayft.bolt.records import decode_parameters
 from rayft.graph.cypher.runtime.budget import TERMINATED
 from rayft.graph.engine import Prepared, Result, Transaction
 from rayft.graph.errors import ErrorText, GraphError
-from rayft.graph.storage.confirmations import Finding
+from rayft.graph.storage.confirmations import Findings
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.writes.conflict_keys import ConflictKeys
 
@@ -84,8 +84,7 @@ class OpenTransaction(Struct, eq=False):
     parent_view: View | None = None  # ``View.parent`` of the view with which it began
     work: Transaction | None = None  # runs its statements, and holds their writes
     recording: Recording | None = None  # set if the transaction may write
-    # What it has found to be right, if the past is kept. Any thread appends; commits take them.
-    findings: list[Finding] = field(default_factory=list)
+    findings: Findings = field(default_factory=Findings)  # empty unless a past is kept
     statements: int = 0  # the number of statements answered so far
     # The transaction has read a file, or called a user's function.
     has_outside_effects: bool = False
@@ -133,7 +132,7 @@ class OpenTransaction(Struct, eq=False):
         if not self.may_write:
             return self.autocommit
         work = self.work
-        has_written = work is None or not work.write_set.empty or bool(self.findings)
+        has_written = work is None or not work.write_set.empty or self.findings.size_bytes > 0
         return has_written or is_own_key(self.idempotency_key)
 
     def on(self, event: Event, reason: Reason | None = None) -> Stage | None:

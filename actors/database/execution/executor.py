@@ -585,7 +585,7 @@ class Executor:
             authorize=partial(self._authorize, transaction),
             memory=self.memory,
             owner=transaction,
-            findings=transaction.findings if record.past_seconds else None,
+            findings=transaction.findings if transaction.database.keeps_findings else None,
             caller=self._caller,
             workers=self.runtime.workers,
         )

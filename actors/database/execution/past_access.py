@@ -20,6 +20,7 @@ from rayft.actors.database.past.authors import (
     Author,
     client_metadata,
     decode_authors,
+    is_followed,
 )
 from rayft.actors.database.past.pasts import Pasts
 from rayft.actors.database.past.states import RetentionWindow, listed_states
@@ -111,7 +112,7 @@ class PastAccess(NamedTuple):
                 break
             check()
             authors.update(dict(decode_authors(encoded)))
-            unknown += not encoded
+            unknown += not encoded or is_followed(encoded)
         if not unknown and len({_client_of(author) for author in authors}) <= 1:
             return []
         visible = [pair for pair in authors.most_common() if self._may_see(pair[0])]

@@ -45,6 +45,8 @@ def job_metadata(operation: str, own: Mapping[str, Any]) -> dict[str, Any]:
     return {**(own or {JOB: secrets.token_hex(8)}), OPERATION: operation}
 
 
+# The metadata of the commits that a standby has got from its source.
+FOLLOWED: Final = naming("standby")
 # The metadata that does not tell one client from another.
 ANONYMOUS: Final = frozenset([b"", _PACKER.pack({}), *map(naming, CLIENT_OPERATIONS)])
 
@@ -75,7 +77,8 @@ def _encoded(commits: Mapping[int, Iterable[Author]]) -> bytes:
 
 
 def _without_metadata(author: Author) -> Author:
-    return author if author.metadata in ANONYMOUS else author._replace(metadata=_OMITTED)
+    is_kept = author.metadata in ANONYMOUS or author.metadata == FOLLOWED
+    return author if is_kept else author._replace(metadata=_OMITTED)
 
 
 def authors_by_database(encoded: bytes) -> dict[int, bytes]:
@@ -92,6 +95,14 @@ def decode_authors(encoded: bytes) -> list[tuple[Author, int]]:
         return _COUNTS.decode(encoded) if encoded else []
     except DecodeError as error:
         raise CorruptionError(f"the authors of a past state are damaged: {error}") from error
+
+
+def is_followed(encoded: bytes) -> bool:
+    """Whether a standby has made the state with these authors. Raises ``CorruptionError``.
+
+    The source sends neither the clients of its commits, nor what those have only found.
+    """
+    return any(author.metadata == FOLLOWED for author, _ in decode_authors(encoded))
 
 
 def client_metadata(packed: bytes) -> dict[str, Any]:

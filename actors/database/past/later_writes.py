@@ -38,6 +38,8 @@ def assigned_after(
         state = undoings.visit(mark, authors)
         if state.undone_by is None and not state.undoes:
             unread.add(mark.log_index)
+    # The state with which a database has arrived in a group has no commit.
+    unread -= {past.arrived, *(stay.first + stay.shift for stay in past.stays)}
     for period in reversed(past.periods):
         if period.end.log_index < first:
             break

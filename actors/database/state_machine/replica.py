@@ -428,6 +428,7 @@ class Replica:
         self.databases.change(change, origin)
         for record in new:
             if record.parent is not None and (branch := self.databases.get(record.number)):
+                branch.first_term = self.leading_term
                 self.upgrade.note_copied(
                     self.databases, branch, record.parent, change.as_of or None
                 )

@@ -18,7 +18,7 @@ from msgspec import Struct
 from rayft.graph.cypher.expressions.basic import property_of
 from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
 from rayft.graph.cypher.runtime.evaluation import Context, large_bytes
-from rayft.graph.storage.confirmations import Finding
+from rayft.graph.storage.confirmations import Finding, Findings
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values import Path
 from rayft.graph.values.lazy_driver import driver
@@ -108,8 +108,15 @@ class FunctionRun(Struct, eq=False):
             self._steps_max = self._limits.memory_bytes_max // _STEP_BYTES
 
     @property
-    def findings(self) -> list[Finding] | None:
+    def findings(self) -> Findings | None:
         return self._limits.findings
+
+    def note_finding(self, finding: Finding) -> None:
+        """Keep a finding. If the transaction's do not fit, the operators raise the error."""
+        findings = cast(Findings, self._limits.findings)
+        findings.add(finding)
+        if findings.size_bytes > self._limits.memory_bytes_max:
+            raise FallbackError
 
     @property
     def work(self) -> Work:

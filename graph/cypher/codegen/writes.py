@@ -160,10 +160,10 @@ def _note_findings(
             pattern = "False", "()", keys
             identity = g.constant(Identity(False, (each.type,))) if plan.undirected else None
         with g.where(matched):
-            g.line(f"run.findings.append({g.call(Match, *pattern, row[each.variable].code)})")
+            g.line(f"run.note_finding({g.call(Match, *pattern, row[each.variable].code)})")
         if identity is not None:
             with g.where(f"not {matched}"):
-                g.line(f"run.findings.append({identity})")
+                g.line(f"run.note_finding({identity})")
 
 
 def _refuse_unequal(properties: Mapping[str, Any]) -> None:

@@ -30,7 +30,7 @@ from rayft.graph.authorization.rights import Authorize, Right
 from rayft.graph.cypher.runtime.temporary_files import StatementFiles, TemporaryFile, TemporaryFiles
 from rayft.graph.cypher.runtime.workers import Workers
 from rayft.graph.errors import ErrorText, GraphError, LimitError
-from rayft.graph.storage.confirmations import Finding
+from rayft.graph.storage.confirmations import Finding, Findings
 from rayft.graph.values.temporal.values import Moment
 from rayft.graph.values.vector import CHUNK_ROWS, Chunk, Kind, Vector
 
@@ -152,9 +152,9 @@ class QueryLimits(Struct, eq=False, frozen=True):
     restrictions: Restrictions | None = None
     # Whether the statement may store maps and nested lists as property values.
     nested_properties: bool = False
-    # If the past is kept: the transaction's list of what it has found to be right, for later
-    # reverts. Its write sets must then also name the values that are stored already.
-    findings: list[Finding] | None = None
+    # If the past is kept: what the transaction has found to be right, for later reverts. Its write
+    # sets must then also name the values that are stored already.
+    findings: Findings | None = None
     # The workers for a parallel read (``division.py``). With None, reads run serially.
     workers: Workers | None = None
     # The files and the disk limit for spilling. If either is missing, rows must fit in memory.
@@ -244,8 +244,18 @@ class Budget:
         return StatementCaller() if self._caller is None else self._caller(self._owner)
 
     def note_finding(self, finding: Finding) -> None:
-        if self.findings is not None:
-            self.findings.append(finding)
+        """Keep a finding until the commit. Raises ``LimitError`` if there are too many."""
+        if self.findings is None:
+            return
+        self.keep(self.findings.add(finding))
+        if self.findings.size_bytes > self._max:
+            raise LimitError(
+                ErrorText.of_it(
+                    "The record of what this transaction has matched, which a database keeps for "
+                    f"reverts, needs more than the memory budget of {self._max} bytes.",
+                    "Divide the work into several transactions, or raise --query_memory_limit.",
+                )
+            )
 
     def seconds(self) -> float:
         """The time on the statement's clock, for measuring durations; 0 if it has none."""

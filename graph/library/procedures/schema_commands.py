@@ -21,7 +21,7 @@ from rayft.graph.cypher.syntax import EVERY, Parameter, SchemaCommand, ValueType
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, SchemaError
 from rayft.graph.library.procedures.index_options import index_options
 from rayft.graph.storage.base.property_types import joined_types
-from rayft.graph.storage.confirmations import Finding, rule_target
+from rayft.graph.storage.confirmations import Findings, rule_target
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import (
     KEY,
@@ -58,7 +58,7 @@ def schema_write_set(
     options: Any = None,
     *,
     allows_nested: bool = False,
-    findings: list[Finding] | None = None,
+    findings: Findings | None = None,
 ) -> WriteSet:
     """Translate a schema command to a write set; empty if IF [NOT] EXISTS makes it a no-op."""
     write_set = WriteSet(allows_nested=allows_nested)
@@ -86,7 +86,8 @@ def schema_write_set(
             write_set.drop_constraint(name, command.if_exists)
     if write_set.empty and findings is not None:
         target = command.label and rule_target(command.label, command.properties)
-        findings.extend(filter(None, (_name(command), target)))
+        for finding in filter(None, (_name(command), target)):
+            findings.add(finding)
     return write_set
 
 

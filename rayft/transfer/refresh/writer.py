@@ -73,7 +73,7 @@ class DifferenceWriter:
 
     def confirm(self) -> None:
         """Confirm the entities that the input has, if the past is kept."""
-        if self._difference.confirmations and keeps_past(self._database):
+        if self._difference.confirmations and keeps_past(self._database, with_parent=True):
             confirm(self._database, self._difference.confirmations)
 
     def write_relationships(self) -> None:

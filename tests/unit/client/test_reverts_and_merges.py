@@ -104,7 +104,17 @@ def with_capture(db):
     assert rows(db, "CALL db.cdc.current()") == change
 
 
+def in_branch(db, *statements):
+    with db.branch("work") as branch:
+        for statement in statements:
+            branch.update() if statement is None else branch.query(statement)
+        branch.merge()
+
+
 WAYS = {
+    "branch": lambda db: in_branch(db, TAG),
+    "updated branch": lambda db: in_branch(db, TAG, "CREATE ()", None),
+    "same value in a branch": lambda db: in_branch(db, "MATCH (t {name: 'a'}) SET t.name = 'a'"),
     "transaction": in_transaction,
     "batches": lambda db: db.query(f"UNWIND [1, 2] AS i CALL () {{ {TAG} }} IN TRANSACTIONS"),
     "row by row": lambda db: db.query(
@@ -140,12 +150,16 @@ def test_a_match_that_is_rolled_back_or_reverted_does_not_count(db):
 @pytest.mark.parametrize(
     "statements", [[TAG], [TAG, "MATCH (t:Tag) DELETE t"], [TAG, "MATCH (t:Tag) REMOVE t:Tag"]]
 )
-def test_a_merge_that_is_open_during_a_revert_leaves_one_node(db, statements, way, isolation):
+@pytest.mark.parametrize("count", [1, 20])
+def test_a_merge_that_is_open_during_a_revert_leaves_one_node(
+    db, statements, way, isolation, count
+):
     *_, span = (span_of(db, each) for each in statements)
     other = db.independent()
     try:
         with db.transaction(isolation=isolation) as transaction, other.branch("undo") as undo:
-            transaction.query(TAG).consume()
+            for _ in range(count):
+                transaction.query(TAG).consume()
             other.query(REVERT + way, span)
             undo.merge()
     except rayft.QueryError as error:
@@ -154,13 +168,49 @@ def test_a_merge_that_is_open_during_a_revert_leaves_one_node(db, statements, wa
     assert rows(db, "MATCH (t:Tag) RETURN t.name") == [["a"]]
 
 
-def test_an_open_merge_commits_beside_the_revert_of_other_data(db):
+NEW = "UNWIND range(1, 3000) AS i MERGE (:New {i: i})"
+
+
+@pytest.mark.parametrize(
+    ("isolation", "statements", "count"),
+    [
+        ("snapshot", [f"{TAG} MERGE (:New)"], 1),
+        ("snapshot", [TAG], 0),
+        ("snapshot", ["MATCH (c:C) RETURN c.mail", TAG, "MERGE (:New)"], 1),
+        ("snapshot", ["MATCH (c:C) RETURN c.mail", *[TAG] * 20], 0),
+        ("snapshot", ["MATCH (c:C) RETURN c.mail", NEW], 3000),
+        ("snapshot", ["CREATE INDEX tags IF NOT EXISTS FOR (t:Tag) ON (t.name)"], 0),
+        ("serializable", [TAG], 0),
+        ("serializable", [TAG, NEW], 3000),
+    ],
+)
+def test_an_open_merge_commits_beside_the_revert_of_other_data(db, isolation, statements, count):
+    db.query("CREATE INDEX tags FOR (t:Tag) ON (t.name)")
     db.query(TAG)
     span = span_of(db, GRAPH)
-    with db.transaction() as transaction:
-        transaction.query(f"{TAG} MERGE (:New)").consume()
+    with db.transaction(isolation=isolation) as transaction:
+        for statement in statements:
+            transaction.query(statement).consume()
         db.independent().query(REVERT, span)
-    assert rows(db, "MATCH (n) RETURN labels(n)") == [[["Tag"]], [["New"]]]
+    assert rows(db, "RETURN COUNT { (:Tag) }, COUNT { (:New) }, COUNT { (:C) }") == [[1, count, 0]]
+
+
+def test_a_branch_tells_its_parent_what_identifies_a_node(db):
+    db.query(GRAPH)
+    span = span_of(db, ENDS + "DETACH DELETE c")
+    in_branch(db, TAG)
+    assert conflicts(db, span) == []
+    in_branch(db, "MERGE (c:C {mail: 'a'}) SET c.id = 9")
+    assert conflicts(db, span) == ["recreated"]
+
+
+def test_a_refresh_in_a_branch_protects_the_rows_that_it_confirms(db):
+    test_reverts_and_loads.refresh(db, 1, 2)
+    span = test_reverts_and_loads.refresh(db, 5, 2)
+    with db.branch("work") as branch:
+        test_reverts_and_loads.refresh(branch, 5, 3)
+        branch.merge()
+    assert conflicts(db, span) == ["property"]
 
 
 def test_a_serializable_transaction_that_only_matches_commits_beside_other_writes(db):

@@ -307,12 +307,20 @@ def replay_deferred(context: RequestContext, recording: Recording) -> None:
     context.has_replayed = True
 
 
+def has_missed_revert(transaction: OpenTransaction) -> bool:
+    """Whether a revert since the snapshot could not know a transaction's findings."""
+    assert transaction.view is not None, "it has begun"
+    since = max(transaction.view.version, transaction.checked_version)
+    return transaction.findings.size_bytes > 0 and transaction.database.reverted_version > since
+
+
 def is_crossed(
     transaction: OpenTransaction, recording: Recording, attempts_max: int = CROSSINGS_MAX
 ) -> bool:
     """Whether a COMMIT must be checked, because a write since the snapshot crosses its own.
 
     One that has waited for a guard counts as crossed, since the wait has hidden it from a reader.
+    So does one that has missed a revert, since findings have no keys.
     """
     assert transaction.view is not None, "it has begun"
     since = max(transaction.view.version, transaction.checked_version)
@@ -321,8 +329,9 @@ def is_crossed(
     # As in Neo4j, CREATE attaches a relationship without regard to changes of its nodes.
     changes_only = not recording.work.write_set.merged
     is_delayed = transaction.has_met_guard and transaction.database.version > since
+    is_crossing = is_delayed or has_missed_revert(transaction)
     return (
-        (is_delayed or conflicts.has_crossing(since, keys, changes_only=changes_only))
+        (is_crossing or conflicts.has_crossing(since, keys, changes_only=changes_only))
         and transaction.commit_refreshes < attempts_max
         and not (recording.serializable or recording.obstacle)
     )

@@ -14,7 +14,11 @@ from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import transaction_gone
 from rayft.actors.database.execution.isolation.conflicts import write_conflict
 from rayft.actors.database.execution.isolation.key_set import KeySet
-from rayft.actors.database.execution.isolation.refreshing import is_crossed, survives_crossing
+from rayft.actors.database.execution.isolation.refreshing import (
+    has_missed_revert,
+    is_crossed,
+    survives_crossing,
+)
 from rayft.actors.database.execution.projections import changes_only_catalog
 from rayft.actors.database.execution.scheduler import InlineTrial, Overran
 from rayft.actors.database.execution.stages import Event
@@ -295,10 +299,8 @@ class Intake:
     ) -> None:
         assert transaction.view is not None, "it has begun"
         version = transaction.view.version
-        checked = max(version, transaction.checked_version)
         try:
-            # A revert since the snapshot could not know these findings, and they have no keys.
-            if transaction.findings and context.database.reverted_version > checked:
+            if has_missed_revert(transaction) and not self._writes_same_now(transaction):
                 raise write_conflict()
             if finished is None:
                 self.pipeline.commit(self._write_of(context, transaction))
@@ -326,6 +328,14 @@ class Intake:
             self.entry.succeed(done(context))
             # Its keys are in the conflict log now, where the next holder of a lock finds them.
             self.entry.afterwards.append(partial(context.database.locks.release, transaction))
+
+    def _writes_same_now(self, transaction: OpenTransaction) -> bool:
+        """Whether a trial in this thread shows that a transaction writes the same on the head."""
+        recording = transaction.recording
+        if recording is None or recording.obstacle:
+            return False
+        may_try = recording.is_small or recording.serializable
+        return may_try and survives_crossing(transaction, recording, self.pipeline.newest())
 
     def _await_guards(self, context: RequestContext, keys: KeySet) -> None:
         """Make a COMMIT wait for guards. It goes first if their owners wait for it in turn."""

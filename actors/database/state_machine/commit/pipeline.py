@@ -153,16 +153,20 @@ class CommitPipeline:
 
     def take_findings(self, context: RequestContext) -> None:
         """Add to the log entry what a committing transaction has found to be right."""
-        if context.transaction is None or not (findings := context.transaction.findings):
+        if context.transaction is None or not (taken := context.transaction.findings.take()):
             return
-        taken = findings.copy()
-        del findings[: len(taken)]
         # Progress notes appear nowhere in the past.
         taken = [one for one in taken if not (type(one) is Match and one.labels in NOTE_KEYS)]
+        if self.database.parent_keeps_past:
+            self._assigned_in_branch().add_findings(taken)
         if self._keeps_findings and taken:
             self._findings += taken
             if context not in (authors := self.entry.authors.setdefault(self.database, [])):
                 authors.append(context)
+
+    def _assigned_in_branch(self) -> assignments.Assignments:
+        self.database.assigned = self.database.assigned or assignments.Assignments()
+        return self.database.assigned
 
     def finish(self, confirmed: assignments.Assignments | None = None) -> None:
         """Make the graph with all accepted writes the database's head, and enter the findings.
@@ -210,7 +214,7 @@ class CommitPipeline:
                 database.blind_version = database.version + 1
             if long_writes.writes:
                 long_writes.note(database, part.write_set, len(part.encoded))
-        if database.record.past_seconds:
+        if database.keeps_findings:
             self._note_for_past(write)
         if root is not None or database.missed is not None:
             self._note_missed(write)
@@ -228,6 +232,8 @@ class CommitPipeline:
         if write.is_revert:
             database.reverted_version = database.version + 1
         write_sets = [part.write_set for part in write.parts]
+        for write_set in write_sets if database.parent_keeps_past else ():
+            self._assigned_in_branch().add(write_set)
         database.uncommitted += [(database.version + 1, each) for each in write_sets]
         if any(one.steps or one.triggers for one in write_sets):
             authors = self.entry.authors.setdefault(database, [])

@@ -411,7 +411,7 @@ class Firer:
             before_rows=supervision.before_rows,
             memory=self._memory,
             owner=transaction,
-            findings=transaction.findings if record.past_seconds else None,
+            findings=transaction.findings if transaction.database.keeps_findings else None,
             caller=caller,
         )
 

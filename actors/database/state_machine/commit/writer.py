@@ -35,7 +35,7 @@ from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.jobs import job_of, statement_of
 from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.execution.scheduler import Replies
-from rayft.actors.database.past.authors import ANONYMOUS, Author, encode_authors, naming
+from rayft.actors.database.past.authors import ANONYMOUS, FOLLOWED, Author, encode_authors, naming
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import ChangeLog
 from rayft.actors.database.state_machine import log_commands
@@ -71,7 +71,6 @@ from rayft.graph.storage.store import Root
 _Jobs = list[Job[RequestContext]]
 _Authors = Mapping[ServerDatabase, Sequence[RequestContext]]
 _TRIGGER_RUN = naming("trigger")
-_STANDBY = naming("standby")
 # After this time, the next batch waits until the entries that were committed meanwhile are applied.
 _TURN_SECONDS, _AT_ONCE = 0.005, 1e-9
 _NUMBER = attrgetter("number")
@@ -583,7 +582,7 @@ class Writer:
         if context.trigger:
             metadata = _TRIGGER_RUN
         elif type(request) is ChangeLog:
-            metadata = _STANDBY
+            metadata = FOLLOWED
         connection = ""
         if metadata in ANONYMOUS and context.gateway != OWN_GATEWAY:
             connection = connection_name(context.gateway, request.connection)

@@ -80,6 +80,7 @@ if TYPE_CHECKING:
     from rayft.actors.database.rpc import conflict_rows
     from rayft.actors.database.state_machine.forks import later_commits
     from rayft.graph.branches import (
+        assignments,
         automation,
         conflicts,
         diff,
@@ -92,6 +93,7 @@ if TYPE_CHECKING:
     from rayft.graph.branches.prepared_merge import PreparedMerge
 else:
     undoing = LazyModule("rayft.actors.database.past.undoing")
+    assignments = LazyModule("rayft.graph.branches.assignments")
     automation = LazyModule("rayft.graph.branches.automation")
     conflict_rows = LazyModule("rayft.actors.database.rpc.conflict_rows")
     conflicts = LazyModule("rayft.graph.branches.conflicts")
@@ -417,8 +419,14 @@ class Branching:
         context.name_operation("merge", branch=branch.name)
         if ranges:
             context.add_metadata({REVERTS: [list(ends) for ends in ranges]})
+        write = write_of(context, prepared, restrictions)
+        if window is not None:  # a diff does not show what the branch's commits have only found
+            confirmed = write.confirmed or assignments.Assignments()
+            confirmed.extend(branch.assigned or assignments.Assignments())
+            confirmed.is_incomplete |= branch.first_term != self._replica.leading_term
+            write.confirmed = None if confirmed.is_empty else confirmed
         with hidden_as_forbidden():
-            encoded = self._writer.commit_alone(parent, write_of(context, prepared, restrictions))
+            encoded = self._writer.commit_alone(parent, write)
         payload = log_commands.encode(BranchMerged(changed, tuple(encoded)))
         self._writer.propose_directory(payload, [done(context)], [parent], {parent: [context]})
 

@@ -42,6 +42,8 @@ def update_branch(replica: Replica, command: BranchUpdated, _ours: bool) -> None
     replica.change_databases(change)
     if old is None or (branch := replica.databases.get(change.stored[0].number)) is None:
         return  # the log is replayed without branches
+    branch.assigned = old.assigned
+    branch.first_term = old.first_term
     with replica.unless_damaged(branch):
         branch.head.projections = old.recent_root().projections
     replica.apply_write_sets(branch, command.write_sets)

@@ -10,6 +10,7 @@ from rayft.actors.base.confinement import MACHINE, any_thread, confined_to
 from rayft.actors.database.databases.directory import BranchReverts
 from rayft.actors.database.databases.positions import position_of
 from rayft.actors.database.execution.database import ServerDatabase
+from rayft.actors.database.past.authors import is_followed
 from rayft.actors.database.past.later_writes import assigned_after
 from rayft.actors.database.past.states import RetentionWindow
 from rayft.graph.branches.assignments import Assignments
@@ -51,6 +52,11 @@ class LaterCommits:
         else:
             first = min([self._first, *_starts(self._window, self._reverted)])
             self._assigned = assigned_after(self._window, self._since, check, self._reverted, first)
+            if self._first < self._since:
+                # A standby's states precede all others. Even its last one may have been followed by
+                # commits of the source that have made no state here.
+                _, authors = next(self._window.past.history(self._since), (None, b""))
+                self._assigned.is_incomplete |= is_followed(authors)
         return self._assigned
 
     def missed(self) -> Assignments:

@@ -81,7 +81,8 @@ class MergeOperator(WriteOperator, kw_only=True):
         with _searching(execution, (each._replace(merge=mark) for each in self._searches(values))):
             joined, created = self._joined(unrecorded(execution), rows, values, mark)
         if execution.budget.findings is not None:
-            execution.budget.findings += self._findings(execution, joined, created, values)
+            for finding in self._findings(execution, joined, created, values):
+                execution.budget.note_finding(finding)
         if self.plan.path is not None:
             joined = joined.with_columns({self.plan.path[0]: _paths(joined, *self.plan.path[1:])})
         for action, mask in zip(self.actions, (created, ~created), strict=True):

@@ -294,10 +294,10 @@ def test_a_winner_decides_what_an_unrecorded_commit_may_have_written(
     span = bench.span(SET_X % 2, "CREATE ()", "MATCH ()-[r]->() DELETE r")
     record(monkeypatch, "none")
     bench.do("one", OTHER)
-    assert bench.conflicts(span) == ["unrecorded"] * 2
+    assert bench.conflicts(span) == ["unrecorded"] * 3
     assert code(bench.revert(span, keep=keep)) == ""
     assert (bench.x(), bench.one("MATCH (n) RETURN count(n)")) == (x, count)
-    assert bench.one(PLACES) == [0, "a"]
+    assert values(bench.query("one", PLACES)) == ([[0, "a"]] if keep == "past" else [])
 
 
 @pytest.mark.parametrize("loss", [c.ErasePast("one"), c.AlterDatabase("one", past_seconds=0)])
@@ -377,6 +377,18 @@ def test_a_match_outlasts_its_leader(bench, monkeypatch, kind):
     for change_leader in (lambda: bench.lead(2), bench.restart):
         change_leader()
         assert bench.conflicts(span) == ["usedLater"]
+
+
+def test_what_a_branch_has_found_under_an_earlier_leader_is_unrecorded(bench):
+    span = bench.span("CREATE (:Tag)")
+    bench.branch()
+    bench.do(TRIAL, "MERGE (:Tag)")
+    bench.restart()
+    assert code(bench.merge()) == ""
+    later = bench.span("CREATE (:Tag)")
+    bench.do(TRIAL, OTHER)
+    assert code(bench.merge()) == ""
+    assert (bench.conflicts(span), bench.conflicts(later)) == (["unrecorded"], [])
 
 
 def test_only_a_past_puts_a_match_into_the_log(bench):
