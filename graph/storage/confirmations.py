@@ -4,8 +4,8 @@ Such a *finding* changes nothing in the graph. A database that keeps its past re
 commit, and a revert takes them for later writes (``branches/assignments.py``).
 """
 
-import threading
 from array import array
+from contextlib import AbstractContextManager
 from typing import Annotated, Final, NamedTuple
 
 import numpy as np
@@ -19,7 +19,6 @@ RANGES_MAX: Final = 50_000
 # The estimated memory of a distinct finding, and of one of its bounds.
 _FINDING_BYTES: Final = 256
 _BOUND_BYTES: Final = 40
-_CHANGING: Final = threading.Lock()  # held while any ``Findings`` change
 
 _Id = Annotated[int, Meta(ge=0, le=2**62)]
 
@@ -64,6 +63,7 @@ type Finding = Confirmation | Match | Identity | str
 class Findings(Struct, eq=False):
     """The findings of a transaction. Any thread may add some, and its commits take them."""
 
+    _lock: AbstractContextManager[object]
     size_bytes: int = 0
     _ids: dict[Finding, array[int]] = {}  # only matches have ids, which their keys leave out
 
@@ -74,7 +74,7 @@ class Findings(Struct, eq=False):
             ids = np.asarray(finding.ids, np.int64).tobytes()
             finding = Match(*finding[:3], 0)
         size_bytes = len(ids)
-        with _CHANGING:
+        with self._lock:
             if (gathered := self._ids.get(finding)) is None:
                 gathered = self._ids[finding] = array("q")
                 bounds = finding.bounds if isinstance(finding, Confirmation) else ()
@@ -87,7 +87,7 @@ class Findings(Struct, eq=False):
         """Remove and return all findings."""
         if not self.size_bytes:
             return []
-        with _CHANGING:
+        with self._lock:
             taken = self._ids
             self._ids = {}
             self.size_bytes = 0

@@ -84,7 +84,8 @@ class OpenTransaction(Struct, eq=False):
     parent_view: View | None = None  # ``View.parent`` of the view with which it began
     work: Transaction | None = None  # runs its statements, and holds their writes
     recording: Recording | None = None  # set if the transaction may write
-    findings: Findings = field(default_factory=Findings)  # empty unless a past is kept
+    # What it has found to be right, if a past is kept.
+    findings: Findings = field(default_factory=lambda: Findings(RLock()))
     statements: int = 0  # the number of statements answered so far
     # The transaction has read a file, or called a user's function.
     has_outside_effects: bool = False
