@@ -84,6 +84,22 @@ def at_any_byte(data: Bytes, dtype: str) -> IntArray:
     return np.ndarray((count,), dtype, data.data, strides=(1,))
 
 
+def padded_rows(
+    data: Bytes, bounds: IntArray, sizes: IntArray, width: int, *, are_ends: bool = False
+) -> Bytes:
+    """Copy the strings that begin at ``bounds`` into the rows of a matrix, with zeros after them.
+
+    With ``are_ends``, the strings end there, and the zeros come first. None may exceed ``width``.
+    """
+    zeros = np.zeros(width, np.uint8)
+    padded = np.concatenate([zeros, data] if are_ends else [data, zeros])
+    windows = np.ndarray(len(data) + 1, f"V{width}", padded, strides=(1,))
+    rows = windows[bounds].view(np.uint8).reshape(len(bounds), width)
+    masks = np.tri(width + 1, width, -1, np.uint8) * np.uint8(255)
+    rows &= (masks[:, ::-1] if are_ends else masks).take(sizes, axis=0)
+    return rows
+
+
 def _inserted(data: Bytes, places: IntArray, rows: Bytes) -> Bytes:
     """Insert the rows of a matrix, so that row i begins at ``places[i]`` of the result."""
     if not len(rows):

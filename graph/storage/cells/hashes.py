@@ -11,6 +11,7 @@ pages that are held in memory have runs in memory.
 
 from bisect import bisect_left
 from collections.abc import Sequence
+from functools import cache
 from typing import Any
 
 import numpy as np
@@ -18,10 +19,12 @@ import numpy.typing as npt
 from zlib_ng.zlib_ng import crc32
 
 from rayft.graph.storage.base.blocks import Block, Extent, held_block
+from rayft.graph.storage.base.byte_strings import Bytes, ByteStrings, padded_rows
 from rayft.graph.storage.base.layers import Layers
 from rayft.graph.storage.base.merge_ratios import is_merged
 from rayft.graph.storage.cells.held_pages import PageValues
 from rayft.graph.storage.cells.stored_values import STRING_KIND, StoredValues
+from rayft.graph.values.arrow_texts import from_buffers, taken
 from rayft.graph.values.vector import IntArray
 
 Entries = npt.NDArray[np.uint64]
@@ -31,6 +34,9 @@ BLOCK_ENTRIES = 65_536  # drawn: 2..16
 _NUMBER_MASK = 2**32 - 1
 # Up to this many strings, single lookups are faster than a batch.
 _FEW_STRINGS = 16  # drawn: 0..4
+# From so many strings on, those of up to ``_SHORT_BYTES`` are hashed together, a word at a time.
+_HASHED_TOGETHER_MIN = 512  # drawn: 1..16
+_SHORT_BYTES = 96
 
 
 def _hash(text: str) -> int:
@@ -56,16 +62,45 @@ def entries_of(values: list[Any], first: int) -> Entries:
     return _hashes(values) | numbers
 
 
-def utf8_hashes(texts: list[bytes]) -> Entries:
-    """Like ``_hashes``, for encoded strings."""
-    return np.fromiter(map(crc32, texts), np.uint64, len(texts)) << np.uint64(32)
+@cache
+def _crc_tables() -> tuple[npt.NDArray[np.uint32], ...]:
+    """What each lower and each upper half of a word adds to a CRC, and the CRCs of zeros."""
+    zeros = np.array([crc32(bytes(size)) for size in range(_SHORT_BYTES + 1)], np.uint32)
+    words = [(byte << 8 * place).to_bytes(4, "little") for place in range(4) for byte in range(256)]
+    of_bytes = (np.array(list(map(crc32, words)), np.uint32) ^ zeros[4]).reshape(2, 2, 256)
+    return *(np.bitwise_xor.outer(second, first).ravel() for first, second in of_bytes), zeros
+
+
+def utf8_hashes(data: Bytes, starts: IntArray, stops: IntArray) -> Entries:
+    """Like ``_hashes``, for the strings ``data[starts[i]:stops[i]]``.
+
+    A CRC is linear: it is that of as many zeros, plus a part that leading zeros do not change.
+    """
+    sizes = stops - starts
+    singles = np.flatnonzero((sizes > _SHORT_BYTES) | (len(sizes) < _HASHED_TOGETHER_MIN))
+    hashes = np.zeros(len(sizes), "<u4")
+    if len(singles) < len(sizes):
+        lower, upper, zeros = _crc_tables()
+        sizes[singles] = 0
+        width = (int(sizes.max(initial=1)) + 3) // 4 * 4
+        halves = hashes.view("<u2")
+        for words in padded_rows(data, stops, sizes, width, are_ends=True).view("<u4").T:
+            hashes ^= words
+            np.bitwise_xor(lower.take(halves[::2]), upper.take(halves[1::2]), out=hashes)
+        hashes ^= zeros.take(sizes)
+    view = data.data
+    spans = zip(starts[singles].tolist(), stops[singles].tolist(), strict=True)
+    hashes[singles] = [crc32(view[start:stop]) for start, stop in spans]
+    return hashes.astype(np.uint64) << np.uint64(32)
 
 
 def page_entries(values: PageValues, first: int) -> Entries:
     """Like ``entries_of``, for encoded values."""
     assert first + len(values) <= _NUMBER_MASK
-    numbers = first + np.flatnonzero(values.kinds == STRING_KIND)
-    return utf8_hashes(values.texts()) | numbers.astype(np.uint64)
+    rows = np.flatnonzero(values.kinds == STRING_KIND)
+    offsets = values.strings.offsets
+    hashes = utf8_hashes(values.strings.data, offsets[rows], offsets[rows + 1] - 1)
+    return hashes | (first + rows).astype(np.uint64)
 
 
 class HashRun:
@@ -209,12 +244,12 @@ class StoredCodes:
         found = self._confirmed([texts[row] for row in rows], numbers[rows])
         return list(zip(rows, found, strict=True))
 
-    def find_encoded(self, texts: list[bytes], hashes: Entries) -> IntArray:
+    def find_encoded(self, utf8: ByteStrings, hashes: Entries) -> IntArray:
         """Look up strings by their UTF-8, in the runs alone. An absent one gets the number 0."""
         numbers = self._candidates(hashes)
-        rows = np.flatnonzero(numbers)
-        found = self._confirmed([texts[row].decode() for row in rows.tolist()], numbers[rows])
-        numbers[rows] = [number or 0 for number in found]
+        if len(rows := np.flatnonzero(numbers)):
+            texts = taken(from_buffers(utf8.offsets, utf8.data), rows).to_pylist()
+            numbers[rows] = [number or 0 for number in self._confirmed(texts, numbers[rows])]
         return numbers
 
     def _candidates(self, least: Entries) -> IntArray:

@@ -227,17 +227,15 @@ class Heap:
 
     def encoded_strings(self, utf8: ByteStrings) -> IntArray | None:
         """Like ``strings``, for distinct strings in valid UTF-8; None as in ``add_encoded``."""
-        values = PageValues.of_kind(STRING_KIND, utf8.terminated())
-        texts = values.texts()
-        hashes = utf8_hashes(texts)
+        hashes = utf8_hashes(utf8.data, utf8.offsets[:-1], utf8.offsets[1:])
         with self._lock:
             if self.retired or not self._seal():
                 return None
-            numbers = np.zeros(len(texts), np.int64)
+            numbers = np.zeros(len(utf8), np.int64)
             if isinstance(self.codes, StoredCodes):  # otherwise, the sealed heap is empty
-                numbers = self.codes.find_encoded(texts, hashes)
+                numbers = self.codes.find_encoded(utf8, hashes)
             if (is_new := numbers == 0).any():
-                new = values.where(is_new)
+                new = PageValues.of_kind(STRING_KIND, utf8.where(is_new).terminated())
                 numbers[is_new] = np.arange(self.count, self.count + len(new))
                 self._hold([new], hashes[is_new] | numbers[is_new].astype(np.uint64))
                 # Counted are the bytes that begin a character, except the zero after each string.

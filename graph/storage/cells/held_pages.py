@@ -7,7 +7,6 @@ serve them, and a checkpoint only copies them.
 
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
-from itertools import pairwise
 from operator import attrgetter
 from typing import Any
 
@@ -17,8 +16,7 @@ from msgspec import Struct
 from rayft.graph.storage.base.blocks import held_block
 from rayft.graph.storage.base.byte_strings import Bytes, ByteStrings
 from rayft.graph.storage.cells import stored_values
-from rayft.graph.storage.cells.stored_values import STRING_KIND, ValuePage, encode_page
-from rayft.graph.values.vector import BoolArray
+from rayft.graph.storage.cells.stored_values import ValuePage, encode_page
 
 
 class PageValues(Struct, frozen=True):
@@ -56,18 +54,6 @@ class PageValues(Struct, frozen=True):
 
     def slice(self, start: int, stop: int) -> PageValues:
         return PageValues(self.kinds[start:stop], self.strings.slice(start, stop))
-
-    def where(self, kept: BoolArray) -> PageValues:
-        return PageValues(self.kinds[kept], self.strings.where(kept))
-
-    def texts(self) -> list[bytes]:
-        """The UTF-8 of those values that are strings."""
-        strings = self.strings.where(self.kinds == STRING_KIND)
-        data = strings.data.tobytes()
-        if len(texts := data.split(b"\0")) == len(strings) + 1:
-            return texts[:-1]
-        bounds = strings.offsets.tolist()
-        return [data[start : stop - 1] for start, stop in pairwise(bounds)]
 
     def page(self, start: int = 0) -> tuple[bytes, int]:
         """Like ``encode_page``, for the values from ``start`` on."""

@@ -16,14 +16,20 @@ import numpy.typing as npt
 
 from rayft._lazy_modules import LazyModule
 from rayft.graph.storage.base.byte_strings import ByteStrings
-from rayft.graph.storage.base.layers import SLICE_KEYS
+from rayft.graph.storage.base.layers import SLICE_ARRAY_KEYS, SLICE_KEYS
 from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.cells.heap import Heap, ObjectArray, value_bytes
 from rayft.graph.storage.cells.heap_matrices import undecoded_lists
 from rayft.graph.storage.cells.heap_texts import HeapTexts
 from rayft.graph.storage.cells.list_cells import list_bytes
 from rayft.graph.storage.cells.temporal_cells import temporal_bytes, temporal_cells
-from rayft.graph.values.arrow_texts import KERNEL_ROWS_MIN, ArrowTexts, text_buffers, to_numpy
+from rayft.graph.values.arrow_texts import (
+    KERNEL_BYTES_MAX,
+    KERNEL_ROWS_MIN,
+    ArrowTexts,
+    text_buffers,
+    to_numpy,
+)
 from rayft.graph.values.nested.float_lists import FloatLists
 from rayft.graph.values.nested.list_tables import unpacked
 from rayft.graph.values.nested.lists import object_lists
@@ -337,11 +343,12 @@ def _string_codes(vector: Vector, heap: Heap) -> IntArray:
     if not isinstance(vector, ArrowTexts) or len(vector) < KERNEL_ROWS_MIN:
         return heap.strings(vector.data.tolist())
     codes = np.zeros(len(vector), dtype=np.int64)
-    for start in range(0, len(vector), SLICE_KEYS):  # other threads run between two slices
-        some = vector.slice(start, start + SLICE_KEYS)
+    step = SLICE_ARRAY_KEYS if vector.own_bytes() <= KERNEL_BYTES_MAX else SLICE_KEYS
+    for start in range(0, len(vector), step):  # other threads run between two slices
+        some = vector.slice(start, start + step)
         present = ~some.null_mask()
         texts = some if present.all() else some.take(present)
-        codes[start : start + SLICE_KEYS][present] = _array_codes(texts, heap)
+        codes[start : start + step][present] = _array_codes(texts, heap)
     return codes
 
 

@@ -156,14 +156,13 @@ def temporal_bytes(vector: TemporalVector) -> ByteStrings | None:
     start = 1
     for column, size in _FIELDS[vector.type]:
         numbers = cells[:, column] + UNIX_EPOCH_ORDINAL * (column == DAY and not is_duration)
-        records[:, start : start + size] = numbers.astype(f"<i{size}")[:, None].view(np.uint8)
+        records[:, start : start + size].view(f"<i{size}")[:, 0] = numbers
         start += size
     sizes = np.array(list(map(len, models))).take(zones)
-    offsets = cells[:, OFFSET].astype("<i4")[:, None].view(np.uint8)
     has_offset = [len(model) > start + 1 and model[start] != NAME_ALONE for model in models]
     for size in {len(model) for model in compress(models, has_offset)}:
-        rows = np.flatnonzero((sizes == size) & np.take(has_offset, zones))
-        records[rows, size - _OFFSET_BYTES : size] = offsets[rows]
+        offsets = records[:, size - _OFFSET_BYTES : size].view("<i4")[:, 0]
+        np.copyto(offsets, cells[:, OFFSET], where=(sizes == size) & np.take(has_offset, zones))
     return ByteStrings.of_rows(records, sizes)
 
 

@@ -19,6 +19,7 @@ from rayft.graph.storage.index.runs import (
     Liveness,
     by_width_class,
     places_of,
+    places_of_sorted,
     sorted_order,
 )
 from rayft.graph.storage.index.sort_keys import END, PLAIN_NUMBERS, plain_number_keys
@@ -78,7 +79,7 @@ class Probes(NamedTuple):
                 places, positions = _equal_integers(_bits_of(run, low, high), self.bits)
                 return places, positions + low
         entries = run.entries
-        firsts = places_of(entries, self.keys)
+        firsts = places_of_sorted(entries, self.keys)
         found = entries.take(firsts, mode="clip")
         # Check both bounds: a key truncated to this run's width may land on a smaller entry.
         places = np.flatnonzero((found < self.ends) & (found >= self.keys))
@@ -142,11 +143,11 @@ def _equal_integers(
     return places.repeat(counts), spans(firsts, counts)
 
 
-def probes_of(keys: Sequence[bytes | None]) -> Iterator[Probes]:
+def probes_of(keys: Sequence[bytes | None] | ByteArray) -> Iterator[Probes]:
     """Group lookup keys by width class, and yield sorted ``Probes`` for each. Skips None keys."""
-    filled = list(filter(None, keys))
+    filled = keys if isinstance(keys, np.ndarray) else list(filter(None, keys))
     rows = None if len(filled) == len(keys) else np.flatnonzero(list(map(bool, keys)))
-    for _, places, array in by_width_class(filled, ID_BYTES) if filled else ():
+    for _, places, array in by_width_class(filled, ID_BYTES) if len(filled) else ():
         if (order := sorted_order(array)) is not None:
             places, array = places[order], array[order]
         yield Probes(places if rows is None else rows[places], array, _ends(array), None)

@@ -16,7 +16,7 @@ bisecting a list of every 16th entry, and then searching the block of 16.
 import struct
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
-from itertools import chain
+from itertools import chain, takewhile
 from operator import add
 from typing import Any
 
@@ -27,6 +27,7 @@ from rayft.graph.storage.index.sort_keys import END
 from rayft.graph.values.vector import BoolArray, IntArray
 
 ByteArray = npt.NDArray[np.bytes_]
+ManyKeys = Sequence[bytes] | ByteArray  # an array is one of ``key_array``
 
 ID_BYTES = 8
 _pack_id = struct.Struct(">Q").pack
@@ -41,6 +42,9 @@ _PAGE_BITS = 12  # drawn: 2..4
 _MARK_COST = 2_048  # drawn: 1..16
 # The batch size, in entries, for comparing adjacent entries to find duplicate keys.
 _COMPARED_ENTRIES = 65_536  # drawn: 2..16
+# A search converts the entries to integers if it has this many probes, and one for so many entries.
+_INTEGER_PROBES_MIN = 256  # drawn: 1..4
+_ENTRIES_PER_PROBE_MAX = 64
 
 
 def entry_of(key: bytes, owner: int) -> bytes:
@@ -64,14 +68,12 @@ def width_class(length: int) -> int:
     return max((length - 1).bit_length(), _NARROW_BITS)
 
 
-def by_width_class(
-    items: Sequence[bytes], more: int = 0
-) -> Iterator[tuple[int, IntArray, ByteArray]]:
+def by_width_class(items: ManyKeys, more: int = 0) -> Iterator[tuple[int, IntArray, ByteArray]]:
     """Group ``items`` by width class, and yield each class with its row numbers and items.
 
     ``more`` is the number of extra bytes to reserve in each item, to complete it as an entry.
     """
-    longest = max(map(len, items)) + more
+    longest = more + (items.itemsize if isinstance(items, np.ndarray) else max(map(len, items)))
     if longest <= 1 << _NARROW_BITS:
         yield _NARROW_BITS, np.arange(len(items)), np.array(items, dtype=f"S{longest}")
         return
@@ -349,7 +351,7 @@ class IndexRun:
         entries, owners = self.between(0, self.size, live)
         added, added_owners = other.between(0, other.size, None)
         size = len(entries) + other.size
-        places = places_of(entries, added) + np.arange(other.size)
+        places = places_of_sorted(entries, added) + np.arange(other.size)
         own = np.ones(size, dtype=np.bool_)
         own[places] = False
         all_entries = np.empty(size, dtype=f"S{max(self.width, other.width)}")
@@ -379,6 +381,31 @@ def places_of(entries: ByteArray, probes: ByteArray) -> IntArray:
     return places
 
 
+def places_of_sorted(entries: ByteArray, probes: ByteArray) -> IntArray:
+    """Like ``places_of``, for ascending probes.
+
+    The eight bytes after the prefix that all share are searched as integers, which is several times
+    as fast. Only the probes that these leave undecided are searched as strings.
+    """
+    is_dense = 0 < len(entries) <= _ENTRIES_PER_PROBE_MAX * len(probes)
+    if len(probes) < _INTEGER_PROBES_MIN or not is_dense:
+        return places_of(entries, probes)
+    ends = zip(*[one.item(end) for one in (entries, probes) for end in (0, -1)], strict=False)
+    shared = len(list(takewhile(lambda column: len(set(column)) == 1, ends)))
+    start = min(shared, entries.itemsize - 8, probes.itemsize - 8)
+    held, wanted = (_words(one, start) for one in (entries, probes))
+    places = held.searchsorted(wanted)
+    ties = np.flatnonzero(held.take(places, mode="clip") == wanted)
+    ties = ties[entries.take(places.take(ties)) < probes.take(ties)]
+    places[ties] = places_of(entries, probes.take(ties))
+    return places
+
+
+def _words(items: ByteArray, start: int) -> npt.NDArray[np.uint64]:
+    """Eight bytes of each item from ``start`` on, as integers with the same order."""
+    return np.ndarray(len(items), ">u8", items, start, items.strides).astype(np.uint64)
+
+
 def sorted_order(items: ByteArray) -> IntArray | None:
     """Return the permutation that sorts ``items``, or None if they are sorted already."""
     if (items[1:] >= items[:-1]).all():
@@ -393,13 +420,11 @@ def _rough_order(items: ByteArray) -> IntArray:
     """Sort ``items`` roughly, by the first eight bytes in which they differ; return the order."""
     cells = items.view(np.uint8).reshape(len(items), -1)
     first = int((cells != cells[0]).any(axis=0).argmax())
-    heads = np.zeros((len(items), 8), dtype=np.uint8)
-    heads[:, : cells.shape[1] - first] = cells[:, first : first + 8]
-    numbers = heads.view(">u8").ravel().astype(np.uint64)
+    numbers = _words(items, min(first, items.itemsize - 8))
     return np.arange(len(items)) if (numbers[1:] >= numbers[:-1]).all() else np.argsort(numbers)
 
 
-def sorted_runs(keys: Sequence[bytes], owners: IntArray) -> Iterator[IndexRun]:
+def sorted_runs(keys: ManyKeys, owners: IntArray) -> Iterator[IndexRun]:
     """Sort unordered keys and their ids into index runs, one for each width class."""
     for _, rows, array in by_width_class(keys, ID_BYTES):
         ids = owners[rows]

@@ -19,7 +19,9 @@ import numpy as np
 import numpy.typing as npt
 
 from rayft.graph.limits import NESTED_LEVELS_MAX
+from rayft.graph.storage.base.byte_strings import padded_rows
 from rayft.graph.values import semantics
+from rayft.graph.values.arrow_texts import ArrowTexts, text_buffers
 from rayft.graph.values.references import Work
 from rayft.graph.values.semantics import order_key, rank_of
 from rayft.graph.values.temporal.values import NANOS_PER_DAY, NANOS_PER_SECOND, zone_name
@@ -63,6 +65,8 @@ _TEMPORAL_BYTES = {
 _NEVER_STORED = (semantics.NULL, semantics.NODE, semantics.RELATIONSHIP, semantics.PATH)
 # Below this many rows, encoding values one by one is faster.
 _VECTOR_ROWS_MIN = 32  # drawn: 1..16
+# The longest string whose entry is in the narrowest class of runs (``runs.py``).
+_NARROW_STRING_BYTES = 54
 
 
 def sort_key(value: Any) -> bytes:
@@ -186,10 +190,35 @@ def plain_number_keys(numbers: npt.NDArray[np.float64], room: int = 0) -> npt.ND
     return keys
 
 
+def key_array(vector: Vector) -> npt.NDArray[np.bytes_] | None:
+    """The sort keys of many plain numbers or short strings, without an object for each.
+
+    Returns None for any other column, and for one with a null.
+    """
+    if len(vector) < _VECTOR_ROWS_MIN:
+        return None
+    if vector.kind in (Kind.INT, Kind.FLOAT) and (numbers := plain_numbers(vector)) is not None:
+        return plain_number_keys(numbers)
+    if (
+        not isinstance(vector, ArrowTexts)
+        or vector.null_mask().any()
+        or not (array := vector.array())
+    ):
+        return None
+    offsets, data = text_buffers(array)
+    sizes = np.diff(offsets)
+    if (longest := int(sizes.max())) > _NARROW_STRING_BYTES:
+        return None
+    # Each row takes the byte before its string along, as room for the tag.
+    shifted = np.append(np.uint8(0), data + np.uint8(_SHIFTED[0]))
+    cells = padded_rows(shifted, offsets[:-1], sizes + 1, longest + 2)
+    cells[:, 0] = _STRING[0]
+    cells[np.arange(len(cells)), sizes + 1] = _STOP[0]
+    return cells.view(f"S{longest + 2}").ravel()
+
+
 def _number_keys(vector: Vector) -> list[bytes | None]:
     """The ``equality_key`` of each row of a vector of integers or floats."""
-    if (numbers := plain_numbers(vector)) is not None:
-        return plain_number_keys(numbers).tolist()  # type: ignore[no-any-return]
     data = vector.data
     nearest = data + 0.0
     bits = nearest.view(np.uint64)
@@ -267,6 +296,8 @@ def _equality_column(vector: Vector) -> list[bytes | None]:
     if isinstance(vector, TemporalVector) and (keys := _date_time_keys(vector)) is not None:
         return keys
     vector = _tightened(vector)
+    if (array := key_array(vector)) is not None:
+        return array.tolist()  # type: ignore[no-any-return]
     kind = vector.kind
     if kind is Kind.NODE or kind is Kind.RELATIONSHIP:
         return [None] * len(vector)

@@ -25,6 +25,7 @@ from rayft.graph.storage.index.runs import (
     ByteArray,
     IndexRun,
     Liveness,
+    ManyKeys,
     by_width_class,
     entries_of,
     entry_of,
@@ -33,7 +34,7 @@ from rayft.graph.storage.index.runs import (
     sorted_runs,
     width_class,
 )
-from rayft.graph.storage.index.sort_keys import END, equality_keys, plain_numbers
+from rayft.graph.storage.index.sort_keys import END, equality_keys, key_array, plain_numbers
 from rayft.graph.values.vector import IntArray, Vector
 
 # The maximum number of recent entries. Each single-entry write copies their list.
@@ -125,12 +126,12 @@ class SortedEntries:
             parts, recent = _with_runs(parts, _runs_of(recent)), []
         return self._successor(parts, recent, 1)
 
-    def with_many(self, keys: Sequence[bytes], owners: IntArray) -> SortedEntries:
+    def with_many(self, keys: ManyKeys, owners: IntArray) -> SortedEntries:
         parts, recent = self.parts, self.recent
         if len(keys) > _RECENT_MAX or sum(map(len, keys)) > _RECENT_BYTES_MAX:
             parts = _with_runs(parts, sorted_runs(keys, owners))
         else:
-            recent = sorted(recent + entries_of(keys, owners))
+            recent = sorted(recent + entries_of(list(map(bytes, keys)), owners))
             if len(recent) > _RECENT_MAX:
                 parts, recent = _with_runs(parts, _runs_of(recent)), []
         return self._successor(parts, recent, len(keys))
@@ -226,6 +227,8 @@ class SortedEntries:
         is_long = len(columns) == 1 and len(columns[0]) > _FEW_KEYS
         if is_long and (numbers := plain_numbers(columns[0])) is not None:
             return self._probed([probes_of_numbers(numbers)], unique)
+        if is_long and (keys := key_array(columns[0])) is not None:
+            return self._probed(probes_of(keys), unique)
         return self.lookup(equality_keys(columns), unique)
 
     def _probed(self, classes: Iterable[Probes], unique: bool) -> tuple[IntArray, IntArray]:

@@ -20,12 +20,13 @@ from typing import Any
 import numpy as np
 
 from rayft.graph.storage.base.keys import Key
-from rayft.graph.storage.base.layers import SLICE_KEYS
+from rayft.graph.storage.base.layers import SLICE_ARRAY_KEYS, SLICE_KEYS
 from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.point_keys import PointIndex
 from rayft.graph.storage.index.range_building import without_missing
 from rayft.graph.storage.index.ranges import PathIndex, RangeIndex
+from rayft.graph.storage.index.runs import ManyKeys
 from rayft.graph.storage.index.search_entries import (
     Filling,
     SearchEntries,
@@ -171,23 +172,24 @@ def members_of(root: IndexReads | GraphReads, info: IndexInfo) -> Iterator[IntAr
 
 def _created_keys(
     index: Index, op: CreateNodes | CreateRelationships
-) -> Iterator[tuple[list[Key | None], IntArray]]:
-    """Yield batches of (index keys, ids) for the entities that ``op`` creates.
+) -> Iterator[tuple[ManyKeys, IntArray]]:
+    """Yield batches of (index keys, ids) for the entities that ``op`` creates, if they have keys.
 
     Other threads can run between the batches.
     """
     names = index.info.top_keys
     if names[0] not in op.properties:
         return
-    for start in range(0, len(op.ids), SLICE_KEYS):
-        ids = op.ids[start : start + SLICE_KEYS]
+    for start in range(0, len(op.ids), SLICE_ARRAY_KEYS):
+        ids = op.ids[start : start + SLICE_ARRAY_KEYS]
         columns = [
             Vector.nulls(Kind.OBJECT, len(ids))
             if name not in op.properties
-            else op.properties[name].slice(start, start + SLICE_KEYS)
+            else op.properties[name].slice(start, start + SLICE_ARRAY_KEYS)
             for name in names
         ]
-        yield index.keys(columns), ids
+        array = index.key_array(columns)
+        yield without_missing(index.keys(columns), ids) if array is None else (array, ids)
 
 
 def enter_new(
@@ -257,7 +259,7 @@ def index_created(root: IndexReads, index: Index, op: CreateNodes | CreateRelati
     elif index.ordered:
         name = index.info.name
         for keys, ids in _created_keys(index, op):
-            root.ranges[name] = root.ranges[name].with_many(*without_missing(keys, ids))
+            root.ranges[name] = root.ranges[name].with_many(keys, ids)
 
 
 # Tuples of (index, the id or ids that will change, the result of ``_held`` before the change).

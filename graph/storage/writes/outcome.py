@@ -16,7 +16,7 @@ from typing import Any
 import numpy as np
 from msgspec import Struct
 
-from rayft.graph.storage.base.layers import SLICE_KEYS
+from rayft.graph.storage.base.layers import SLICE_ARRAY_KEYS, SLICE_KEYS
 from rayft.graph.storage.entity_changes import (
     ENTITY_CHANGES,
     LabelAdded,
@@ -134,10 +134,10 @@ def _created(
                     rule, [step.id], [[step.properties.get(k)] for k in rule.properties]
                 )
                 continue
-            for start in range(0, len(step.ids), SLICE_KEYS):
-                ids = step.ids[start : start + SLICE_KEYS]
+            for start in range(0, len(step.ids), SLICE_ARRAY_KEYS):
+                ids = step.ids[start : start + SLICE_ARRAY_KEYS]
                 columns = [
-                    step.properties[key].slice(start, start + SLICE_KEYS)
+                    step.properties[key].slice(start, start + SLICE_ARRAY_KEYS)
                     if key in step.properties
                     else Vector.nulls(Kind.OBJECT, len(ids))
                     for key in rule.properties

@@ -77,6 +77,8 @@ ROWS_PER_STEP = 8
 # A batch of ``CALL { } IN TRANSACTIONS`` with this many rows is a long write. Each batch may be
 # quick, but one follows the other, and together they would occupy the state machine's thread.
 BATCH_ROWS_MIN = 256
+# So is a request of this size. A trial would be given up, and leave its values in the heaps.
+_REQUEST_BYTES_MIN = 2**20
 # A write that is wrongly expected to be long may have to wait for the end of another. So once a
 # long write has run for this time, earlier runs predict nothing, unless a backlog is this long.
 DOUBT_SECONDS = 0.25
@@ -589,7 +591,8 @@ def _is_to_stop(write: LongWrite, attempt: WriteAttempt) -> bool:
 
 def _is_large_batch(context: RequestContext) -> bool:
     rows = 0 if context.prepared is None else context.prepared.argument.length
-    return rows >= BATCH_ROWS_MIN and not context.has_queued
+    is_large = rows >= BATCH_ROWS_MIN or context.request.size >= _REQUEST_BYTES_MIN
+    return is_large and not context.has_queued
 
 
 def _is_large(database: ServerDatabase) -> bool:
