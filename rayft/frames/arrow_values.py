@@ -14,7 +14,7 @@ from rayft.frames.extras import arrow
 from rayft.frames.text_cells import TextCells
 from rayft.frames.typed_cells import NANOS, TypedCells, arrow_vector
 from rayft.graph.cypher.functions.temporal_parse import parse_zone
-from rayft.graph.values.driver_types import Duration
+from rayft.graph.values.lazy_driver import driver
 from rayft.graph.values.temporal.from_python import time_span
 from rayft.graph.values.temporal.values import (
     UNIX_EPOCH_ORDINAL,
@@ -86,7 +86,9 @@ def _temporal_values(array: Any) -> list[Any]:
     types, kind = arrow.types, array.type
     if types.is_interval(kind):
         return _each(
-            lambda one: Duration(months=one.months, days=one.days, nanoseconds=one.nanoseconds),
+            lambda one: driver.Duration(
+                months=one.months, days=one.days, nanoseconds=one.nanoseconds
+            ),
             array.to_pylist(),
         )
     if types.is_date(kind):

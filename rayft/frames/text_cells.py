@@ -14,14 +14,25 @@ from typing import Any, Final
 import numpy as np
 
 from rayft.frames.extras import arrow, compute
+from rayft.frames.text_hashes import text_hashes
 from rayft.frames.typed_cells import TypedCells, arrow_bits, list_sizes, text_list, text_vector
-from rayft.graph.values.arrow_texts import ArrowTexts, Bytes, from_buffers, text_buffers
+from rayft.graph.values.arrow_texts import (
+    ArrowTexts,
+    Bytes,
+    from_buffers,
+    from_numbers,
+    text_buffers,
+)
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
 # The characters that ``str.strip`` removes.
 BLANKS: Final = "".join(filter(str.isspace, map(chr, range(0x3001))))
 _FIRSTS_OF_BLANKS: Final = np.isin(np.arange(256), [one.encode()[0] for one in BLANKS])
 _LASTS_OF_BLANKS: Final = np.isin(np.arange(256), [one.encode()[-1] for one in BLANKS])
+_DIGITS_TO_ZEROS: Final = bytes.maketrans(b"123456789", b"0" * 9)
+# Arrow's hash table slows down severalfold once it outgrows the processor's cache.
+_HASHED_ROWS_MAX: Final = 1 << 17
+_SAMPLE_ROWS: Final = 1 << 14
 
 
 class Quoted(str):
@@ -112,16 +123,16 @@ class TextCells(TypedCells):
         has_nulls = self.array.null_count
         return arrow_bits(self.array.is_null()) if has_nulls else np.zeros(len(self), np.bool_)
 
-    @property
+    @cached_property
     def lengths(self) -> IntArray:
         """The bytes of each cell, which are none for null."""
-        offsets = self.buffers[0]
-        return (offsets[1:] - offsets[:-1]) * ~self.nulls
+        sizes = np.diff(self.buffers[0])
+        return sizes * ~self.nulls if self.array.null_count else sizes
 
     def take(self, kept: Any) -> TextCells:
         """The rows that a mask or an array of indices selects."""
         if kept.dtype != np.bool_:
-            return self._part(self.array.take(arrow_numbers(kept)), kept)
+            return self._part(self.array.take(from_numbers(kept)), kept)
         return self if kept.all() else self._part(self.array.filter(_mask(kept)), kept)
 
     def _part(self, array: Any, rows: Any) -> TextCells:
@@ -138,6 +149,20 @@ class TextCells(TypedCells):
 
     def distinct(self) -> tuple[TextCells, IntArray]:
         """The distinct cells in the order of their first rows, and each row's index among them."""
+        is_large = _HASHED_ROWS_MAX < len(self) < 2**31 and not self.array.null_count
+        if not is_large or 2 * len(self[:_SAMPLE_ROWS].distinct()[0]) < _SAMPLE_ROWS:
+            return self._dictionary()
+        firsts = _first_rows(text_hashes(*self.buffers))
+        parts = (slice(at, at + _HASHED_ROWS_MAX) for at in range(0, len(self), _HASHED_ROWS_MAX))
+        differ = [compute.not_equal(self.take(firsts[one]).array, self.array[one]) for one in parts]
+        if len(collided := np.flatnonzero(arrow_bits(arrow.concat_arrays(differ)))):
+            places = self.take(collided)._dictionary()[1]
+            firsts[collided] = collided[np.unique(places, return_index=True)[1]][places]
+        is_first = firsts == np.arange(len(self), dtype=np.int32)
+        places = (is_first.cumsum(dtype=np.int32) - 1)[firsts].astype(np.int64)
+        return TextCells(self.take(is_first).array), places
+
+    def _dictionary(self) -> tuple[TextCells, IntArray]:
         found = self.array.dictionary_encode("encode")
         places = np.frombuffer(found.indices.buffers()[1], np.int32, len(self))
         return TextCells(found.dictionary), places.astype(np.int64)
@@ -146,7 +171,7 @@ class TextCells(TypedCells):
     def is_padded(self) -> bool:
         """Whether a cell begins or ends with a blank."""
         offsets, data = self.buffers
-        if not len(data):
+        if not len(data) or data.view(np.int8).min() > ord(" "):
             return False
         lasts = data.take(offsets[1:] - 1, mode="clip")
         some = self.take(_FIRSTS_OF_BLANKS.take(self._firsts) | _LASTS_OF_BLANKS.take(lasts))
@@ -170,16 +195,29 @@ class TextCells(TypedCells):
         return list_sizes(parts), TextCells(parts.flatten())
 
     def without_suffix(self, suffix: str) -> TextCells:
-        if not (has_it := compute.ends_with(self.array, suffix)).true_count:
+        may_have = suffix.encode()[0] in self.buffers[1].tobytes()
+        if not (may_have and (has_it := compute.ends_with(self.array, suffix)).true_count):
             return self
         shorter = compute.utf8_slice_codeunits(self.array, 0, -len(suffix))
         return TextCells(compute.if_else(has_it, shorter, self.array))
 
     def among(self, texts: Collection[str]) -> BoolArray:
-        values, bytes_max = _value_set(frozenset(texts))
-        if (np.diff(self.buffers[0]) > bytes_max.take(self._firsts)).all():
+        values, sizes = _value_set(frozenset(texts))
+        if not (sizes.take(self._firsts) >> (self.lengths & 63) & 1).any():
             return np.zeros(len(self), np.bool_)
         return arrow_bits(compute.is_in(self.array, values))
+
+    def have_one_shape(self) -> bool:
+        """Whether the cells, of which there must be some, differ only in their digits."""
+        shapes = self.buffers[1].tobytes().translate(_DIGITS_TO_ZEROS)
+        return not np.ptp(self.lengths) and shapes == shapes[: self.lengths[0]] * len(self)
+
+    def are_numerals(self, digits_max: int) -> bool:
+        """Whether each cell is a number of only digits, without leading zeros."""
+        sizes = self.lengths
+        are_digits = (self.buffers[1] - np.uint8(ord("0"))).max(initial=0) <= 9
+        fit = are_digits and sizes.min() > 0 and sizes.max() <= digits_max
+        return bool(fit) and not ((self._firsts == ord("0")) & (sizes > 1)).any()
 
     def matching(self, pattern: re.Pattern[str]) -> BoolArray:
         """Which cells match as a whole. The pattern must mean the same to ``re`` and to RE2."""
@@ -189,24 +227,29 @@ class TextCells(TypedCells):
 
 @lru_cache(maxsize=64)
 def _value_set(texts: frozenset[str]) -> tuple[Any, IntArray]:
-    """An array of the texts, and for each byte the length of the longest that begins with it."""
+    """An array of the texts, and for each first byte a bit for each of their lengths, modulo 64."""
     cells = TextCells(from_buffers(*in_utf8(list(texts))))
-    bytes_max = np.zeros(256, np.int64)
-    np.maximum.at(bytes_max, cells._firsts, cells.lengths)
-    return cells.array, bytes_max
+    sizes = np.full(256, "" in texts, np.int64)
+    np.bitwise_or.at(sizes, cells._firsts, 1 << (cells.lengths & 63))
+    return cells.array, sizes
+
+
+def _first_rows(hashes: IntArray) -> Any:
+    """For each row, the first one whose hash has the same upper half. Overwrites ``hashes``."""
+    hashes &= -1 << 32
+    hashes |= np.arange(len(hashes), dtype=np.int32)
+    hashes.sort()
+    rows = hashes.astype(np.int32)
+    hashes >>= 32
+    starts = np.flatnonzero(np.append(True, hashes[1:] != hashes[:-1]))
+    firsts = np.empty_like(rows)
+    firsts[rows] = rows[starts].repeat(np.diff(starts, append=len(rows)))
+    return firsts
 
 
 def _mask(rows: BoolArray) -> Any:
     bits = arrow.py_buffer(np.packbits(rows, bitorder="little"))
     return arrow.Array.from_buffers(arrow.bool_(), len(rows), [None, bits])
-
-
-def arrow_numbers(numbers: Any) -> Any:
-    """Wrap a NumPy array of numbers."""
-    data = arrow.py_buffer(np.ascontiguousarray(numbers))
-    return arrow.Array.from_buffers(
-        arrow.from_numpy_dtype(numbers.dtype), len(numbers), [None, data]
-    )
 
 
 def in_utf8(texts: Sequence[str]) -> tuple[IntArray, Bytes]:

@@ -2,10 +2,10 @@
 
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import Any, Final
+from typing import Any
 
 from rayft.graph.values import Node, Path, Relationship
-from rayft.graph.values.driver_types import DateTime
+from rayft.graph.values.lazy_driver import driver
 from rayft.graph.values.number_vectors import (
     COORDINATE_TYPES,
     NumberVector,
@@ -13,9 +13,7 @@ from rayft.graph.values.number_vectors import (
     vector_type,
 )
 from rayft.graph.values.temporal.values import date_time_of_instant, epoch_nanos, zone_name
-
-_PLAIN: Final = frozenset((str, int, float, bool))
-_MAY_BE_ZONED: Final = frozenset((DateTime, list, dict, Node, Relationship, Path))
+from rayft.graph.values.values import PLAIN_TYPES
 
 
 def with_local_times(value: Any) -> Any:
@@ -25,11 +23,11 @@ def with_local_times(value: Any) -> Any:
     early offsets.
     """
     kind = type(value)
-    if kind is DateTime and zone_name(value.tzinfo) not in (None, "UTC"):
+    if kind is driver.DateTime and zone_name(value.tzinfo) not in (None, "UTC"):
         return date_time_of_instant(epoch_nanos(value), value.tzinfo)
-    if kind is list and not _MAY_BE_ZONED.isdisjoint(map(type, value)):
+    if kind is list and not PLAIN_TYPES.issuperset(map(type, value)):
         return list(map(with_local_times, value))
-    if kind is dict and not _MAY_BE_ZONED.isdisjoint(map(type, value.values())):
+    if kind is dict and not PLAIN_TYPES.issuperset(map(type, value.values())):
         return {key: with_local_times(member) for key, member in value.items()}
     if kind is Node or kind is Relationship:
         properties = with_local_times(value.properties)
@@ -42,7 +40,7 @@ def with_local_times(value: Any) -> Any:
 
 def own_value(value: Any) -> Any:
     """Convert a property value from the driver's types to the engine's."""
-    if type(value) in _PLAIN:
+    if type(value) in PLAIN_TYPES:
         return value
     if is_driver_vector(value):
         return NumberVector.of(value.to_native(), COORDINATE_TYPES.index(vector_type(value)))

@@ -34,9 +34,9 @@ from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.errors import GraphError
 from rayft.graph.library.procedures.bulk_procedures import FIND_NODES, SEVERAL, encode_column
 from rayft.graph.library.procedures.key_checks import KeyCheck, end_codes
-from rayft.graph.storage.base.distinct import among, common, distinct
+from rayft.graph.storage.base.distinct import among, common, distinct, numbered
 from rayft.graph.storage.base.names import MERGED, PART, ROWS
-from rayft.graph.values.driver_types import DateTime
+from rayft.graph.values.lazy_driver import driver
 from rayft.graph.values.number_vectors import NumberVector, is_driver_vector
 from rayft.graph.values.temporal.values import date_time_of_instant, epoch_nanos, named_zone
 from rayft.graph.values.vector import IntArray, Kind, Vector
@@ -63,9 +63,6 @@ __all__ = ["SEVERAL", "Existing", "ExistingMatches", "has_first_nodes"]
 
 _KEYS_A_QUERY: Final = 20_000
 _KEYS_A_CALL: Final = {Kind.INT: 200_000, Kind.STRING: 20_000}
-# Integer keys are deduplicated with a bitmap if their range is smaller than this factor times their
-# count.
-_PLACES_A_KEY_MAX: Final = 4
 # A column with more distinct keys is looked up in round trips of its own.
 _SHARED_KEYS_MAX: Final = 2_000
 _SOUGHT_KEYS_MAX = 100  # for more keys, the rows of all merged nodes of a label are read
@@ -441,20 +438,10 @@ def _distinct_keys(keys: Keys) -> tuple[NodeIdentity, Vector, IntArray]:
     """Return what ``keys`` identify, their distinct values, and each key's index among those."""
     assert keys.identity is not None
     if isinstance(keys.values, np.ndarray):
-        integers, places = _distinct_integers(keys.values)
+        integers, places = numbered(keys.values)
         return keys.identity, Vector(Kind.INT, integers), places
     texts, places = (TextCells.of(keys.values) or TextCells.picked(keys.values)).distinct()
     return keys.identity, texts.vector, places
-
-
-def _distinct_integers(numbers: IntArray) -> tuple[IntArray, IntArray]:
-    """The sorted distinct values of ``numbers``, and the index of each number among them."""
-    low, high = (int(numbers.min()), int(numbers.max())) if len(numbers) else (0, 0)
-    if high - low >= _PLACES_A_KEY_MAX * len(numbers):
-        return np.unique(numbers, return_inverse=True)
-    offsets, is_there = numbers - low, np.zeros(high - low + 1, np.bool_)
-    is_there[offsets] = True
-    return np.flatnonzero(is_there) + low, is_there.cumsum()[offsets] - 1
 
 
 def _pattern(batch: Batch, name: str) -> str:
@@ -488,7 +475,7 @@ def _values(text: str, kind: str) -> list[Any]:
     return values
 
 
-def _instant_in_zone(text: str) -> DateTime | None:
+def _instant_in_zone(text: str) -> driver.DateTime | None:
     """Read a date-time with an offset and a named zone, also if the offset is from other rules."""
     if (found := _OFFSET_AND_ZONE.fullmatch(text)) is not None:
         with suppress(ValueError, GraphError):

@@ -281,7 +281,7 @@ class Files:
             return [ParquetTable([path], self.nested)]
         if form == "SQLite":
             queries = self.queries.get(path, {})
-            tables, virtual = sqlite_tables(path, options.encoding_of(path), queries)
+            tables, virtual = sqlite_tables(path, options.encoding_of(path), queries, self.spool)
             for name in virtual:
                 self._omit(name, f"{path}: the virtual table {name!r} cannot be read", options)
             return tables
@@ -291,13 +291,13 @@ class Files:
             TextFile(path, options.encoding_of(path))  # it refuses what it cannot decode
             self.scripts.append(path)
         elif form == "GraphML":
-            self.graphs.append(GraphMLSource(path))
+            self.graphs.append(GraphMLSource(path, self.spool))
         else:
             file = TextFile(path, options.encoding_of(path))
             is_empty_export = _form(path) == ".jsonl" and not path.stat().st_size
             if not (is_graph_file(file) or is_empty_export):
                 return json_tables(file, self.nested, self.spool)
-            self.graphs.append(JsonLinesSource(file, self.nested))
+            self.graphs.append(JsonLinesSource(file, self.nested, self.spool))
         return []
 
 

@@ -15,14 +15,9 @@ from typing import IO, Any, Final, NamedTuple
 from xml.etree.ElementTree import Element, ParseError, XMLPullParser, tostring
 from xml.sax.saxutils import escape, quoteattr
 
-from rayft.transfer.entities import (
-    EntityRow,
-    FileProblem,
-    Origin,
-    Skipped,
-    keep_id,
-)
-from rayft.transfer.entity_batches import Batch, batches_of
+from rayft.transfer.entities import EntityRow, FileProblem, Origin, Skipped, keep_id
+from rayft.transfer.keyed_rows import GraphFile
+from rayft.transfer.sources.spool_file import SpoolFile
 from rayft.transfer.tables.csv_columns import is_type
 from rayft.transfer.text_files import open_bytes
 from rayft.transfer.typed_lists import json_notes, list_text
@@ -174,23 +169,16 @@ def _local_name(tag: str) -> str:
     return tag.rpartition("}")[2]
 
 
-class GraphMLSource:
+class GraphMLSource(GraphFile):
     """A GraphML file as a source of nodes and relationships."""
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, spool: SpoolFile) -> None:
         self._path = path
-        self.lines = 0
         with open_bytes(path) as file:
-            while piece := file.read(_PIECE):
-                self.lines += 2 * piece.count(b"\n")  # one pass for nodes, and one for edges
+            pieces = iter(lambda: file.read(_PIECE), b"")
+            super().__init__(spool, sum(piece.count(b"\n") for piece in pieces))
 
-    def nodes(self) -> Iterator[Batch]:
-        return batches_of(self._rows("node", "graph", "graphml"))
-
-    def relationships(self) -> Iterator[Batch]:
-        return batches_of(self._rows("edge", "hyperedge"))
-
-    def _rows(self, *wanted: str) -> Iterator[EntityRow | Skipped]:
+    def rows(self) -> Iterator[tuple[bool, EntityRow | Skipped]]:
         keys: dict[str, _Key] = {}
         defaults: dict[str, dict[str, Element]] = {name: {} for name in _PARTS}
         try:
@@ -201,13 +189,15 @@ class GraphMLSource:
                     for default in element.iterfind("{*}default"):
                         for one in {"node", "edge"} if owner == "all" else {owner} & _PARTS:
                             defaults[one][element.attrib["id"]] = default
-                elif name in wanted:
-                    try:
-                        properties = _properties(element, keys, defaults[name])
-                    except ValueError as error:
-                        yield Skipped(origin, str(error))
-                    else:
-                        yield from _row(name, element.attrib, properties, origin, parent)
+                    continue
+                is_node = not name.endswith("edge")
+                try:
+                    properties = _properties(element, keys, defaults[name])
+                except ValueError as error:
+                    yield is_node, Skipped(origin, str(error))
+                else:
+                    for row in _row(name, element.attrib, properties, origin, parent):
+                        yield is_node, row
         except ParseError as error:
             raise FileProblem(
                 f"{self._path}:{error.position[0]}: this is not XML: {error}"

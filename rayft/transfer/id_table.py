@@ -21,9 +21,9 @@ import numpy.typing as npt
 
 from rayft.actors.platform.process_memory import machine_bytes
 from rayft.frames.text_cells import in_utf8
+from rayft.frames.text_hashes import fingerprints
 from rayft.graph.values.vector import BoolArray, IntArray
 from rayft.transfer.entity_batches import KEY_SEPARATOR, Keys
-from rayft.transfer.text_hashes import text_hashes
 
 # The placeholder for the id of a node that does not exist, or was rejected.
 NOWHERE: Final = -1
@@ -185,8 +185,7 @@ def _names(keys: Keys) -> npt.NDArray[np.int64]:
 def _name_texts(keys: Keys, found: npt.NDArray[np.int64]) -> None:
     """Fill ``found`` with the fingerprints of the ids' texts."""
     offsets, data = in_utf8(keys.texts())
-    for half in range(2):
-        found[:, half] = text_hashes(offsets, data, half)
+    found[:, 0], found[:, 1] = fingerprints(offsets, data, 2)
     padded = np.append(data, np.zeros(_DIGITS_MAX, np.uint8))
     rows, numbers = _numbers(padded, offsets[:-1], np.diff(offsets))
     found[rows, 0] = numbers

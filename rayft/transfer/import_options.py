@@ -1,16 +1,17 @@
 """The options of an import of files, which the command, the handle and the web page share."""
 
 import os
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, fields
 from pathlib import Path
 from typing import Any, Final
 
+from rayft.client.cluster_address import SCHEMES, ClusterAddress
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.mapping.options import MappingOptions
 from rayft.transfer.refresh.difference import RefreshOptions
 from rayft.transfer.refresh.summary import REMOVED_FRACTION_MAX
-from rayft.transfer.sources.address import PASSWORD_VARIABLE, SourceLogin
+from rayft.transfer.sources.address import PASSWORD_VARIABLE, SourceLogin, is_address
 
 
 class WrongOptions(FileProblem):
@@ -131,3 +132,42 @@ def _converted(name: str, value: Any) -> Any:
     if default is None and kind is str:
         return Path(value).expanduser() if value else None
     return value
+
+
+def graph_address(text: str) -> ClusterAddress | None:
+    """Parse the address of a graph database; None for another text. Raises ``FileProblem``."""
+    scheme, separator, rest = text.partition("://")
+    if not separator or (is_address(text) and scheme not in SCHEMES):
+        return None
+    if "@" in text:  # do not echo the address, which may contain a password
+        raise FileProblem(
+            "an address cannot contain a login; use --source-username with a password, such as in "
+            f"the variable {PASSWORD_VARIABLE}"
+        )
+    if set(rest.rstrip("/")) & set("/?#"):
+        raise FileProblem(
+            "the address must not have a path after its port; name a database with "
+            "--source-database"
+        )
+    try:
+        return ClusterAddress.parse(text)
+    except ValueError as error:
+        raise FileProblem(str(error)) from None
+
+
+def source_among(locations: Sequence[object], options: ImportOptions) -> ClusterAddress | None:
+    """Return the database to copy, if the locations name one. Raises ``WrongOptions``."""
+    address = next((one for one in locations if isinstance(one, ClusterAddress)), None)
+    saves = options.save_mapping or options.save_graph_type
+    if address is None:
+        if options.source_database:
+            raise WrongOptions("Name the database to copy, such as neo4j://old-host.")
+    elif len(locations) > 1 or options.tables != MappingOptions() or options.names_files or saves:
+        raise WrongOptions(
+            "Copying a database cannot be combined with files, or with options for files."
+        )
+    elif options.refresh:
+        raise WrongOptions(
+            "--refresh works only with tables, not with a running graph database as the source."
+        )
+    return address

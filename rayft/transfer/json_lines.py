@@ -25,21 +25,16 @@ from rayft.transfer.column_texts import (
     where,
     whole_text,
 )
-from rayft.transfer.entities import (
-    EntityBlock,
-    EntityRow,
-    Origin,
-    Skipped,
-    keep_id,
-)
-from rayft.transfer.entity_batches import Batch, batches_of
+from rayft.transfer.entities import EntityBlock, EntityRow, Origin, Skipped, keep_id
+from rayft.transfer.keyed_rows import GraphFile
+from rayft.transfer.sources.spool_file import SpoolFile
 from rayft.transfer.tables.json_blocks import JsonLines
 from rayft.transfer.tables.native_values import rounded_member
 from rayft.transfer.text_files import TextFile
 from rayft.transfer.typed_lists import json_form, member_texts
 from rayft.transfer.typed_text import (
     JSON,
-    TEMPORALS,
+    is_temporal,
     parse_json_form,
     parse_typed,
     text_of,
@@ -110,7 +105,7 @@ class JsonLinesWriter:
                 if values[name] != value:
                     types[name] = kind
             else:
-                texts = None if type(value) in TEMPORALS else member_texts(value)
+                texts = None if is_temporal(value) else member_texts(value)
                 values[name] = text_of(value) if texts is None else texts
                 types[name] = kind
         record["properties"] = values
@@ -167,29 +162,25 @@ def is_graph_file(file: TextFile) -> bool:
     return kind == "node" and record.keys() <= {"type", *_Node.__struct_fields__}
 
 
-class JsonLinesSource:
+class JsonLinesSource(GraphFile):
     """A JSON Lines file of ``JsonLinesWriter`` or APOC, as a source of an import."""
 
-    def __init__(self, file: TextFile, nested: bool) -> None:
+    def __init__(self, file: TextFile, nested: bool, spool: SpoolFile) -> None:
+        super().__init__(spool, file.lines)
         self._file = file
         self._nested = nested
-        self.lines = 2 * self._file.lines  # the file is read twice
 
-    def nodes(self) -> Iterator[Batch]:
-        return batches_of(self._rows(of_nodes=True))
-
-    def relationships(self) -> Iterator[Batch]:
-        return batches_of(self._rows(of_nodes=False))
-
-    def _rows(self, *, of_nodes: bool) -> Iterator[EntityRow | Skipped]:
+    def rows(self) -> Iterator[tuple[bool, EntityRow | Skipped]]:
         for number, value in JsonLines(self._file)():
-            if (type(value) is dict and value.get("type") == "relationship") == of_nodes:
-                continue
+            is_node = type(value) is not dict or value.get("type") != "relationship"
             origin = Origin(str(self._file.path), number)
             try:
-                yield self._row(value, origin)
+                yield is_node, self._row(value, origin)
             except (GraphError, KeyError, TypeError, ValueError) as error:
-                yield Skipped(origin, f"this is neither a node nor a relationship: {error}")
+                yield (
+                    is_node,
+                    Skipped(origin, f"this is neither a node nor a relationship: {error}"),
+                )
 
     def _row(self, value: Any, origin: Origin) -> EntityRow:
         if isinstance(value, ValueError):

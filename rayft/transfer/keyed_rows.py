@@ -2,12 +2,13 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
+from itertools import batched
 from typing import Final
 
 import numpy as np
 
 from rayft.graph.values.vector import IntArray
-from rayft.transfer.entities import Skipped
+from rayft.transfer.entities import EntityRow, Skipped
 from rayft.transfer.entity_batches import (
     GRAPH_IDS,
     Batch,
@@ -15,12 +16,38 @@ from rayft.transfer.entity_batches import (
     Keys,
     Matching,
     NodeIdentity,
+    batches_of,
     key_text,
 )
 from rayft.transfer.id_table import IdTable
 from rayft.transfer.sources.spool_file import SpoolFile
+from rayft.transfer.tables.table import BLOCK_ROWS
 
 _FIRST_PLACEHOLDER: Final = 2**49  # above any real id
+
+
+class GraphFile:
+    """A file of a whole graph as an ``ImportInput``. It is parsed once, into ``spool``."""
+
+    def __init__(self, spool: SpoolFile, lines: int) -> None:
+        self._spool = spool
+        self.lines = lines
+
+    def rows(self) -> Iterator[tuple[bool, EntityRow | Skipped]]:
+        """Yield each row, after whether it is that of a node."""
+        raise NotImplementedError
+
+    def nodes(self) -> Iterator[Batch]:
+        return (one for of_nodes, one in self._spool.kept(self, self._batches()) if of_nodes)
+
+    def relationships(self) -> Iterator[Batch]:
+        return (one for of_nodes, one in self._spool.kept(self, self._batches()) if not of_nodes)
+
+    def _batches(self) -> Iterator[tuple[bool, Batch]]:
+        for some in batched(self.rows(), BLOCK_ROWS, strict=False):
+            for of_nodes in (True, False):
+                rows = (row for is_node, row in some if is_node == of_nodes)
+                yield from ((of_nodes, batch) for batch in batches_of(rows))
 
 
 class KeyedRows:

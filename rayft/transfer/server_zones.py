@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from rayft.client.errors import QueryError
-from rayft.graph.values.driver_types import DateTime
+from rayft.graph.values.lazy_driver import driver
 from rayft.graph.values.temporal.from_python import as_parameter, at_offset
 from rayft.graph.values.temporal.values import (
     NANOS_PER_SECOND,
@@ -17,6 +17,7 @@ from rayft.graph.values.temporal.values import (
     offset_seconds,
     zone_name,
 )
+from rayft.graph.values.values import PLAIN_TYPES
 from rayft.transfer.import_target import ImportTarget
 
 _OFFSETS: Final = (
@@ -25,7 +26,6 @@ _OFFSETS: Final = (
 _OF_STATEMENT: Final = "Neo.ClientError.Statement."  # such an error here means an unknown zone
 _DAY_SECONDS: Final = 86_400
 _ASKED_MAX: Final = 10_000  # instants in one statement
-_MAY_BE_ZONED: Final = frozenset((DateTime, list, dict))
 
 
 class ServerZones:
@@ -38,11 +38,11 @@ class ServerZones:
 
     def adjusted(self, cells: list[Any]) -> list[Any]:
         """Return the cells with the server's offset for each date-time in a named zone."""
-        zones: dict[str, dict[int, DateTime]] = {}
+        zones: dict[str, dict[int, driver.DateTime]] = {}
         for value in _date_times(cells):
             if (name := zone_name(value.tzinfo)) not in (None, "UTC"):
                 zones.setdefault(name, {})[id(value)] = value
-        changed: dict[int, DateTime] = {}
+        changed: dict[int, driver.DateTime] = {}
         for name, values in zones.items():
             seconds = [epoch_nanos(value) // NANOS_PER_SECOND for value in values.values()]
             for value, offset in zip(values.values(), self._at(name, seconds), strict=True):
@@ -78,15 +78,15 @@ class ServerZones:
             known.update(zip(some, offsets, strict=True))
 
 
-def _date_times(members: Any) -> Iterator[DateTime]:
-    for member in () if _MAY_BE_ZONED.isdisjoint(map(type, members)) else members:
-        if type(member) is DateTime:
+def _date_times(members: Any) -> Iterator[driver.DateTime]:
+    for member in () if PLAIN_TYPES.issuperset(map(type, members)) else members:
+        if type(member) is driver.DateTime:
             yield member
-        elif type(member) in _MAY_BE_ZONED:
+        elif type(member) in (list, dict):
             yield from _date_times(member.values() if type(member) is dict else member)
 
 
-def _replaced(value: Any, changed: dict[int, DateTime]) -> Any:
+def _replaced(value: Any, changed: dict[int, driver.DateTime]) -> Any:
     if type(value) is list:
         return [_replaced(member, changed) for member in value]
     if type(value) is dict:

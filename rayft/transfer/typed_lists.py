@@ -10,15 +10,14 @@ from rayft.transfer.entities import FileProblem
 from rayft.transfer.typed_text import (
     JSON,
     PAIRS,
-    TEMPORALS,
     TYPE_KEY,
     VALUE_KEY,
+    is_temporal,
     text_of,
     type_of,
 )
 
 DELIMITER: Final = ";"
-_SCALARS: Final = frozenset((str, int, float, bool, *TEMPORALS))
 
 
 def member_texts(value: Any) -> list[Any] | None:
@@ -65,7 +64,7 @@ def json_notes(types: Iterable[str]) -> list[str]:
 
 def list_text(value: Any, raw: bool) -> tuple[str, bool]:
     """Format a value as the text of one cell. Returns (text, whether it has backslash escapes)."""
-    if type(value) in _SCALARS:
+    if type(value) in (str, int, float, bool) or is_temporal(value):
         return text_of(value), False
     if isinstance(value, (list, dict)) and type_of(value) == JSON:
         return json.dumps(json_form(value), ensure_ascii=False), False

@@ -21,7 +21,7 @@ from rayft.graph.cypher.functions.spatial import point
 from rayft.graph.cypher.syntax.literals import scalar_text, temporal_function
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.base.keys import is_nested, property_value
-from rayft.graph.values.driver_types import Date, DateTime, Duration, Point, Time
+from rayft.graph.values.lazy_driver import driver
 from rayft.graph.values.number_vectors import (
     COORDINATE_TYPES,
     NumberVector,
@@ -47,14 +47,15 @@ class TemporalText(Struct):
     text: str
 
 
-TEMPORALS: Final = (TemporalText, Date, DateTime, Duration, Time)
+def is_temporal(value: Any) -> bool:
+    return type(value) is TemporalText or type(value) in driver.TEMPORALS
 
 
 def type_of(value: Any) -> str:
     """The type of a property value, such as ``long`` or ``date[]``; ``[]`` for an empty list."""
     if name := _PLAIN_NAMES.get(type(value)):
         return name
-    if type(value) in TEMPORALS:
+    if is_temporal(value):
         return value.type if type(value) is TemporalText else temporal_function(value)
     if type(value) is list and len(set(map(type, value))) == 1 and type(value[0]) in _PLAIN_NAMES:
         return f"{_PLAIN_NAMES[type(value[0])]}[]"
@@ -70,9 +71,9 @@ def type_of(value: Any) -> str:
     for kind, name in _PLAIN_NAMES.items():
         if isinstance(value, kind):
             return name
-    if isinstance(value, TEMPORALS):
+    if isinstance(value, driver.TEMPORALS):
         return temporal_function(value)
-    if isinstance(value, Point):
+    if isinstance(value, driver.Point):
         return "point"
     if isinstance(value, UUID):
         return "uuid"
@@ -81,10 +82,12 @@ def type_of(value: Any) -> str:
 
 def text_of(value: Any) -> str:
     """Format a property value that is not a list as text for a file."""
-    if type(value) in TEMPORALS:
+    if type(value) in _PLAIN_NAMES:
+        return value if type(value) is str else scalar_text(value)
+    if is_temporal(value):
         return value.text if type(value) is TemporalText else temporal_text(value)
-    text = value if type(value) is str else scalar_text(value)
-    return text[len("point(") : -1] if isinstance(value, Point) else text
+    text = scalar_text(value)
+    return text[len("point(") : -1] if isinstance(value, driver.Point) else text
 
 
 def quoted(text: str) -> str:
@@ -226,7 +229,7 @@ def _iso_date(text: str, reading: TextConventions) -> str:
     return f"{year}-{month:02}-{day:02}" + (f"T{rest}" if rest else "")
 
 
-def _date(text: str, reading: TextConventions) -> Date:
+def _date(text: str, reading: TextConventions) -> driver.Date:
     iso = _iso_date(text, reading)
     if re.fullmatch(r"\d{5}", iso):
         raise ValueError(
@@ -236,12 +239,12 @@ def _date(text: str, reading: TextConventions) -> Date:
     return temporal_parse.parse_date(re.sub(r"(?<=\d)T00:00(:00(\.0+)?)?$", "", iso))
 
 
-def _date_time(text: str, reading: TextConventions) -> DateTime:
+def _date_time(text: str, reading: TextConventions) -> driver.DateTime:
     zone = temporal_parse.parse_zone(reading.timezone)
     return temporal_parse.parse_date_time(_iso_date(text, reading), zone)
 
 
-def _point(text: str, reading: TextConventions) -> Point:
+def _point(text: str, reading: TextConventions) -> driver.Point:
     body = text.strip().removeprefix("{").removesuffix("}")
     fields: dict[str, Any] = {}
     for name, double, single, bare in _PAIR.findall(body):
@@ -309,7 +312,8 @@ def parse_scalar(text: str, name: str, reading: TextConventions) -> Any:
     """Parse a text as the type ``name``. Raises ``ValueError`` if it is not of that type."""
     try:
         value = _PARSERS[name](text, reading)
-        refuse_wide(value, "stored")
+        if "date" in name:
+            refuse_wide(value, "stored")
     except GraphError as error:
         raise ValueError(f"{text!r}: {error}") from None
     return value

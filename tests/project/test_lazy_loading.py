@@ -120,6 +120,18 @@ def test_plain_values_need_neither_the_driver_nor_pyarrow(tmp_path):
     run(tmp_path, PLAIN_VALUES)
 
 
+def test_a_csv_file_without_dates_needs_neither_the_driver_nor_pandas(tmp_path):
+    rows = (f"p{n},né {n},{n}.5,true,p{n // 2}" for n in range(2000))
+    (tmp_path / "p.csv").write_text("\n".join(["id,name,x,ok,boss", *rows]), "utf-8")
+    program = """
+        import sys, rayft
+        summary = rayft.open("graph").import_files(nodes={"P": "p.csv"}, reference="boss=P")
+        assert summary.relationships_created == 2000
+        assert not {"neo4j", "pandas"}.intersection(sys.modules)
+    """
+    run(tmp_path, program)
+
+
 def test_each_command_is_imported_without_pyarrow(tmp_path):
     program = """
         import pkgutil

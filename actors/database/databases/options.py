@@ -12,7 +12,7 @@ from rayft.actors.database.databases.catalog import GROUP_MAX
 from rayft.bolt import status as codes
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.cdc.change_log import MODES, OFF
-from rayft.graph.values.driver_types import Duration
+from rayft.graph.values.lazy_driver import driver
 
 _SIZE: Final = re.compile(r"\s*([0-9]{1,18}(?:\.[0-9]{1,6})?)\s*(?:([kmgt])(?:i?b)?|b)?\s*")
 _UNITS: Final = {None: 1, "k": 2**10, "m": 2**20, "g": 2**30, "t": 2**40}
@@ -112,7 +112,7 @@ def _past_seconds(value: Any) -> int:
     seconds = 0.0
     if value is None or str(value) == "0":
         return 0
-    if isinstance(value, Duration) and not value.months:
+    if isinstance(value, driver.Duration) and not value.months:
         seconds = value.days * _SECONDS["d"] + value.seconds
     elif found := _TIME.fullmatch(str(value).lower()):
         seconds = float(found[1]) * _SECONDS[(found[2] or "s")[0]]

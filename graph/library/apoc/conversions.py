@@ -26,7 +26,7 @@ from rayft.graph.library.apoc.support.values import (
     text_of,
 )
 from rayft.graph.values import Node, Relationship
-from rayft.graph.values.driver_types import Point
+from rayft.graph.values.lazy_driver import driver
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef, has_references
 from rayft.graph.values.semantics import crs_name
 from rayft.graph.values.values import DeletedRelationship
@@ -132,7 +132,7 @@ def json_value(context: Context, value: Any) -> Any:
         return {"id": found.pop("id"), "type": "node", **found}
     if isinstance(value, _RELATIONSHIPS):
         return _relationship_json(context, value)
-    if isinstance(value, Point):
+    if isinstance(value, driver.Point):
         crs = crs_name(value)
         flat = crs.startswith("cartesian")
         names = ("x", "y", "z") if flat else ("longitude", "latitude", "height")

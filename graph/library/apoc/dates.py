@@ -10,7 +10,7 @@ from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.apoc.support.simple_dates import format_millis, parse_millis, zone_of
 from rayft.graph.library.apoc.support.values import text_of
-from rayft.graph.values.driver_types import Date, DateTime, Duration, Time
+from rayft.graph.values.lazy_driver import driver
 from rayft.graph.values.temporal.patterns import (
     NAMED_PATTERNS,
     Fields,
@@ -237,9 +237,9 @@ def to_years(context: Context, value: Any, format: str) -> float:
     kernel="format_temporal",
 )
 def format_temporal(value: Any, format: str) -> str:
-    if isinstance(value, Duration):
+    if isinstance(value, driver.Duration):
         return format_duration(value, format)
-    if isinstance(value, (Date, DateTime, Time)):
+    if isinstance(value, (driver.Date, driver.DateTime, driver.Time)):
         return date_pattern(format).write(fields_of(value))
     return text_of(value)
 
@@ -249,14 +249,14 @@ def format_temporal(value: Any, format: str) -> str:
     "A duration by a pattern. Hours do not wrap into days, nor days into months.",
 )
 def format_duration(value: Any, format: str) -> str:
-    if not isinstance(value, Duration):
+    if not isinstance(value, driver.Duration):
         raise ValueError("the value is not a duration.")
     name = format.lower()
     pattern = _DURATION_PATTERNS.get(name) or NAMED_PATTERNS.get(name, format)
     return _DURATION_TOKEN.sub(lambda token: _duration_text(value, token), pattern)
 
 
-def _duration_text(value: Duration, token: re.Match[str]) -> str:
+def _duration_text(value: driver.Duration, token: re.Match[str]) -> str:
     """The text for a run of one pattern letter, or for a quotation."""
     if (letter := token[2]) is None:
         return token[1]
@@ -275,6 +275,6 @@ def _duration_text(value: Duration, token: re.Match[str]) -> str:
     "Parses a date-time by a pattern, in a time zone.",
     context=True,
 )
-def to_zoned(context: Context, time: str, format: str, zone: str) -> DateTime:
+def to_zoned(context: Context, time: str, format: str, zone: str) -> driver.DateTime:
     millis = parse_millis(time, format, zone_of(zone), epoch_nanos(context.now) // _MILLI)
     return date_time_of_instant(millis * _MILLI, _zone(zone))

@@ -18,7 +18,7 @@ from rayft.graph.library.apoc.support.definition import Namespace, failure
 from rayft.graph.library.apoc.support.selection import ids_of
 from rayft.graph.library.apoc.support.statements import prepare_statement, rows_of
 from rayft.graph.library.apoc.support.values import check_chars, properties_from, text_of
-from rayft.graph.values.driver_types import Point
+from rayft.graph.values.lazy_driver import driver
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
 from rayft.graph.values.spreadsheets import guarded
 
@@ -197,7 +197,7 @@ class _ApocCsvWriter:
         if value is None:
             return '""' if self.quotes == "always" and not self.marks_nulls else ""
         nested = type(value) in (list, tuple, dict, NodeRef, RelationshipRef, PathRef, bytes)
-        if nested or isinstance(value, Point):
+        if nested or isinstance(value, driver.Point):
             text = json_text(_in_cell(self.context, value))
         elif isinstance(value, str) and not self.is_raw:
             text = guarded(value)

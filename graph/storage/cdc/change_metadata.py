@@ -11,7 +11,7 @@ from typing import Any, Final
 from msgspec import Struct
 
 from rayft.graph.storage.base.value_codec import UtcNanos
-from rayft.graph.values.driver_types import DateTime
+from rayft.graph.values.lazy_driver import driver
 
 # A property cannot hold a map, so a value is encoded as one of these tags and a payload.
 _MAP: Final = "map"  # followed by the number of entries, and each key with its value
@@ -19,7 +19,7 @@ _LIST: Final = "list"  # followed by the number of elements, and the elements
 _PLAIN: Final = "value"  # followed by the value
 
 
-class ChangeMetadata[Time: (DateTime, UtcNanos)](Struct, frozen=True):
+class ChangeMetadata[Time: (driver.DateTime, UtcNanos)](Struct, frozen=True):
     """Who made a captured transaction, when and from where.
 
     The times are in UTC, without a zone. An address that is not known is empty.
@@ -43,7 +43,7 @@ class ChangeMetadata[Time: (DateTime, UtcNanos)](Struct, frozen=True):
         return [*common, flat, self.client_address, self.gateway_address, *last]
 
     @staticmethod
-    def of(values: list[Any]) -> ChangeMetadata[DateTime]:
+    def of(values: list[Any]) -> ChangeMetadata[driver.DateTime]:
         """Decode the metadata from its list of values, in any format version."""
         user, server, mode, started, committed, flat, *later = values
         items = iter(flat)

@@ -21,10 +21,10 @@ from rayft.cli.transfer.neo4j_admin import translated
 from rayft.cli.transfer.subscriber_command import follow, follow_options
 from rayft.client.cluster_address import ClusterAddress
 from rayft.client.errors import NotReachable, QueryError
-from rayft.transfer.databases.copying import copy_database, source_among
+from rayft.transfer.databases.copying import copy_database
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.file_import import FileImport
-from rayft.transfer.import_options import DEFAULTS, ImportOptions, WrongOptions
+from rayft.transfer.import_options import DEFAULTS, ImportOptions, WrongOptions, source_among
 from rayft.transfer.import_target import ImportStopped, ImportTarget, failure_text, keeps_past
 from rayft.transfer.importer import ImportReport
 from rayft.transfer.mapping.options import ID_TYPES

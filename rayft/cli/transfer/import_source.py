@@ -10,9 +10,8 @@ import click
 from rayft.actors.launch.flags import flags
 from rayft.cli.command_client import read_password
 from rayft.client.cluster_address import ClusterAddress
-from rayft.transfer.databases.copying import graph_address
 from rayft.transfer.entities import FileProblem
-from rayft.transfer.import_options import ImportOptions
+from rayft.transfer.import_options import ImportOptions, graph_address
 from rayft.transfer.sources.address import PASSWORD_VARIABLE, SourceAddress, has_password
 
 USERNAME_VARIABLE: Final = "RAYFT_SOURCE_USERNAME"

@@ -11,15 +11,21 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
+from rayft._lazy_modules import LazyModule
 from rayft.client.bulk.import_summary import FileImportSummary
 from rayft.client.program_output import ProgramOutput
 from rayft.frames.frame import FrameError
-from rayft.transfer.databases.copying import copy_database, graph_address, source_among
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.file_import import FileImport
 from rayft.transfer.files import Location
-from rayft.transfer.follow.planning import FollowRequest
-from rayft.transfer.import_options import DEFAULTS, RENAMED, TABLE_OPTIONS, ImportOptions
+from rayft.transfer.import_options import (
+    DEFAULTS,
+    RENAMED,
+    TABLE_OPTIONS,
+    ImportOptions,
+    graph_address,
+    source_among,
+)
 from rayft.transfer.import_target import ImportStopped, ImportTarget
 from rayft.transfer.importer import ImportReport
 from rayft.transfer.refresh.summary import RefreshSummary
@@ -27,6 +33,11 @@ from rayft.transfer.sources.address import SourceAddress, has_password, is_addre
 
 if TYPE_CHECKING:
     from rayft.client.handle import Database
+    from rayft.transfer.databases import copying
+    from rayft.transfer.follow import planning
+else:
+    copying = LazyModule("rayft.transfer.databases.copying")
+    planning = LazyModule("rayft.transfer.follow.planning")
 
 type Paths = Sequence[str | os.PathLike[str]]
 
@@ -56,7 +67,7 @@ def import_files(db: Database, paths: Paths, given: Mapping[str, Any]) -> FileIm
             plan = job.plan([] if source else list(map(_location, paths)))
             try:
                 if source:
-                    report, _ = copy_database(target, source, options, output)
+                    report, _ = copying.copy_database(target, source, options, output)
                 elif plan:
                     report = job.run(plan)
             except KeyboardInterrupt as interrupt:
@@ -87,11 +98,11 @@ def refresh_files(db: Database, paths: Paths, given: Mapping[str, Any]) -> Refre
     )
 
 
-def follow_request(method: str, source: str, given: Mapping[str, Any]) -> FollowRequest:
+def follow_request(method: str, source: str, given: Mapping[str, Any]) -> planning.FollowRequest:
     """The tables that the arguments of the handle's ``method`` name."""
     sources = [source] if source else []
     options = _options(method, sources, given, _OF_SOURCES)
-    return FollowRequest(
+    return planning.FollowRequest(
         list(map(_location, sources)), options, lambda choice: _output().spell(choice.flags)
     )
 

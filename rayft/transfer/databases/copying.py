@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from contextlib import ExitStack
 from uuid import uuid4
 
-from rayft.client.cluster_address import SCHEMES, ClusterAddress
+from rayft.client.cluster_address import ClusterAddress
 from rayft.client.errors import QueryError
 from rayft.client.handle import Database
 from rayft.tool_output import ToolOutput
@@ -17,53 +17,13 @@ from rayft.transfer.databases.source_graph import SourceGraph, count_graph
 from rayft.transfer.databases.source_schema import SourceSchema, missing_schema, read_schema
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.file_import import show_report
-from rayft.transfer.import_options import ImportOptions, WrongOptions
+from rayft.transfer.import_options import ImportOptions
 from rayft.transfer.import_target import ImportTarget, stores_nested
 from rayft.transfer.importer import SHOWN_MAX, Importer, ImportReport, check
 from rayft.transfer.keyed_rows import KeyedRows
-from rayft.transfer.mapping.options import MappingOptions
 from rayft.transfer.plan import goes_on, import_rows
-from rayft.transfer.sources.address import PASSWORD_VARIABLE, is_address
+from rayft.transfer.sources.address import PASSWORD_VARIABLE
 from rayft.transfer.unfinished import id_at_start, unfinished
-
-
-def graph_address(text: str) -> ClusterAddress | None:
-    """Parse the address of a graph database; None for another text. Raises ``FileProblem``."""
-    scheme, separator, rest = text.partition("://")
-    if not separator or (is_address(text) and scheme not in SCHEMES):
-        return None
-    if "@" in text:  # do not echo the address, which may contain a password
-        raise FileProblem(
-            "an address cannot contain a login; use --source-username with a password, such as in "
-            f"the variable {PASSWORD_VARIABLE}"
-        )
-    if set(rest.rstrip("/")) & set("/?#"):
-        raise FileProblem(
-            "the address must not have a path after its port; name a database with "
-            "--source-database"
-        )
-    try:
-        return ClusterAddress.parse(text)
-    except ValueError as error:
-        raise FileProblem(str(error)) from None
-
-
-def source_among(locations: Sequence[object], options: ImportOptions) -> ClusterAddress | None:
-    """Return the database to copy, if the locations name one. Raises ``WrongOptions``."""
-    address = next((one for one in locations if isinstance(one, ClusterAddress)), None)
-    saves = options.save_mapping or options.save_graph_type
-    if address is None:
-        if options.source_database:
-            raise WrongOptions("Name the database to copy, such as neo4j://old-host.")
-    elif len(locations) > 1 or options.tables != MappingOptions() or options.names_files or saves:
-        raise WrongOptions(
-            "Copying a database cannot be combined with files, or with options for files."
-        )
-    elif options.refresh:
-        raise WrongOptions(
-            "--refresh works only with tables, not with a running graph database as the source."
-        )
-    return address
 
 
 def copy_database(

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from functools import lru_cache, partial
 from typing import Any, Final
 
-from rayft.graph.values.driver_types import Duration
+from rayft.graph.values.lazy_driver import driver
 from rayft.transfer.kuzu.schema import members, parts
 from rayft.transfer.typed_text import DEFAULT_READING, parse_scalar
 
@@ -104,13 +104,13 @@ def _struct(form: re.Pattern[str], parsers: dict[str, Parser], text: str) -> dic
     return {name: parse(cell) if cell else None for (name, parse), cell in pairs}
 
 
-def _interval(text: str) -> Duration:
+def _interval(text: str) -> driver.Duration:
     found = _INTERVAL.fullmatch(text)
     if found is None:
         raise ValueError(f"{text!r} is not an interval")
     years, months, days, hours, minutes, seconds = (int(found[n] or 0) for n in (1, 2, 3, 5, 6, 7))
     nanos = ((hours * 60 + minutes) * 60 + seconds) * 10**9 + int((found[8] or "").ljust(9, "0"))
-    return Duration(
+    return driver.Duration(
         months=12 * years + months, days=days, nanoseconds=-nanos if found[4] else nanos
     )
 

@@ -8,14 +8,10 @@ from typing import Any, Final
 import numpy as np
 
 from rayft.frames.extras import arrow
-from rayft.frames.text_cells import (
-    TextCells,
-    arrow_numbers,
-    in_utf8,
-    null_mask,
-    taken,
-)
+from rayft.frames.text_cells import TextCells, in_utf8, null_mask, taken
+from rayft.frames.text_hashes import text_hashes
 from rayft.frames.typed_cells import TypedCells
+from rayft.graph.values.arrow_texts import from_numbers
 from rayft.graph.values.nested.float_lists import FloatLists
 from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.temporal.values import zone_name
@@ -24,7 +20,6 @@ from rayft.graph.values.temporal.vector_fields import is_ordinary
 from rayft.graph.values.temporal.vector_text import cell_texts
 from rayft.graph.values.vector import IntArray, Kind, Vector
 from rayft.transfer.entity_batches import id_text
-from rayft.transfer.text_hashes import text_hashes
 
 MISSING: Final = hash(None)
 
@@ -74,7 +69,7 @@ def _vector_hashes(vector: Vector) -> IntArray:
         return hashes
     if vector.kind not in (Kind.INT, Kind.FLOAT):
         return _single_hashes(vector.to_list())
-    hashes = text_hashes(*TextCells(arrow_numbers(vector.data).cast(arrow.large_string())).buffers)
+    hashes = text_hashes(*TextCells(from_numbers(vector.data).cast(arrow.large_string())).buffers)
     if vector.kind is Kind.FLOAT:  # Arrow writes the others with another exponent
         sizes = np.abs(vector.data)
         others = ~((sizes >= 1e-3) & (sizes < 1e7))

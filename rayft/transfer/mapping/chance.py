@@ -13,9 +13,9 @@ from typing import Final
 import numpy as np
 
 from rayft.frames.text_cells import in_utf8
+from rayft.frames.text_hashes import text_hashes
 from rayft.graph.values.vector import IntArray
 from rayft.transfer.mapping.targets import Target
-from rayft.transfer.text_hashes import text_hashes
 
 _SURPRISE_MAX: Final = 14  # values are not independent, so more of them do not give certainty
 # People choose the same codes for different things, such as CA for a state and a country. So a key

@@ -22,7 +22,7 @@ from rayft.transfer.entity_batches import Batch, Keys, Matching, NodeIdentity
 from rayft.transfer.existing import SEVERAL, Existing
 from rayft.transfer.id_table import NOWHERE, IdTable
 from rayft.transfer.import_target import ImportTarget
-from rayft.transfer.importer import not_found
+from rayft.transfer.importer import not_found, unwritable
 from rayft.transfer.keyed_rows import KeyedRows, with_end_ids, with_end_numbers
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.refresh.constraint_check import check_constraints
@@ -115,6 +115,8 @@ class TableComparison:
         difference = self._difference
         for batch in batches:
             self._progress(len(batch) + len(batch.skipped))
+            for number, reason in () if self._following else unwritable(batch):
+                difference.bad_rows.skip(Skipped(batch.origin(number), reason))
             for row in batch.skipped:
                 if self._following:
                     self._following.bad_rows.append(row)

@@ -4,12 +4,14 @@ EWKB is the well-known binary form of OGC's Simple Feature Access, with flags fo
 in the high bits of each type. A point becomes a ``Point``, and another shape its well-known text.
 """
 
+from __future__ import annotations
+
 import math
 import struct
 from io import BytesIO
 from typing import Any, Final, NamedTuple
 
-from rayft.graph.values.driver_types import CartesianPoint, Point, WGS84Point
+from rayft.graph.values.lazy_driver import driver
 
 WGS84: Final = 4326
 _HAS_Z, _HAS_M, _HAS_SRID = 2**31, 2**30, 2**29
@@ -31,7 +33,7 @@ class Geometry(NamedTuple):
     name: str
     body: str  # the well-known text after the name
     srid: int
-    point: Point | None  # set for a point with two or three coordinates
+    point: driver.Point | None  # set for a point with two or three coordinates
 
     @property
     def text(self) -> str:
@@ -75,7 +77,7 @@ def _geometry(data: BytesIO) -> Geometry:
     else:
         body = f"({_position(numbers)})"
         if "M" not in axes:
-            point = (WGS84Point if srid == WGS84 else CartesianPoint)(numbers)
+            point = (driver.WGS84Point if srid == WGS84 else driver.CartesianPoint)(numbers)
     return Geometry(f"{name} {axes}".strip(), body, srid, point)
 
 

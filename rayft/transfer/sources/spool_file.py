@@ -117,6 +117,8 @@ def _packed(data: bytearray, value: Any) -> list[Any]:
         case Vector():
             write_vector(data, value)
             return ["vector", len(value), start, len(data)]
+        case bytes():
+            return ["bytes", np.frombuffer(value, np.uint8)]
         case Decimal():
             return ["decimal", str(value)]
         case Matching():
@@ -146,6 +148,8 @@ def _unpacked(data: bytes, found: dict[str, Any]) -> Any:
             return ListVector.of_elements(sizes, elements, None if present.all() else present)
         case ["vector", count, start, stop]:
             return ByteReader(data, start, stop).vector(count)
+        case ["bytes", array]:
+            return array.tobytes()
         case ["decimal", text]:
             return Decimal(text)
         case ["matching", name]:

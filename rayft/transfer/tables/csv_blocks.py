@@ -109,12 +109,14 @@ def _regular_block(
         ).read_all()
     except arrow.ArrowInvalid:
         return None
+    columns = [TextCells(column.combine_chunks()) for column in table.columns]
+    if not len(quotes) and np.count_nonzero(codes == _LF) == len(table) + 1:
+        return TableBlock(line + np.arange(len(table)), columns), line + len(table)
     # Arrow tells neither the line of a record, nor which cells had quotes.
     breaks = np.flatnonzero(codes == _LF)
     stops = np.flatnonzero((codes == _LF) | (codes == ord(delimiter))) if len(quotes) else breaks
     stops = stops[quotes.searchsorted(stops) % 2 == 0][:-1]
     stops = stops[(codes[stops] != _LF) | ((codes[stops + 1] != _LF) & (codes[stops + 1] != _CR))]
-    columns = [TextCells(column.combine_chunks()) for column in table.columns]
     if len(quotes):
         has_quotes = (codes[stops + 1] == _QUOTE).reshape(-1, width).T
         columns = list(map(partial(_marked_column, protected), columns, has_quotes))

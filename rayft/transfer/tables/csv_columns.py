@@ -26,7 +26,7 @@ from rayft.frames.typed_cells import (
     python_moments,
 )
 from rayft.graph.values.arrow_texts import text_buffers
-from rayft.graph.values.driver_types import Date, DateTime, Time, WideDate
+from rayft.graph.values.lazy_driver import driver
 from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.spreadsheets import unguarded
 from rayft.graph.values.temporal.vector import TemporalType, TemporalVector, as_cells
@@ -122,8 +122,7 @@ class ImportColumn:
             cells = cells if isinstance(cells, TextCells) else list(cells)
         kinds = {str} if isinstance(cells, TextCells) else set(map(type, cells)) - {NoneType}
         values: Sequence[Any]
-        is_typed = len(kinds) == 1 and self.type in _AS_THEY_ARE.get(next(iter(kinds)), ())
-        if is_typed and not (DateTime in kinds and any(map(_has_wide_year, cells))):
+        if len(kinds) == 1 and _are_values(self.type, next(iter(kinds)), cells):
             values = cells
         elif (unit := _UNITS.get((self.type, frozenset(kinds)))) and (
             moments := python_moments(cells, unit)
@@ -237,9 +236,9 @@ class ImportColumn:
         if is_exact and self.type == "long" and value == int(value):
             return int(value)
         # A workbook returns a date-time at midnight as a plain date.
-        if type(value) is Date and self.type == "localdatetime":
-            return DateTime(value.year, value.month, value.day)
-        if type(value) is DateTime and self.type == "date" and not isinstance(cell, str):
+        if type(value) is driver.Date and self.type == "localdatetime":
+            return driver.DateTime(value.year, value.month, value.day)
+        if type(value) is driver.DateTime and self.type == "date" and not isinstance(cell, str):
             return value if value.tzinfo or value.time().ticks else value.date()
         return value
 
@@ -286,7 +285,6 @@ _AS_THEY_ARE: Final[dict[type, tuple[str, ...]]] = {
     int: (NATIVE, "long"),
     float: (NATIVE, "double"),
     bool: (NATIVE, "boolean"),
-    **dict.fromkeys((Date, DateTime, Time), (NATIVE,)),
 }
 # NumPy's unit for a column's type and the classes of its cells.
 _UNITS: Final[dict[tuple[str, frozenset[type]], str]] = {
@@ -341,8 +339,13 @@ def _cast(cells: TextCells, kind: str) -> Vector | None:
         return None
 
 
-def _has_wide_year(moment: DateTime | None) -> bool:
-    return moment is not None and type(moment.date()) is WideDate
+def _are_values(column_type: str, kind: type, cells: Sequence[Any]) -> bool:
+    """Whether cells of the class ``kind`` need no conversion for a column."""
+    if kind in _AS_THEY_ARE or kind is str or column_type != NATIVE:
+        return column_type in _AS_THEY_ARE.get(kind, ())
+    if kind is driver.DateTime:
+        return not any(one is not None and type(one.date()) is driver.WideDate for one in cells)
+    return kind in (driver.Date, driver.Time)
 
 
 def parse_header(

@@ -42,9 +42,9 @@ from rayft.transfer.tables.type_guess import NULL_MARKS
 from rayft.transfer.typed_lists import json_form
 from rayft.transfer.typed_text import (
     JSON,
-    TEMPORALS,
     TYPE_KEY,
     VALUE_KEY,
+    is_temporal,
     text_of,
     type_of,
 )
@@ -216,7 +216,7 @@ def typed_form(value: Any) -> Any:
     """Convert a value to JSON that keeps its type. Nodes and their like become text."""
     if type(value) in _PLAIN or (type(value) is float and isfinite(value)):
         return value
-    if type(value) in TEMPORALS:
+    if is_temporal(value):
         return {TYPE_KEY: type_of(value), VALUE_KEY: text_of(with_local_times(value))}
     if type(value) is list and _PLAIN.issuperset(map(type, value)):
         return value

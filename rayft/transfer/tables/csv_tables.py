@@ -10,6 +10,8 @@ from itertools import islice
 from pathlib import Path
 from typing import Any, Final
 
+import numpy as np
+
 from rayft.actors.base.csv_reader import BadRecord
 from rayft.frames.text_cells import Quoted, TextCells, in_utf8
 from rayft.graph.values.spreadsheets import unguarded
@@ -221,7 +223,7 @@ def _unguarded_cells(cells: Sequence[Any]) -> Sequence[Any]:
 def _without_frame(block: TableBlock, header_line: int, line_count: int) -> TableBlock:
     """Drop the line of dashes below the header, and the row count, that SQL shells print."""
     count = len(block.lines)
-    kept = [True] * count
+    kept = np.ones(count, np.bool_)
     for row in {0, count - 1} if count else ():
         if header_line + 1 < block.lines[row] < line_count - 3:
             continue
@@ -229,7 +231,7 @@ def _without_frame(block: TableBlock, header_line: int, line_count: int) -> Tabl
         is_rule = line == header_line + 1 and not text.strip("-+ ")
         is_rule = is_rule and any("--" in (cells[row] or "") for cells in block.columns)
         kept[row] = not (is_rule or (line >= line_count - 3 and _LAST_LINE.fullmatch(text)))
-    return block if all(kept) else take_records(block, kept)
+    return block if kept.all() else take_records(block, kept)
 
 
 def _has_blank_delimiter(sample: Sequence[str]) -> bool:

@@ -26,7 +26,7 @@ from rayft.transfer.column_texts import (
 from rayft.transfer.entities import EntityBlock
 from rayft.transfer.tables.csv_columns import ESCAPED
 from rayft.transfer.typed_lists import DELIMITER, json_notes, list_text
-from rayft.transfer.typed_text import TEMPORALS, quoted, text_of, type_of
+from rayft.transfer.typed_text import is_temporal, quoted, text_of, type_of
 
 HEADER_END: Final = ".header.csv"
 OPEN_FILES_MAX: Final = 100
@@ -184,7 +184,7 @@ class CsvWriter:
     def _cell(self, value: Any, table: _ExportedCsvFile) -> str:
         if isinstance(value, (int, float)):
             return text_of(value)
-        if type(value) in TEMPORALS:
+        if is_temporal(value):
             return f'"{text_of(value)}"'
         text, escaped = (value, False) if type(value) is str else list_text(value, self._raw)
         if isinstance(value, (str, list)) and not self._raw:

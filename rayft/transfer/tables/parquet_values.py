@@ -14,14 +14,14 @@ from typing import Any, Final
 from uuid import UUID
 
 from rayft.frames.arrow_values import array_cells, array_values, moments
-from rayft.graph.values.driver_types import Duration
+from rayft.graph.values.lazy_driver import driver
 
 INT96: Final = "INT96"
 
 
-def _interval(cell: bytes) -> Duration:
+def _interval(cell: bytes) -> driver.Duration:
     months, days, milliseconds = struct.unpack("<3I", cell)
-    return Duration(months=months, days=days, milliseconds=milliseconds)
+    return driver.Duration(months=months, days=days, milliseconds=milliseconds)
 
 
 _FROM_BYTES: Final = {"UUID": lambda cell: UUID(bytes=cell), "Interval": _interval}

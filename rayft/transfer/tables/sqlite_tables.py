@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from rayft.transfer.entities import FileProblem
+from rayft.transfer.sources.spool_file import SpoolFile
 from rayft.transfer.tables.csv_blocks import TableBlock
 from rayft.transfer.tables.table import ForeignKey, Table, blocks_of
 from rayft.transfer.text_files import UnknownEncoding
@@ -34,7 +35,13 @@ SELECT id, "table", "from", "to" FROM pragma_foreign_key_list(?) ORDER BY id, se
 
 class _SqliteTable(Table):
     def __init__(
-        self, path: Path, name: str, database: sqlite3.Connection, encoding: str, query: str = ""
+        self,
+        path: Path,
+        database: sqlite3.Connection,
+        encoding: str,
+        spool: SpoolFile,
+        name: str,
+        query: str,
     ) -> None:
         self.query = query
         rows_of = f"(\n{query.strip().rstrip(';')}\n)" if query else quoted(name)
@@ -46,6 +53,7 @@ class _SqliteTable(Table):
         super().__init__(name, f"{path}[{name}]", [row[0] for row in columns], count, [path])
         self.part = name
         self._encoding = encoding
+        self._spool = spool
         cells = {_folded(row[0]): f"own.{quoted(row[0])}" for row in columns}
         self._booleans = [n for n, row in enumerate(columns) if row[1].upper().startswith("BOOL")]
         keyed = sorted((row[2], header) for row, header in zip(columns, self.header, strict=True))
@@ -76,6 +84,9 @@ class _SqliteTable(Table):
             ) from None
 
     def blocks(self) -> Iterator[TableBlock]:
+        return self._spool.kept(self, self._read())
+
+    def _read(self) -> Iterator[TableBlock]:
         with _opened(self.paths[0]) as database:
             database.text_factory = self._text
             for block in blocks_of(enumerate(database.execute(self._select), 1), len(self.header)):
@@ -115,7 +126,7 @@ def _folded(name: str) -> str:
 
 
 def sqlite_tables(
-    path: Path, encoding: str, queries: Mapping[str, str]
+    path: Path, encoding: str, queries: Mapping[str, str], spool: SpoolFile
 ) -> tuple[list[Table], list[str]]:
     """Open all tables of an SQLite file, plus one table for each named query in ``queries``.
 
@@ -130,9 +141,10 @@ def sqlite_tables(
         filled = [n for n in virtual if not (n in queries or _INDEX.search(listed[n]))]
         if not (names or queries):
             raise FileProblem(f"{path} is empty: it has no tables")
-        tables: list[Table] = [_SqliteTable(path, name, database, encoding) for name in names]
-        tables += [_SqliteTable(path, n, database, encoding, sql) for n, sql in queries.items()]
-    return tables, filled
+        named = dict.fromkeys(names, "") | dict(queries)
+        return [
+            _SqliteTable(path, database, encoding, spool, *one) for one in named.items()
+        ], filled
 
 
 @contextmanager

@@ -21,7 +21,7 @@ import numpy as np
 from rayft.frames.extras import arrow, compute
 from rayft.frames.text_cells import TextCells, null_mask
 from rayft.frames.typed_cells import TypedCells, arrow_bits
-from rayft.graph.values.driver_types import Date, DateTime
+from rayft.graph.values.lazy_driver import driver
 from rayft.graph.values.vector import IntArray, Kind
 from rayft.transfer.tables.cell_forms import PATTERNS, TEXT_NAMES, Form, is_rounded
 from rayft.transfer.tables.csv_blocks import NULL_WORDS
@@ -62,7 +62,8 @@ _SEPARATED: Final = re.compile(r"(?s:.*\d[.,/-]\d.*)", re.ASCII)
 _FLOAT_DIGITS: Final = 15  # a float keeps every number with so many digits
 _GROUPING: Final = re.compile(r"[^\w.+-]")
 _ANY_FORM: Final = re.compile("|".join(one.pattern for one in PATTERNS.values()), re.ASCII)
-_ISO_TIME: Final = ("localdatetime", "")
+_YEAR_FIRST: Final = re.compile(r"\d{4}[-/.]\d\d[-/.]")
+_INTEGER_DIGITS: Final = 18  # every number with so many digits fits into 64 bits
 _SAMPLE: Final = 1_000
 _SAMPLE_CHARS: Final = 100
 _DECIMALS: Final = frozenset(".,")
@@ -147,16 +148,16 @@ class TypeGuess:
             self._sample += [cell[:_SAMPLE_CHARS] for cell in sample]
             self._seen += len(distinct)
         first = texts[0]
-        are_digits = False  # whether all are plain integers, which have no separator
-        are_days = False  # whether all are ISO dates, which are local date-times, too
+        are_digits = texts.are_numerals(_INTEGER_DIGITS)  # plain integers have no separator
+        # The forms that begin with a year take any digit in the place of another.
+        are_alike = _YEAR_FIRST.match(first) and texts.have_one_shape()
         for form in list(self._forms):
-            if (are_digits and form[0] in ("long", "double")) or (are_days and form == _ISO_TIME):
+            if are_digits and form[0] in ("long", "double"):
                 continue
             row = 0
             if PATTERNS[form].fullmatch(first):
-                if (fits := texts.matching(PATTERNS[form])).all():
-                    are_digits = form == ("long", "") and int(texts.lengths.max()) <= 18
-                    are_days = form == ("date", "") and _has_only(texts, b"-0123456789")
+                if are_alike or (fits := texts.matching(PATTERNS[form])).all():
+                    are_digits = form == ("long", "") and texts.lengths.max() <= _INTEGER_DIGITS
                     continue
                 row = int(fits.argmin())
             self._forms.remove(form)
@@ -195,7 +196,8 @@ class TypeGuess:
     @property
     def has_dates(self) -> bool:
         """Whether the file format has supplied typed dates or date-times for this column."""
-        return any(issubclass(kind, (datetime.date, Date, DateTime)) for kind in self._natives)
+        others = self._natives - {bool, int, float, list}
+        return any(issubclass(one, datetime.date | driver.Date | driver.DateTime) for one in others)
 
     @property
     def conventions(self) -> set[str]:
@@ -353,10 +355,6 @@ class TypeGuess:
             listed = _listed(nulls - {""})
             return f"in {name!r}, {listed}{where} is a missing value; --null overrides this"
         return ""
-
-
-def _has_only(texts: TextCells, characters: bytes) -> bool:
-    return not texts.buffers[1].tobytes().translate(None, characters)
 
 
 def _first_rounded(texts: TextCells, separator: str) -> str:

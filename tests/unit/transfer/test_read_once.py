@@ -4,7 +4,10 @@ import errno
 import json
 import math
 import os
+import random
+import sqlite3
 import tempfile
+from contextlib import closing
 from dataclasses import fields, is_dataclass, replace
 from decimal import Decimal
 
@@ -16,11 +19,12 @@ from neo4j.spatial import CartesianPoint
 from neo4j.time import Date, DateTime, Duration
 
 import rayft
+from rayft.frames import text_cells
 from rayft.frames.arrow_values import array_cells
 from rayft.frames.text_cells import BLANKS, Quoted, TextCells
 from rayft.frames.typed_cells import TypedCells
 from rayft.graph.values.vector import Vector
-from rayft.transfer import id_table, importer
+from rayft.transfer import graphml, id_table, importer, json_lines
 from rayft.transfer.entities import EntityRow, Origin, Skipped
 from rayft.transfer.entity_batches import batches_of
 from rayft.transfer.importer import Importer
@@ -28,7 +32,7 @@ from rayft.transfer.keyed_rows import KeyedRows
 from rayft.transfer.mapping.description import describe
 from rayft.transfer.sources import spool_file
 from rayft.transfer.sources.spool_file import SpoolFile
-from rayft.transfer.tables import csv_blocks, joined_blocks
+from rayft.transfer.tables import csv_blocks, joined_blocks, sqlite_tables
 from rayft.transfer.tables.csv_blocks import TableBlock
 from rayft.transfer.tables.csv_columns import ImportColumn
 from rayft.transfer.typed_text import text_of
@@ -85,6 +89,7 @@ def block(cells):
         block(TextCells.picked(["a", None, "", Quoted(" é "), "\udc00"])[1:]),
         block(TextCells.picked([])),
         block([2**70, float("nan"), Decimal("0.10"), {"a": [None, True]}, "\udc00", -0.0]),
+        block([b"", b"\0\xff", None, "b"]),
         block(array_cells(pa.array([1, None, -(2**63)]))),
         block(array_cells(pa.array([[1, 2], None, []]))),
         block(array_cells(pa.array([["a", "b"], None] * 1024))),
@@ -161,6 +166,40 @@ def test_files_are_parsed_and_keys_are_checked_once(db, spools, tmp_path, monkey
     assert [file.closed for file in spools] == [True]
 
 
+GRAPH_FILES = {
+    "a.graphml": '<graphml><graph><edge source="a" target="b"/><node id="a"/><node id="b"/>'
+    "</graph></graphml>",
+    "a.jsonl": '{"type": "node", "id": 1}\n'
+    '{"type": "relationship", "label": "R", "start": {"id": 1}, "end": {"id": 2}}\n'
+    '{"type": "node", "id": 2}\n',
+}
+
+
+@pytest.mark.parametrize(
+    ("name", "owner", "reader"),
+    [
+        ("a.graphml", graphml, "_elements"),
+        ("a.jsonl", json_lines.JsonLinesSource, "rows"),
+        ("a.sqlite", sqlite_tables, "blocks_of"),
+    ],
+)
+def test_other_files_are_parsed_once(name, owner, reader, db, tmp_path, monkeypatch) -> None:
+    (path := tmp_path / name).write_text(GRAPH_FILES.get(name, ""))
+    if name not in GRAPH_FILES:
+        with closing(sqlite3.connect(path)) as file:
+            file.executescript(
+                "CREATE TABLE a(id PRIMARY KEY, photo, boss REFERENCES a);"
+                "INSERT INTO a VALUES (1, x'00ff', 2), (2, x'01', NULL)"
+            )
+    calls = []
+    read = getattr(owner, reader)
+    monkeypatch.setattr(owner, reader, lambda *given: calls.append(given) or read(*given))
+    db.import_files(path, append=True)  # or the first batch is read to look for an earlier import
+    photos = db.query("MATCH (a)-->() RETURN collect([a.photo])").single()[0]
+    assert photos == [[None if name in GRAPH_FILES else b"\0\xff"]]
+    assert (count(db), len(calls)) == (2, 1)
+
+
 def test_a_preview_converts_only_the_first_rows(tmp_path, monkeypatch) -> None:
     (path := tmp_path / "a.csv").write_text("\n".join(["id,n", *(f"{n},1" for n in range(500))]))
     (table,) = sources_in([path])
@@ -199,6 +238,29 @@ def test_a_huge_row_stops_an_import_before_it_writes(form, db, tmp_path, monkeyp
             path
         )
     assert count(db) == 0
+
+
+@pytest.mark.parametrize("huge_id", [2, 3], ids=["changed", "added"])
+@pytest.mark.parametrize("form", ["csv", "nodes", "relationships"])
+def test_a_huge_row_stops_a_refresh_before_it_writes(form, huge_id, db, tmp_path, monkeypatch):
+    def refresh(bodies):
+        frame = pa.table({"id": list(bodies), "a": [0] * len(bodies), "body": [*bodies.values()]})
+        if form == "csv":
+            lines = ["id,body", *(f"{key},{body}" for key, body in bodies.items())]
+            (path := tmp_path / "rows.csv").write_text("\n".join(lines))
+            db.refresh_files(path, id="id")
+        elif form == "nodes":
+            db.refresh_nodes(frame, "A", key="id")
+        else:
+            db.refresh_relationships(frame, "R", start=("B", "a"), end=("B", "a"), key="id")
+
+    db.import_nodes([{"id": 0}], "B", key="id")
+    refresh({1: "old", 2: "old"})
+    monkeypatch.setattr(importer, "ROW_BYTES_MAX", 2000)
+    with pytest.raises(ValueError, match=r"(?s)the row has 3,0\d\d bytes.*Nothing was written"):
+        refresh({1: "new", 2: "new"} | {huge_id: "x" * 3000})
+    bodies = "MATCH (x) RETURN x.body AS body UNION MATCH ()-[x]->() RETURN x.body AS body"
+    assert {row["body"] for row in db.query(bodies).data()} == {"old", None}
 
 
 @pytest.mark.parametrize(
@@ -270,3 +332,16 @@ def test_blanks_and_marks_are_found_as_python_finds_them() -> None:
     for cell in (*marks, "N", "NAN", "NULLS", None):
         for cells in ([cell], ["other", cell], [cell, "NOTHING"]):
             assert TextCells.picked(cells).among(marks).tolist() == [c in marks for c in cells]
+
+
+@pytest.mark.parametrize("hash_mask", [-1, 7 << 40], ids=["distinct hashes", "collisions"])
+def test_a_long_column_has_the_distinct_texts_that_python_finds(hash_mask, monkeypatch) -> None:
+    hashes = text_cells.text_hashes
+    monkeypatch.setattr(text_cells, "text_hashes", lambda *given: hashes(*given) & hash_mask)
+    monkeypatch.setattr(text_cells, "_HASHED_ROWS_MAX", 64)
+    monkeypatch.setattr(text_cells, "_SAMPLE_ROWS", 8)
+    texts = [f"{n}{'é' * n}" for n in range(150)] + ["", "\0", "\0\0"]
+    cells = random.Random(1).choices(texts, k=500)
+    found, places = TextCells.picked(["cut off", *cells])[1:].distinct()
+    assert list(found) == list(dict.fromkeys(cells))
+    assert list(found.take(places)) == cells

@@ -30,7 +30,7 @@ from rayft.bolt.packstream import unpack
 from rayft.graph.branches import conflicts
 from rayft.graph.cypher.syntax import Parameter
 from rayft.graph.cypher.syntax import commands as c
-from rayft.graph.values.driver_types import DateTime, Duration
+from rayft.graph.values.lazy_driver import driver
 
 # How often a listing checks that the server which it waits for still responds.
 _POLL_SECONDS: Final = 0.1
@@ -164,7 +164,7 @@ async def _show_status(context: CommandContext, action: c.ShowBranchStatus) -> T
     return _STATUS_COLUMNS, [row]
 
 
-def _time(time_ms: int) -> DateTime | None:
+def _time(time_ms: int) -> driver.DateTime | None:
     return datetime_of(time_ms) if time_ms else None
 
 
@@ -187,7 +187,12 @@ async def _show_past(context: CommandContext, action: c.ShowPast) -> Table:
     answers = await _ask_holders(context, only, requests.ShowPast(name=only))
     found = {row[0]: row for rows in answers for row in rows}.values()
     rows = [
-        [name, Duration(days=seconds // 86_400, seconds=seconds % 86_400), _time(oldest), *sizes]
+        [
+            name,
+            driver.Duration(days=seconds // 86_400, seconds=seconds % 86_400),
+            _time(oldest),
+            *sizes,
+        ]
         for name, seconds, oldest, *sizes in sorted(found)
     ]
     return _PAST_COLUMNS, rows

@@ -39,7 +39,7 @@ from rayft.graph.cypher.syntax import Mode, Variable
 from rayft.graph.cypher.syntax import commands as c
 from rayft.graph.cypher.syntax.server_tables import MORE_COLUMNS, SHOWN_COLUMNS
 from rayft.graph.errors import GraphError
-from rayft.graph.values.driver_types import DateTime, Duration
+from rayft.graph.values.lazy_driver import driver
 
 _SHOWN: Final = SHOWN_COLUMNS["transactions"]
 _COLUMNS: Final = [*_SHOWN, *MORE_COLUMNS["transactions"]]
@@ -178,7 +178,7 @@ def _own_row(context: CommandContext) -> dict[str, Any]:
         "transaction": transaction_name(caller.view.key, query_id),
         "query_id": query_id,
         "query": context.step.command.text,
-        "started": DateTime.utc_now().iso_format() + "Z",
+        "started": driver.DateTime.utc_now().iso_format() + "Z",
         "milliseconds": 0,
         "status": "Running",
         "name": "",
@@ -200,9 +200,11 @@ def _shown(
         "" if client is None else client.address,
         row.get("username", ""),
         row["query"],
-        started if version == 5 else DateTime.from_iso_format(started.replace("Z", "+00:00")),
+        started
+        if version == 5
+        else driver.DateTime.from_iso_format(started.replace("Z", "+00:00")),
         row["status"],
-        Duration(milliseconds=row["milliseconds"]),
+        driver.Duration(milliseconds=row["milliseconds"]),
         key if client is None else client.metadata | key,
         server,
         *map({"statusDetails": row.get("details")}.get, MORE_COLUMNS["transactions"]),

@@ -18,7 +18,7 @@ from typing import Final, NamedTuple
 
 from msgspec import Struct
 
-from rayft.graph.values.driver_types import DateTime
+from rayft.graph.values.lazy_driver import driver
 from rayft.graph.values.temporal.patterns import DAYS, MONTHS, TEXT_CHARS_MAX, TOKEN, week_number
 from rayft.graph.values.temporal.values import (
     NANOS_PER_SECOND,
@@ -164,7 +164,7 @@ def _offset_ms(millis: int, zone: Zone) -> int:
     return 1000 * offset_at(millis // 1000, zone.rules)[0]
 
 
-def _moment(millis: int, zone: Zone) -> DateTime:
+def _moment(millis: int, zone: Zone) -> driver.DateTime:
     return date_time_of_instant(millis // 1000 * NANOS_PER_SECOND, zone.rules)
 
 
@@ -277,7 +277,7 @@ def _zone_text(token: _Token, local: _Local) -> str:
     return name
 
 
-def _has_usual_name(moment: DateTime, zone: Zone) -> bool:
+def _has_usual_name(moment: driver.DateTime, zone: Zone) -> bool:
     """Java names a zone as today, whatever it was called at the time."""
     return bool(zone.label) or moment.tzname() in {
         zone.rules.tzname(native.datetime(2025, month, 15)) for month in (1, 7)

@@ -4,6 +4,7 @@ from dataclasses import replace
 from datetime import UTC, date, datetime
 from random import Random
 
+import numpy as np
 import pyarrow as pa
 import pytest
 
@@ -13,8 +14,11 @@ from rayft.frames.typed_cells import TypedCells
 from rayft.graph.values.nested.lists import ListVector
 from rayft.transfer.entity_batches import id_text
 from rayft.transfer.mapping.cell_hashes import cell_hashes
+from rayft.transfer.tables.cell_forms import forms_of_text
 from rayft.transfer.tables.csv_columns import NATIVE, ImportColumn
 from rayft.transfer.tables.declared_columns import with_declared_type
+from rayft.transfer.tables.table import Table
+from rayft.transfer.tables.type_guess import TypeGuess
 
 VALUES = {
     "long": [0, -7, 2**63 - 1],
@@ -92,3 +96,28 @@ def test_hashes_do_not_depend_on_the_form(kind: str) -> None:
     lists = array_cells(pa.array(lists_of(VALUES[kind])))
     assert hashes(lists) == hashes(list(lists))
     assert len(set(hashes(lists))) == len(set(map(repr, lists)))
+
+
+def test_a_column_has_the_forms_that_all_its_cells_have() -> None:
+    texts = [
+        "0",
+        "7",
+        "07",
+        "-7",
+        "1.000",
+        "9" * 18,
+        "9" * 19,
+        "1:",
+        "/1",
+        "2024-01-31",
+        "2024/01/31",
+    ]
+    texts += ["2024-01-3x", "31-01-2024", "39-01-2024", "01-31-2024", "2024-01-31 1:00", "2024-01-"]
+    table = Table("t", "t", ["a"], 2)
+    table.is_typed_in = True
+    for cells in ([first, second] for first in texts for second in texts):
+        guess = TypeGuess(table, None)
+        guess.see(np.arange(2), TextCells.picked(cells))
+        assert set(guess._forms) == set(forms_of_text(cells[0])) & set(forms_of_text(cells[1])), (
+            cells
+        )

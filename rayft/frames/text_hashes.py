@@ -1,0 +1,47 @@
+"""Hashes a column of texts at once, with keys that each process draws at random."""
+
+import secrets
+from typing import Final
+
+import numpy as np
+
+from rayft.graph.storage.base.byte_strings import Bytes, padded_rows
+from rayft.graph.values.vector import IntArray
+
+_WORDS_MAX: Final = 16  # Python hashes a longer text
+_BYTES_MAX: Final = 8 * _WORDS_MAX
+_ROWS: Final = 32_768  # so many texts at a time fit into the processor's cache
+_KEYS: Final = np.frombuffer(secrets.token_bytes(48 * (_BYTES_MAX + 1)), np.uint64).reshape(
+    2, 3, -1
+)
+_HALF: Final = np.uint64(32)
+
+
+def text_hashes(offsets: IntArray, data: Bytes) -> IntArray:
+    """The 64-bit hashes of the texts between offsets."""
+    hashes: IntArray = fingerprints(offsets, data, 1)[0]
+    return hashes
+
+
+def fingerprints(offsets: IntArray, data: Bytes, count: int) -> IntArray:
+    """One or two independent rows of such hashes."""
+    hashes = np.empty((count, len(offsets) - 1), np.uint64)
+    for first in range(0, len(offsets) - 1, _ROWS):
+        bounds = offsets[first : first + _ROWS + 1]
+        sizes = np.diff(bounds)
+        long = np.flatnonzero(sizes > _BYTES_MAX)
+        sizes[long] = 0
+        width = int(sizes.max(initial=1) + 7) // 8
+        some = data[bounds[0] : bounds[-1]]
+        # Each word is mixed reversibly, and one beyond the end of its text stays 0.
+        words = padded_rows(some, bounds[:-1] - bounds[0], sizes, 8 * width).view(np.uint64)
+        words ^= words >> _HALF
+        spans = list(zip(bounds[long].tolist(), bounds[long + 1].tolist(), strict=True))
+        for variant, found in enumerate(hashes[:, first : first + _ROWS]):
+            inner, outer = _KEYS[variant, :2, :width] | np.uint64(1)
+            mixed = words * inner
+            mixed ^= mixed >> _HALF
+            np.add(np.einsum("ij,j", mixed, outer), _KEYS[variant, 2].take(sizes), out=found)
+            texts = (data[start:stop].tobytes() + bytes(variant) for start, stop in spans)
+            found.view(np.int64)[long] = list(map(hash, texts))
+    return hashes.view(np.int64)
