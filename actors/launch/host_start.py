@@ -128,7 +128,9 @@ class HostStart:
             peers = self._survey(host, answer_seconds)
             if self._has_changed():
                 return None
-            decision = decide(host, peers, inf if may_skip_listening else listened_seconds)
+            decision = decide(host, peers, listened_seconds)
+            if may_skip_listening and decision == Wait():
+                decision = decide(host, peers, inf)
             host = self._remember(host, peers, decision)
             if isinstance(decision, AskLeader):
                 decision = self._ask(decision)

@@ -264,6 +264,9 @@ def _as_member(
         if _is_succeeded(host, directory, peer):
             return Refuse(replaced_text(host, directory), is_lasting=True)
         if _is_copy(host, directory, peer):
+            # A peer takes up to 5 s to notice that a host has lost its power.
+            if listened_seconds < LISTEN_SECONDS:
+                return Wait(f"server {directory.server_id} still seems to run elsewhere")
             return Refuse(_copy_text(directory, peer), is_lasting=True)
     if _listens_first(directory) and listened_seconds < LISTEN_SECONDS:
         return Wait()

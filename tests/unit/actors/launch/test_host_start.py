@@ -283,6 +283,19 @@ def test_only_its_own_cluster_can_outdate_a_directory(
     assert not refusal or (refusal in decision.reason and decision.is_lasting)
 
 
+def test_a_move_waits_until_its_peers_have_noticed_the_originals_end(hosts, monkeypatch):
+    hosts.give_data(1, OLD)
+    monkeypatch.setattr(start_decision, "LISTEN_SECONDS", 3600)
+    answers = [
+        [Peer("db-2:7001", cluster_id=OLD, members={1: "db-9:7001"}, connected=connected)]
+        for connected in ((1,), (1,), ())
+    ]
+    monkeypatch.setattr(HostStart, "_survey", lambda *_: answers.pop(0))
+    assert isinstance(hosts.start(1).wait(), Start)
+    assert not answers
+    assert not hosts.plan(1).read_host().directories[0].refusals
+
+
 def test_a_host_whose_server_does_not_run_yet_knows_who_was_replaced(hosts):
     hosts.give_data(1, OLD)
     hosts.give_data(3, OLD)
