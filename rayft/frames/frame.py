@@ -242,9 +242,18 @@ def _polars_values(series: Any, start: int, stop: int) -> Sequence[Any]:
 
 def _pandas_columns(frame: Any) -> Columns:
     own = [(_column_name(name), series) for name, series in frame.items()]
-    taken = {name for name, _ in own}  # set_index(drop=False) leaves the index among the columns
-    levels = [(name, series) for name, series in _index_levels(frame.index) if name not in taken]
+    columns = dict(own)  # set_index(drop=False) leaves a copy of the index among them
+    levels = [
+        (name, series)
+        for name, series in _index_levels(frame.index)
+        if not (name in columns and _are_equal(series, columns[name]))
+    ]
     return [(name, partial(_pandas_values, series)) for name, series in (*levels, *own)]
+
+
+def _are_equal(series: Any, other: Any) -> bool:
+    first, second = (one.astype(object).reset_index(drop=True) for one in (series, other))
+    return bool(first.equals(second))
 
 
 def _index_levels(index: Any) -> Iterator[tuple[str, Any]]:

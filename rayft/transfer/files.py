@@ -72,6 +72,7 @@ _SCRATCH_FOLDER: Final = re.compile(r"\..*|_temporary|_spark_metadata|__pycache_
 # Matches ``[NAMES=]URL``, where NAMES are labels or a type. The URL's query string may itself
 # contain equals signs and commas.
 _NAMED_ADDRESS: Final = re.compile(r"(?:([^=/]*)=)?([^=]*://.*)", re.DOTALL)
+_NO_HEADERS: Final = "seem to have no header. Put one first: --nodes LABEL=header.csv,'part-*'"
 # Progress is a number of rows, so only a release that forms the same batches may resume an import.
 _BATCHES_VERSION: Final = b"2"
 
@@ -240,6 +241,10 @@ class Files:
                 options.ignore_extra_columns,
                 self.spool,
             )
+            own = {*table.header} - partition_of(group[0]).keys()
+            for other in (one.table for one in self.tables[-1:] if is_numbered(group[0])):
+                if other.name == table.name and own.isdisjoint(other.header):
+                    raise FileProblem(f"{table.origin} and {other.origin} {_NO_HEADERS}")
             self.tables.append(NamedTable(table, kind, tuple(names)))
             return
         if all(map(is_part, group)):

@@ -68,6 +68,11 @@ def omissions_of(files: Files, proposal: Proposal, options: MappingOptions) -> d
         if has_null_ends(table, mapping):
             text = "rows with a null in place of their start or end give no relationship"
             table.omissions[f"{table.name}:incomplete"] = text
+        used = (*mapping.label_columns, mapping.type_column)
+        for name, column in mapping.columns.items():
+            if column.role in ("LABEL", "TYPE") and name not in used:
+                text = f"these rows have no use for the column {name!r}; --column renames it"
+                table.omissions[f"{table.name}.{name}"] = text
     omissions = dict(files.omissions)
     for table in (named.table for named in files.tables if options.kind_of(named.table) != "skip"):
         omissions |= {name: f"{table.origin}: {text}" for name, text in table.omissions.items()}
@@ -184,6 +189,7 @@ class ImportPlan:
         text = msgspec.json.encode(parts, order="deterministic").decode()
         switches = ("trims_members", "keeps_misfits", "many", "joined", "force_null")
         for unused in (
+            *(f',"refuses_zeros":{value}' for value in ("false", "true")),  # it changes no value
             ',"properties":[]',
             ',"century":0',
             *(f',"{name}":false' for name in switches),
@@ -297,11 +303,11 @@ def carried_out(
     name = name_of(paths, meaning + digest)
     copied = [source for one in plan.tables if not one.table.paths for source in one.table.sources]
     shown = found.shown(", ".join(map(str, [*paths, *dict.fromkeys(copied)])))[:200]
-    if copied and any(key != name and files == shown for key, files in cut_off.items()):
+    if any(key != name and files == shown for key, files in cut_off.items()):
         raise FileProblem(
-            f"an import of {shown} was interrupted, and its rows or flags have changed since. Add "
-            "--undo to delete what it imported and begin again, or --forget to keep and update "
-            "that data"
+            f"an import of {shown} was interrupted or still runs, and the rows, the flags or the "
+            "release of Rayft have changed since. Add --undo to delete what it imported and begin "
+            "again, or --forget to keep and update that data"
         )
     rows = KeyedRows(plan.sources)
     if not goes_on(cluster, [name, *(script.name for script in scripts)]):

@@ -30,7 +30,7 @@ _BYTE_ORDER_MARKS: Final = {
     codecs.BOM_UTF8: "utf-8-sig",
 }
 _WIDE: Final = ("utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be")
-# What Windows, macOS and databases write.
+# What Windows, macOS, Excel's "CSV (MS-DOS)" and databases write.
 _OF_WINDOWS: Final = [f"windows-{n}" for n in (1252, 1250, 1251, 1253, 1254, 1255, 1256, 1257)]
 _CODE_PAGES: Final = (
     *_OF_WINDOWS,
@@ -40,6 +40,7 @@ _CODE_PAGES: Final = (
     "gb18030",
     "big5",
     "mac-roman",
+    "cp850",
     "iso8859-2",
 )
 _READINGS_MAX: Final = 5

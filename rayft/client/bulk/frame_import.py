@@ -7,6 +7,7 @@ the types come from the graph or else the frame, and the roles of the columns fr
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
@@ -57,6 +58,7 @@ if TYPE_CHECKING:
     from rayft.client.handle import Database
 
 _EXACT_FLOAT_MAX: Final = 2**53
+_SURROGATE: Final = re.compile("[\ud800-\udfff]")
 _EXAMPLES_MAX: Final = 3
 _DEFAULT_KEY: Final = "id"
 _MISSING_NODES: Final = ("raise", "create", "skip")
@@ -286,6 +288,8 @@ class _KeyedFrame:
         except ValueError as error:
             raise _refused(str(error)) from None
         if (texts := TextCells.of(values)) and not texts.nulls.all():
+            if type(values) is list and (text := next(filter(_has_half_pair, values), None)):
+                raise _refused(f"the key {text!r} in {name!r} has half of a surrogate pair")
             self._keys[name] = texts
             self._types[name] = "string"
             return
@@ -368,6 +372,10 @@ class _KeyedFrame:
 
     def table(self, nested: bool, kept: BoolArray | None = None, name: str = "the frame") -> Table:
         return FrameTable(name, self._frame.with_columns(self._keys), nested, self._adjust, kept)
+
+
+def _has_half_pair(text: str | None) -> bool:
+    return text is not None and not text.isascii() and _SURROGATE.search(text) is not None
 
 
 def _whole(column: str, number: float) -> float | int | None:

@@ -50,7 +50,6 @@ class AppliedColumn(_Record, frozen=True):
     fallbacks: tuple[str, ...] = ()  # the properties for a foreign key that finds no node
     # The type in the mapping file, and ``source_type`` when the file was first seen with it.
     saved: tuple[str, str] | None = None
-    was_integer: bool = False  # in the source, while the graph has stored integers ever since
     # What the first import has found in the graph; see ``Relation``.
     is_kept: bool = False
     former_type: str = ""

@@ -1,7 +1,7 @@
 """Turns the net changes of some transactions into the ``Difference`` that a refresh would write."""
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import pairwise
 from typing import Any, Final
@@ -49,23 +49,13 @@ _ALL_RELATIONSHIPS: Final = "MATCH ()-[r:{}]->() RETURN count(r)"
 
 
 class Applier:
-    """Maps the changes of tables. Each table comes with the members that store its rows.
+    """Maps the changes of tables. Each table comes with the members that store its rows."""
 
-    ``integers`` has, for each table, the columns that ``RowScreen`` explains.
-    """
-
-    def __init__(
-        self,
-        tables: Sequence[tuple[MappedTable, Sequence[Member]]],
-        integers: Sequence[Collection[str]],
-    ) -> None:
+    def __init__(self, tables: Sequence[tuple[MappedTable, Sequence[Member]]]) -> None:
         self._tables = tables
         self._followed = [one for table in tables for one in _followed_tables(*table)]
         self._links = {link: mapped for mapped, _ in tables for link in links_of(mapped.mapping)}
-        pairs = zip(tables, integers, strict=True)
-        self.screens = {
-            mapped: RowScreen(mapped, members, some) for (mapped, members), some in pairs
-        }
+        self.screens = {mapped: RowScreen(mapped, members) for mapped, members in tables}
         self._label_uses = Counter(label for one, _ in tables for label in one.mapping.labels)
         self.members = {member.oid: member for _, members in tables for member in members}
         self.set_aside = SetAside()

@@ -102,7 +102,7 @@ class FollowPlan:
     migration: Migration  # its ``tables`` has a record for each of the plan's
     digest: str  # of everything that decides what a changed row means for the graph
     watch: CatalogWatch
-    left_out: list[str]  # why each table that is set aside cannot be followed
+    left_out: list[str]  # each table or column that is set aside, and why
     catalog_notes: list[str] = field(default_factory=list)  # those that do not depend on rows
     exposures: list[str] = field(default_factory=list)  # the hidden data that the plan would show
 
@@ -134,6 +134,7 @@ class Planner:
             raise FileProblem("a subscriber fills no named part. Leave out --part")
         self._shapes: dict[Relation, str] = {}  # of the chosen tables
         self._notes: list[str] = []
+        self._omissions: dict[str, str] = {}
         snapshot.on_chosen = self._set_precedents
 
     def _set_precedents(self, chosen: Sequence[Relation]) -> None:
@@ -157,8 +158,7 @@ class Planner:
         )
         plan = plan.declared_part(self._graph)
         self._notes += self._saved.notes if self._saved else ()
-        for text in omissions_of(files, Proposal(), options).values():
-            self._notes.append(f"this is left out: {text}")
+        self._omissions = omissions_of(files, Proposal(), options)
         declared = plan.tables
         plan = plan.fitted_to(self._graph)
         in_file = [mapping for _, mapping in pairs] if self._saved else [None] * len(declared)
@@ -171,7 +171,7 @@ class Planner:
         return self._with_migration(plan, tables, [records[mapped] for mapped in plan.tables])
 
     def _lenient(self, options: MappingOptions) -> MappingOptions:
-        """Only the first import stops at an omission. A later one comes from a migration."""
+        """Only the first import stops at an omission. A later one is set aside."""
         return options if self._snapshot.is_strict else replace(options, leave_out=("*",))
 
     def _open(self) -> Files:
@@ -284,6 +284,7 @@ class Planner:
         text = f"{plan.meaning} {columns} {kept} {plan.files.nested} {watch.version.followed}"
         digest = hashlib.sha256(text.encode()).hexdigest()[:24]
         left_out = [problems[0] for problems in snapshot.unfit.values()]
+        left_out += [f"{text} (--leave-out {name})" for name, text in self._omissions.items()]
         notes = [*plan.files.notes, *outdated.notes, *self._notes, *migration.notes]
         shown = list(dict.fromkeys(exposures(successions, self._guards)))
         return FollowPlan(plan, tables, applied, migration, digest, watch, left_out, notes, shown)

@@ -258,7 +258,6 @@ def applied_table(
     table = sql_table(mapped)
     mapping = mapped.mapping
     relation, source_types = table.relation, _source_types(table)
-    earlier = dict(_earlier_columns(lineage, table))
     saved_types = _saved_types(lineage, table, saved) if saved else {}
     references = (*mapping.ends, *mapping.references)
     owners = {name: one.label for one in references for name in one.properties}
@@ -268,9 +267,6 @@ def applied_table(
         if name not in source_types:
             columns.append(AppliedColumn(name, number))
             continue
-        was_integer = source_types[name] == "long" or (
-            name in earlier and earlier[name].was_integer
-        )
         columns.append(
             AppliedColumn(
                 name,
@@ -281,7 +277,6 @@ def applied_table(
                 owners.get(name, ""),
                 tuple(dict.fromkeys(key for key, column in fallbacks if column == name)),
                 saved_types.get(name),
-                was_integer and mapping.column(name).type == "long",
                 name in relation.kept_columns,
                 relation.former_types.get(name, ""),
             )

@@ -3,7 +3,7 @@
 The node or relationship of a row that is set aside stays as it was, with what the graph has added.
 """
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from decimal import Decimal
 
 from rayft.graph.storage.base.value_codec import encode_value
@@ -40,14 +40,7 @@ def _always_fits(column: ImportColumn, source: SourceType) -> bool:
 
 
 class RowScreen:
-    """``integers`` are the columns that the graph stores as integers, because they once were.
-
-    If they are text now, a cell such as '007' is refused rather than changed.
-    """
-
-    def __init__(
-        self, mapped: MappedTable, members: Sequence[Member], integers: Collection[str]
-    ) -> None:
+    def __init__(self, mapped: MappedTable, members: Sequence[Member]) -> None:
         table = sql_table(mapped)
         mapping = mapped.mapping
         self.names, self._mapping = RowNames(mapped, members), mapping
@@ -59,7 +52,6 @@ class RowScreen:
             n for n, kind in types.items() if not _always_fits(mapping.column(n), kind)
         ]
         self._lists = {name for name, kind in types.items() if kind.is_array}
-        self._integers = [name for name in integers if types.get(name) == SourceType("string")]
         self._nullable_key = () if mapping.ends else table.nullable_columns & {*mapping.key}
 
     def refusals(self, table: Table) -> dict[int, Refusal]:
@@ -101,12 +93,8 @@ class RowScreen:
                 column = self._mapping.column(name)
                 cells = column.cleaned(block.columns[table.header.index(name)])
                 vector, wrong = column.vector(cells, table.allows_nested)
-                rows = set(wrong)
-                if name in self._integers:
-                    pairs = enumerate(zip(cells, vector.to_list(), strict=True))
-                    rows.update(n for n, (cell, value) in pairs if cell not in (None, str(value)))
                 refusal = Refusal(f"the value of {name} does not fit the type {column.type}", name)
-                yield from ((block.lines.item(row), refusal) for row in sorted(rows))
+                yield from ((block.lines.item(row), refusal) for row in sorted(wrong))
                 if name in self._nullable_key:
                     refusal = Refusal(f"its key {name} is null", name)
                     for line in block.lines[vector.null_mask()].tolist():

@@ -125,8 +125,7 @@ class Session:
             gives_way=gives_way,
         ) as snapshot:
             plan = Planner(memory.request, graph, snapshot, self._database, self._applied).plan()
-            integers = [[c.name for c in t.columns if c.was_integer] for t in plan.migration.tables]
-            applier = Applier(plan.tables, integers)
+            applier = Applier(plan.tables)
             applier.set_aside.tables = plan.left_out
             yield plan, FollowedPlan(applier, plan.digest, plan.watch, schema), snapshot.position
 

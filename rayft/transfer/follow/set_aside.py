@@ -90,7 +90,7 @@ class SetAside:
         self._before: dict[Place, tuple[Entry, ...]] = {}  # of the places that a batch has changed
         self._position = self._prepared_position = -1
         self._stored: tuple[int, int, tuple[str, ...]] | None = None
-        self.tables: Sequence[str] = ()  # why whole tables are not followed
+        self.tables: Sequence[str] = ()  # why whole tables or columns are not followed
 
     # ----------------------------------------------------------------- entries
 

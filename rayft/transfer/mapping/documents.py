@@ -203,12 +203,6 @@ class Documents:
         lacking = (t for name, t in ends if self._of_members(draft, name).share(t) < 1)
         return flags + [("create-nodes", "")] * any(target.label for target in lacking)
 
-    def explains(self, draft: MappingDraft, column: str) -> bool:
-        """Whether a column of JSON is an id of its objects, or an end of offered relationships."""
-        if not isinstance(draft.profile.table, JsonTable):
-            return False
-        return (draft, column) in self._unique_columns or bool(self.relationship_flags(draft))
-
     def _of_members(self, draft: MappingDraft, column: str) -> Evidence:
         return self._evidence(draft, draft.profile.members.get(column, column))
 

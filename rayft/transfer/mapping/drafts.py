@@ -29,6 +29,7 @@ class MappingDraft:
     kind: str = ""
     key: tuple[str, ...] = ()
     key_is_given: bool = False  # whether a flag, a header or the database specified the key
+    key_is_nested: bool = False  # whether ``--unnest`` has guessed it for the rows within
     space: str | None = None
     joined: bool = False
     ends: list[Reference] = field(default_factory=list)

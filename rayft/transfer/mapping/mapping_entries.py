@@ -25,7 +25,7 @@ class ColumnEntry(_Strict):
     trim_members: bool = False
     keep_misfits: bool = False
     force_null: bool = False
-    round: bool = False  # a double may differ from its cell
+    round: bool = False  # a number may differ from its cell
     century: Annotated[int, msgspec.Meta(ge=0, le=2999)] = 0
 
 

@@ -49,6 +49,7 @@ from rayft.transfer.tables.type_guess import nulls_among_text
 from rayft.transfer.typed_text import JSON, UNKNOWN_DECIMAL, TextConventions
 
 _SAVE_AGAIN: Final = "Saving it again from the source, without --mapping, adds what is new"
+_GUESSED_NUMBERS: Final = ("long", "double", "double[]")  # they change a cell only with ``round``
 # The fields of a file that are flags, too.
 _OPTIONS: Final = {f.name for f in fields(MappingOptions)} & {*MappingDocument.__struct_fields__}
 
@@ -286,14 +287,8 @@ class MappingFile:
                 trims_members=given.trim_members,
                 keeps_misfits=given.keep_misfits,
                 force_null=given.force_null,
+                refuses_zeros=kind in _GUESSED_NUMBERS and not given.round,
             )
-        self.notes += [
-            f"{table.origin}: {name!r} is text, but {self._path} makes it a number, so '007' "
-            "becomes 7. The type string keeps it"
-            for name, column in columns.items()
-            if isinstance(table, SqlTable) and table.column_types.get(name) == "string"
-            if column.name and column.type in ("long", "double")
-        ]
         if table.is_typed_in:
             columns |= _with_conventions(columns, entry, table)
         # The key of a numbered table is generated, and is not a column of its file.
@@ -416,7 +411,7 @@ def _entries(
         columns = _with_all_nulls(columns, table, options)
         typed = options.typed_columns(table)
         if not (table.is_declared or table.exported_types):  # the header may name a type, too
-            typed |= {name for name, column in columns.items() if column.declared}
+            typed |= {name for name, one in columns.items() if one.declared or options.id_type}
         entry.columns = {n: _written(n, one, is_chosen=n in typed) for n, one in columns.items()}
         entry.columns |= dict.fromkeys(table.unread, IGNORE)
         entry.keep_blanks = table.is_text and not mapping.column(table.header[0]).trimmed
@@ -513,7 +508,7 @@ def _written(name: str, column: ImportColumn, *, is_chosen: bool) -> str | Colum
         column.trims_members,
         column.keeps_misfits,
         column.force_null,
-        is_chosen and column.type in ("double", "double[]"),
+        is_chosen and column.type in _GUESSED_NUMBERS,
         reading.century if "date" in column.type else 0,
     )
     return column.type if written == ColumnEntry(column.type) else written

@@ -43,7 +43,7 @@ from rayft.transfer.tables.gremlin_headers import (
 )
 from rayft.transfer.tables.json_tables import JsonTable
 from rayft.transfer.tables.type_guess import NULL_MARKS, Guessed, TypeGuess
-from rayft.transfer.typed_text import TYPES, type_of
+from rayft.transfer.typed_text import TYPES
 
 # The most cells that are hashed, at eight bytes each. Only the first rows of a larger table are
 # hashed.
@@ -59,7 +59,6 @@ _ROLE: Final = re.compile(
 # The types that are hardly the second half of a name, and those that need --nodes to be taken so.
 _PLAIN_TYPE: Final = re.compile(r"(?i):(int|long|float|double|boolean|string|\w+\[])$")
 _NAMED_TYPE: Final = re.compile(rf"(?i):(id|{'|'.join(TYPES)})(\[])?(\{{.*}})?$")
-_MISFITS_SHOWN: Final = 3
 _VALUE_FORMS: Final = tuple(map(re.compile, (r"-?[\d.]+", r"\d{4}-\d\d-\d\d.*", r"\S+@\S+\.\w+")))
 _NUMBER_NAME: Final = re.compile(r"0|(19|20)\d\d")  # the default name of a pandas Series, or a year
 # Matches upper-case codes, such as ``USD``, but not common column names, such as ``ID`` or ``ISO``.
@@ -269,30 +268,6 @@ class TableProfile:
         if kind and name in self.guesses:
             guess, column = self.guesses[name]
             self._set_type(name, guess.result_as(kind, column, self._settled))
-
-    def note_misfits(self) -> None:
-        """Add a note for each column whose cells do not all fit the type taken from the graph."""
-        adopted = {n: c for n, c in self.columns.items() if c.keeps_misfits and not c.is_list}
-        counts: Counter[str] = Counter()
-        examples: dict[str, list[str]] = {name: [] for name in adopted}
-        blocks = without_footers(self.table) if self.has_footer else self.table.blocks()
-        for block in blocks if adopted else ():
-            for name, column in adopted.items():
-                cells = column.cleaned(block.columns[self.table.header.index(name)])
-                vector, _ = column.vector(cells, self.table.allows_nested)
-                for row, value in enumerate(vector.to_list()):
-                    if value is not None and type_of(value) != column.type:
-                        counts[name] += 1
-                        if counts[name] <= _MISFITS_SHOWN:
-                            shown = str(cells[row])[:40]
-                            examples[name].append(f"{shown!r} in line {block.lines[row]}")
-        for name, count in counts.items():
-            more = f" and {count - _MISFITS_SHOWN:,} more" if count > _MISFITS_SHOWN else ""
-            self.notes.append(
-                f"{name!r} has the type {adopted[name].type} in the graph. These cells do not fit, "
-                f"and keep their own type: {', '.join(examples[name])}{more}. To change the "
-                f"column's type, use --column '{name}={adopted[name].name}:TYPE'"
-            )
 
     def _blocks(self) -> Iterator[TableBlock]:
         """Yield the table's blocks without its footer row."""

@@ -229,9 +229,8 @@ class _Proposer:
             self._declared.keep_columns(draft)
             self._declared.set_types(draft, draft.flagged(self._options.column))
             self._declared.find_rounded(draft, draft.flagged(self._options.column))
-            draft.profile.note_misfits()
             table = draft.profile.table
-            is_certain = draft.key_is_given or table.source_table
+            is_certain = (draft.key_is_given and not draft.key_is_nested) or table.source_table
             table.has_guessed_key = bool(draft.key) and not is_certain
             proposal.notes += [f"{table.origin}: {note}" for note in draft.profile.notes]
         later, proposal.questions = proposal.questions, []
@@ -401,6 +400,8 @@ class _Proposer:
             if all(key) or text.lower() == f"{table.name}.none".lower():
                 draft.key, draft.key_is_given = tuple(filter(None, key)), True
         if not draft.key_is_given:
+            is_json = isinstance(table, JsonTable) and not table.is_numbered
+            draft.key_is_nested = is_json and bool(table.primary_key)
             draft.key = draft.key or table.primary_key or self._constrained_key(draft)
             draft.key = draft.key or self._declared.key(draft)
             was_keyless = bool(draft.precedent and draft.precedent.kind and not draft.precedent.key)
@@ -680,11 +681,6 @@ class _Proposer:
             choices["keep it as a property"] = [("reference", f"{name}=none")]
             text = f"{column!r} is not linked, because {verdict.doubt}."
             self._ask(draft, text, choices, is_optional=True)
-        elif is_pointer and len(self._drafts) > 1 and not self._documents.explains(draft, column):
-            # Unique values are rather a further id of the rows than a reference that has failed.
-            names_table = any(names.likeness(column, d.subject) > 1 for d in self._others(draft))
-            if names_table or draft.profile.has_repeats(column):
-                draft.profile.notes.append(f"{column!r} matches no key, and stays a property")
 
     # ----------------------------------------------------------------- relationships
 

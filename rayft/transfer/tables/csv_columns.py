@@ -8,7 +8,7 @@ infers one.
 import re
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import date, datetime
 from decimal import Decimal
 from functools import lru_cache
@@ -76,6 +76,8 @@ class ImportColumn:
     trims_members: bool = False  # blanks are dropped within quotes and around a list's members, too
     keeps_misfits: bool = False  # a cell of another type is kept as it is, instead of failing
     force_null: bool = False  # the marks of missing values count within quotes, too
+    # A number such as 007 is an error, because the user has not chosen the type for these cells.
+    refuses_zeros: bool = field(default=False, compare=False)
 
     @property
     def is_list(self) -> bool:
@@ -192,6 +194,8 @@ class ImportColumn:
         kind = _NUMBERS.get(self.type)
         if kind is None or (self.reading.decimal == "," and kind == "double"):
             return None
+        if self.refuses_zeros and cells.matching(_PADDED).any():
+            return None
         # Arrow would also read 0x1F and nan(1).
         if any(map(data.tobytes().__contains__, b"xX(")):
             return None
@@ -222,6 +226,11 @@ class ImportColumn:
             return unguarded(cell) if self.escaped else cell
         if cell == "":
             return None
+        if self.refuses_zeros and self.type in _NUMBERS and _PADDED.fullmatch(cell):
+            raise ValueError(
+                f"a number would lose the leading zero of {cell!r}. Give the column the type "
+                f"string, or choose {self.type} with --column, or in a mapping with round: true"
+            )
         is_day = self.type == "date" and len(cell) < 30
         return (_parse_recurring if is_day else parse_scalar)(cell, self.type, self.reading)
 
@@ -308,6 +317,7 @@ _DATED: Final = {
 _OF_NUMBERS: Final = ("double[]", "string[]")
 _HALF: Final = re.compile("[\ud800-\udfff]")
 _HALF_PAIR: Final = ValueError("the text has half of a surrogate pair, which is no character")
+_PADDED: Final = re.compile(r" *0\d+(?:[.,]\d+)? *")
 _ISO_DAY: Final = re.compile(r"\d{4}-\d\d-\d\d")
 _HEXADECIMAL: Final = re.compile(r"\d+[eE]\d+")
 _EXACT_FLOAT_MAX: Final = 2**53

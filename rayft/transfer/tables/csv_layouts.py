@@ -11,12 +11,14 @@ from typing import Any, Final
 from rayft.actors.base.csv_reader import BadRecord, read_records
 from rayft.graph.library.procedures.csv_layout import DELIMITERS
 from rayft.transfer.tables.csv_types import is_types_header
+from rayft.transfer.tables.type_guess import NULL_MARKS
 
 Cells = list[str | None]
 
 _SAMPLE: Final = 50
 _TITLES: Final = 5  # more lines above a header are titles only if as many rows follow
 _SEPARATOR: Final = re.compile(r'"?sep=(.)"?')
+_NUMBER: Final = re.compile(r" *-?\d[\d.,:/ -]*")
 _GRAPH_COLUMN: Final = re.compile(r":(ID|LABEL|START_ID|END_ID|TYPE)\b|^\s*~(id|from)\s*$")
 
 
@@ -28,6 +30,7 @@ class CsvLayout:
     header: Sequence[str | None] = ()
     header_line: int = 0
     above: str = ""  # see ``above_header``
+    has_numbers: bool = False  # whether a name stands above a column of numbers
 
     @property
     def has_graph_header(self) -> bool:
@@ -52,7 +55,8 @@ def find_layout(lines: Iterable[str], delimiter: str = "") -> CsvLayout:
     for number, cells in enumerate(rows[:place]):
         if _names_graph(cells) or any(map(is_types_header, cells)):
             place = min(place, number)
-    return CsvLayout(delimiter, rows[place], found[place][0], above_header(rows, place))
+    above = above_header(rows, [line for line, _ in found], place)
+    return CsvLayout(delimiter, rows[place], found[place][0], above, _has_numbers(rows[place:]))
 
 
 def header_place(rows: Sequence[Sequence[Any]]) -> int:
@@ -70,17 +74,28 @@ def header_place(rows: Sequence[Sequence[Any]]) -> int:
     return next((n for n in range(first, len(rows)) if len(filled[n]) >= span - 1), first)
 
 
-def above_header(rows: Sequence[Sequence[Any]], place: int) -> str:
+def _has_numbers(rows: Sequence[Sequence[Any]]) -> bool:
+    """Whether the first row has a word above a column of numbers or dates."""
+    columns = (list(map(str, column)) for column in zip(*rows, strict=False))
+    named = (cells for name, *cells in columns if name[:1].isalpha() and name not in NULL_MARKS)
+    return any(cells and all(map(_NUMBER.fullmatch, cells)) for cells in named)
+
+
+def above_header(rows: Sequence[Sequence[Any]], lines: Sequence[int], place: int) -> str:
     """Show the first row above the header ``rows[place]`` that is no plain title, if any."""
     has_digits = [bool(re.search(r"\d", "".join(map(str, row)))) for row in rows[: place + 2]]
+    # Several rows may be the start of a column, beside which only later rows have remarks.
+    is_marked = lines[place] - lines[place - 1] > 1 or _has_numbers(rows[place:])
+    words = sum(" " not in "".join(map(str, row)) for row in rows[:place])
+    may_be_column = place > (_TITLES if is_marked and words < 3 else 1)
     for number, row in enumerate(rows[:place]):
         cells = [str(cell) for cell in row if cell is not None]
-        is_sentence = cells[0].startswith("#") or all(cell[:1] == " " for cell in cells[1:])
+        is_sentence = not may_be_column and all(cell[:1] == " " for cell in cells[1:])
         # The title of a group of columns has empty cells to its right. So may a header with
         # unnamed columns, unless the next row is words above numbers.
         has_gaps = all(None in pair for pair in pairwise(row))
         is_groups = has_gaps and has_digits[number:] == [False, False, True] and number == place - 1
-        if not (is_sentence or is_groups):
+        if not (cells[0].startswith("#") or is_sentence or is_groups):
             return ", ".join(cells)[:60]
     return ""
 

@@ -119,13 +119,16 @@ class CsvTable(Table):
         found = _folded(own.header)
         if sorted(found) == sorted(names) and (found == names or len({*names}) == len(names)):
             return own
-        shared = len({*found} & {*names} - {""})
-        has_rows = self.files[0].lines > self._layout.header_line + 1
-        if 2 * shared > len(names) or (shared and has_rows):
+        shared = len({*found} & {name.partition(":")[0] for name in names} - {""})
+        is_data = 2 * shared <= len(names) and not own.has_numbers
+        # A file of only names says that data follows. Otherwise words alone may be another header.
+        if self.files[0].lines > self._layout.header_line + 1 and not self._layout.has_graph_header:
+            is_data &= not shared and any(cell[:1].isdigit() for cell in found)
+        if not is_data:
             raise FileProblem(
-                f"{file.path} has other columns than {self.files[0].path}: "
+                f"{file.path} seems to have other columns than {self.files[0].path}: "
                 f"{', '.join(filter(None, own.header))}. Give it a --nodes or --relationships of "
-                "its own, or the same names"
+                "its own, or a header with the same names"
             )
         return replace(self._layout, header_line=0, above="")
 

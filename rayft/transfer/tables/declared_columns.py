@@ -39,7 +39,7 @@ def with_declared_type(column: ImportColumn, wanted: str) -> ImportColumn:
         return declared
     # Only the lenient conversion reads every whole float in a text, such as 1.2e7, as an integer.
     is_lenient = wanted == "long" and column.type in (NATIVE, "double")
-    return replace(declared, type=wanted, keeps_misfits=is_lenient)
+    return replace(declared, type=wanted, keeps_misfits=is_lenient, refuses_zeros=True)
 
 
 @dataclass(frozen=True)

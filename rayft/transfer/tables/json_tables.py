@@ -25,7 +25,7 @@ from rayft.transfer.tables.cell_forms import is_rounded
 from rayft.transfer.tables.csv_blocks import TableBlock
 from rayft.transfer.tables.json_blocks import Columns, JsonLines, NumberedRows, with_distinct_keys
 from rayft.transfer.tables.native_values import PLAIN_TYPES
-from rayft.transfer.tables.part_names import table_name, typed_partitions
+from rayft.transfer.tables.part_names import alike_names, table_name, typed_partitions
 from rayft.transfer.tables.table import BLOCK_ROWS, ForeignKey, Table
 from rayft.transfer.text_files import TextFile
 
@@ -188,8 +188,9 @@ def json_tables(file: TextFile, nested: bool, spool: SpoolFile) -> list[Table]:
         lists["nodes"] = [{**node, _POSITION: position} for position, node in nodes]
     # A label keeps neither digits nor signs, so BOARD01 or C++ is data, and not only a name.
     are_values = not all(re.fullmatch(r"@?(?:[^\W\d]|[ -])*", key) for key in lists)
+    alike = alike_names(lists)
     for key, rows in lists.items():
-        if are_values:
+        if are_values or key in alike:
             column = _free_key(rows, "list")
             rows = [{**row, column: key} if isinstance(row, dict) else row for row in rows]
         is_wrapper = len(lists) == 1 and key in ("data", "rows", "records", "results", "items")

@@ -2,7 +2,8 @@
 
 import os
 import re
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Iterable, Sequence
 from itertools import takewhile
 from pathlib import Path
 from typing import Any, Final
@@ -49,6 +50,13 @@ def typed_partitions(paths: Sequence[Path]) -> dict[Path, dict[str, Any]]:
             for values in filled:
                 values[name] = int(values[name])
     return found
+
+
+def alike_names(names: Iterable[str]) -> set[str]:
+    """The names that may give one label, as ``Sales 2023`` and ``Sales 2024`` do."""
+    letters = {name: re.sub(r"[\W\d_]|s\b", "", name.casefold()) for name in names}
+    counts = Counter(letters.values())
+    return {name for name, own in letters.items() if own and counts[own] > 1}
 
 
 def _stem(path: Path) -> str:

@@ -33,7 +33,11 @@ from rayft.transfer.typed_text import WRITTEN_DATE
 ZERO_DATES: Final = frozenset({"0000-00-00", "0000-00-00 00:00:00"})  # MySQL's zero dates
 # The marks that databases write for a missing value. They are null in a text column, too.
 DATABASE_NULLS: Final = ZERO_DATES | NULL_WORDS
+# What a spreadsheet shows for a formula that has failed. Unless the user names it as a missing
+# value, it is stored as text, and the other cells of its column keep their type.
+_ERRORS: Final = frozenset({"#DIV/0!", "#VALUE!", "#REF!", "#NUM!", "#NAME?", "#NULL!"})
 NULL_MARKS: Final = DATABASE_NULLS | {
+    *_ERRORS,
     "",
     "null",
     "Null",
@@ -47,12 +51,6 @@ NULL_MARKS: Final = DATABASE_NULLS | {
     "nan",
     "NaT",
     "-",
-    "#DIV/0!",
-    "#VALUE!",
-    "#REF!",
-    "#NUM!",
-    "#NAME?",
-    "#NULL!",
 }
 
 _AMOUNT: Final = re.compile(r"[$€£¥] ?-?[\d.,]+|-?[\d.,]+ ?(?:[$€£¥%]|[A-Z]{3}|[kcm]?[gml])")
@@ -263,7 +261,16 @@ class TypeGuess:
         adopted = replace(self._typed(column, kind, way), keeps_misfits=True)
         is_mixed = self._natives and self._seen and guessed.column.type == NATIVE
         # If a typed file mixes "7" and 7, the first import kept both types. Do the same now.
-        return guessed if is_mixed and self._may_change_text(adopted) else Guessed(adopted)
+        if is_mixed and self._may_change_text(adopted):
+            return guessed
+        if (kind, way) not in self._misfits:
+            return Guessed(adopted, guessed.note if is_mixed else "")
+        line, cell = self._misfits[kind, way]
+        return Guessed(
+            adopted,
+            f"{column.name!r} has the type {kind} in the graph, unlike {cell[:40]!r} in line "
+            f"{line}. Cells that do not fit keep their own type; --column changes the column's",
+        )
 
     def _may_change_text(self, column: ImportColumn) -> bool:
         """Whether reading the cells as ``column`` may turn a text into another value or null."""
@@ -299,7 +306,8 @@ class TypeGuess:
 
     def _typed(self, column: ImportColumn, kind: str, way: str) -> ImportColumn:
         """Copy ``column`` with the type ``kind`` (text if empty), convention and null markers."""
-        nulls = self._marks
+        errors = self._marks & _ERRORS if self._given_nulls is None else set()
+        nulls = self._marks - errors
         if self._given_nulls is None and not (kind or (self._natives and not self._seen)):
             nulls = nulls & nulls_among_text(self._table)
         reading = replace(column.reading, nulls=frozenset(nulls))
@@ -307,7 +315,8 @@ class TypeGuess:
             reading = replace(reading, decimal=way)
         elif way:
             reading = replace(reading, dates=way)
-        return replace(column, type=kind or self._text_type, reading=reading)
+        typed = replace(column, type=kind or self._text_type, reading=reading)
+        return replace(typed, keeps_misfits=bool(kind and errors))
 
     @property
     def _text_type(self) -> str:

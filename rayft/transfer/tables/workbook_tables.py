@@ -7,30 +7,26 @@ import re
 import zipfile
 from collections.abc import Iterator
 from contextlib import suppress
-from functools import reduce
 from pathlib import Path
 from typing import Any, Final
-from xml.etree.ElementTree import ParseError, fromstring
 
+from rayft._lazy_modules import LazyModule
 from rayft.frames.text_cells import Quoted
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.tables.csv_blocks import TableBlock
 from rayft.transfer.tables.csv_layouts import above_header, header_place, titles_omission
 from rayft.transfer.tables.csv_types import TYPES_SHEET
-from rayft.transfer.tables.part_names import partition_of, table_name
+from rayft.transfer.tables.part_names import alike_names, partition_of, table_name
 from rayft.transfer.tables.table import Table, blocks_of
 from rayft.transfer.typed_text import TYPES
+
+python_calamine: Any = LazyModule("python_calamine")
 
 # The default names of sheets, in several languages.
 _UNNAMED: Final = re.compile(r"(sheet|tabelle|feuil|feuille|hoja|foglio|blad|planilha) ?\d*", re.I)
 _REMARKS: Final = re.compile(r"read[ _-]?me|licen[cs]e", re.I)
 _UNCALCULATED: Final = re.compile(rb"</f>(<v ?/>|<v>0?</v>|</c>)")
-_SHEET_FILE: Final = re.compile(r"xl/worksheets/[^/]+\.xml|content\.xml")
-_ERROR_CELL: Final = re.compile(rb' t="e"|:value-type="error"')
-_PLACED_ERROR: Final = re.compile(
-    rb'<c r="([A-Z]+)(\d+)"[^>]* t="e"[^>/]*>(?:<f[^>]*/>|<f[^>]*>[^<]*</f>)?<v>(#[ -;=-~]+)</v>'
-)
-_BOOK_FILES: Final = ("xl/workbook.xml", "xl/_rels/workbook.xml.rels")
+_SHEET_FILE: Final = re.compile(r"xl/worksheets/[^/]+\.xml")
 _OPEN_AND_SAVE: Final = (
     "the workbook has formulas that no spreadsheet has calculated, so their cells are empty or 0. "
     "Open and save it in a spreadsheet to get their values"
@@ -39,15 +35,18 @@ _OPEN_AND_SAVE: Final = (
 _EXACT_MAX: Final = 2**53
 _SAMPLE_ROWS: Final = 50
 
-type _Errors = list[tuple[bytes, bytes, bytes]]  # each cell's column letters, row number and text
+type _Rows = list[tuple[int, list[Any]]]  # each with its number
 
 
 class _Sheet(Table):
-    """A sheet as a table. Its header is the first row about as wide as those below it."""
+    """A sheet as a table. Its header is the first row about as wide as those below it.
+
+    Each row also gets the cells ``added``, unless the sheet has such a column.
+    """
 
     is_typed_in = decimal_is_unknown = True
 
-    def __init__(self, name: str, origin: str, path: Path, rows: list[tuple[int, list[Any]]]):
+    def __init__(self, name: str, part: str, path: Path, rows: _Rows, added: dict[str, Any]):
         sample = [[c if _is_filled(c) else None for c in row] for _, row in rows[:_SAMPLE_ROWS]]
         if _REMARKS.fullmatch(name) and len(rows[0][1]) == 1:  # prose has no header
             self.is_aside = True
@@ -55,10 +54,12 @@ class _Sheet(Table):
         first = header_place(sample)
         line, header = rows[first]
         names = [str(cell).strip() if _is_filled(cell) else None for cell in header]
-        partition = {n: text for n, text in partition_of(path).items() if n not in names}
-        self._rows = [(number, [*row, *partition.values()]) for number, row in rows[first + 1 :]]
-        super().__init__(name, origin, [*names, *partition], len(self._rows), [path])
-        self.omissions = titles_omission(name, line, above_header(sample, first))
+        added = {n: text for n, text in added.items() if n not in names}
+        self._rows = [(number, [*row, *added.values()]) for number, row in rows[first + 1 :]]
+        super().__init__(name, f"{path}[{part}]", [*names, *added], len(self._rows), [path])
+        self.part = part
+        lines = [number for number, _ in rows]
+        self.omissions = titles_omission(name, line, above_header(sample, lines, first))
 
     def blocks(self) -> Iterator[TableBlock]:
         return blocks_of(self._rows, len(self.header))
@@ -66,16 +67,13 @@ class _Sheet(Table):
 
 def workbook_tables(path: Path) -> list[Table]:
     """Read a workbook's non-empty sheets. Raises ``FileProblem`` if it cannot be read."""
-    import python_calamine
-
     try:
         with path.open("rb") as file:
             book = python_calamine.CalamineWorkbook.from_filelike(file)
-            errors, lacking = _cells_without_values(path)
-            sheets = {name: _rows(book, name, errors.get(name, [])) for name in book.sheet_names}
+            sheets = {name: _rows(book, name) for name in book.sheet_names}
             visible = python_calamine.SheetVisibleEnum.Visible
             hidden = {sheet.name for sheet in book.sheets_metadata if sheet.visible != visible}
-    except (python_calamine.CalamineError, ParseError) as error:
+    except python_calamine.CalamineError as error:
         raise FileProblem(
             f"{path} is not a workbook that can be read ({error}). If it is an archive, unpack it"
         ) from None
@@ -84,11 +82,13 @@ def workbook_tables(path: Path) -> list[Table]:
     if not filled:
         raise FileProblem(f"{path} is empty: no sheet has cells")
     count = sum(not _REMARKS.fullmatch(name) for name in filled)
+    lacking = {f"{path.stem}:formulas": _OPEN_AND_SAVE} if _is_uncalculated(path) else {}
+    series = alike_names(name for name in filled if not _UNNAMED.fullmatch(name))
     tables: list[Table] = []
     for name, rows in filled.items():
         is_unnamed = count == 1 and _UNNAMED.fullmatch(name)
-        table = _Sheet(table_name(path) if is_unnamed else name, f"{path}[{name}]", path, rows)
-        table.part = name
+        added = partition_of(path) | ({"sheet": name} if name in series else {})
+        table = _Sheet(table_name(path) if is_unnamed else name, name, path, rows, added)
         exported = {key: types[key] for key in table.header if key in types}
         if 2 * len(exported) > len(types):  # a query's export, wherever its sheet has been moved
             table.is_typed_in = False
@@ -97,60 +97,30 @@ def workbook_tables(path: Path) -> list[Table]:
             table.notes.append(f"the sheet is hidden; --kind '{table.name}=skip' leaves it out")
         table.omissions |= lacking
         tables.append(table)
-    if not zipfile.is_zipfile(path) or path.suffix.lower() == ".xlsb":
-        tables[0].notes.append("only .xlsx and .ods tell an error such as #N/A from an empty cell")
     return tables
 
 
-def _cells_without_values(path: Path) -> tuple[dict[str, _Errors], dict[str, str]]:
-    """Find the cells that calamine reads as empty: errors, and formulas never calculated.
-
-    Returns the errors of each sheet, and omissions for what cannot be recovered.
-    """
-    errors = {}
-    omissions = {}
-    with suppress(zipfile.BadZipFile), zipfile.ZipFile(path) as archive:
-        files = archive.namelist()
-        book, links = (archive.read(name) if name in files else b"<none/>" for name in _BOOK_FILES)
-        # Expat limits the expansion of entities and fetches no external ones.
-        sheets = fromstring(book)  # noqa: S314
-        targets = fromstring(links)  # noqa: S314
-        files_by_id = {link.get("Id"): link.get("Target", "") for link in targets}
-        names = {
-            Path(files_by_id[value]).name: sheet.get("name", "")
-            for sheet in sheets.iterfind(".//{*}sheet")
-            for key, value in sheet.items()
-            if key.endswith("}id") and value in files_by_id
-        }
-        for file in filter(_SHEET_FILE.fullmatch, files):
-            sheet = archive.read(file)
-            name = names.get(Path(file).name)
-            if count := len(_ERROR_CELL.findall(sheet)):
-                errors[name or ""] = placed = _PLACED_ERROR.findall(sheet) if name else []
-                if len(placed) < count:
-                    omissions[f"{path.stem}:errors"] = "the workbook has errors such as #N/A"
-            if b'fullCalcOnLoad="1"' in book and _UNCALCULATED.search(sheet):
-                omissions[f"{path.stem}:formulas"] = _OPEN_AND_SAVE
-    return errors, omissions
+def _is_uncalculated(path: Path) -> bool:
+    """Whether a library has written formulas, and has left their values to a spreadsheet."""
+    with suppress(zipfile.BadZipFile, KeyError), zipfile.ZipFile(path) as archive:
+        if b'fullCalcOnLoad="1"' in archive.read("xl/workbook.xml"):
+            sheets = map(archive.read, filter(_SHEET_FILE.fullmatch, archive.namelist()))
+            return any(map(_UNCALCULATED.search, sheets))
+    return False
 
 
-def _rows(book: Any, name: str, errors: _Errors) -> list[tuple[int, list[Any]]]:
+def _rows(book: Any, name: str) -> _Rows:
     """Return a sheet's non-empty rows with their numbers. Errors are text, as in a CSV file.
 
     Vertically merged cells all get the value of the top cell, except in OpenDocument files.
     """
-    import python_calamine
-
     try:
         sheet = book.get_sheet_by_name(name, load_merged_cells=True)
         merged = sheet.merged_cell_ranges
     except python_calamine.MergedCellsNotSupported:
         sheet = book.get_sheet_by_name(name, load_merged_cells=False)
         merged = []
-    cells = sheet.to_python(skip_empty_area=False)
-    for letters, number, text in errors:
-        column = reduce(lambda before, letter: before * 26 + letter - ord("@"), letters, 0)
-        cells[int(number) - 1][column - 1] = text.decode()
+    cells = sheet.to_python(skip_empty_area=False, preserve_errors=True)
     for (top, left), (bottom, right) in merged:
         for row in cells[top + 1 : bottom + 1] if left == right else ():
             if left < len(row) and any(cell != "" for cell in row):
@@ -168,4 +138,4 @@ def _cell(value: Any) -> Any:
         return Quoted(value) if value != value.strip() else value or None
     if isinstance(value, float) and value.is_integer() and abs(value) <= _EXACT_MAX:
         return int(value)
-    return value
+    return value.value if type(value) is python_calamine.CellError else value

@@ -150,6 +150,7 @@ def test_every_cell_is_stored_or_nothing(
     "text",
     [
         "Staff, March 2024\n\nid,name,pay,land\n1,Ada,2,at\n2,Bob,3,ch\n",
+        "Staff\nMarch 2024\nid,name,pay,land\n1,Ada,2,at\n2,Bob,3,ch\n",
         "# exported: 2024-01-01,12:00\nid,name,pay,land\n1,Ada,2,at\n2,Bob,3,ch\n",
         "Staff,,,\nid,name,pay,land\n1,Ada,2,at\n2,Bob,3,ch\nTotal,,5,\n",
         "Person,,Job,\nid,name,pay,land\n1,Ada,2,at\n2,Bob,3,ch\n",
@@ -167,13 +168,37 @@ def test_titles_and_totals_need_no_word(command: Command, text: str) -> None:
     [
         ("code,owner,company\nx1,Ada,Acme\n", "code,company,boss\nx2,Zeta,Bob\n"),
         ("code,owner,company\nx1,Ada,Acme\n", "code,owner\nx2,Bob\n"),
-        ("code,owner,company\nx1,Ada,Acme\ncode,company,owner\nx2,Zeta,Bob\n", "x3,Cy,Beta\n"),
+        ("code,owner,company\nx1,Ada,Acme\ncode,company,owner\nx2,Zeta,Bob\n", "3,Cy,Beta\n"),
+        ("owner,company\nAda,Acme\n", "Inhaber,Firma\nBob,Zeta\n"),
+        ("id,name\n", "key,person\n1,Ada\n"),
+        ("code:ID,name\n", "code,name\nx1,Ada\n"),
     ],
 )
 def test_parts_with_other_columns_are_refused(command: Command, first: str, second: str) -> None:
     command.write({"a.csv": first, "b.csv": second})
     command("--nodes Stake=a.csv,b.csv", status=1)
     assert not command.nodes()
+
+
+@pytest.mark.parametrize(
+    ("first", "second"),
+    [
+        ("name,age\nAda,36\n", "Bob,7\nCy,8\n"),
+        ("name,age\n", "Ada,NA\nBob,7\nCy,8\n"),
+        ("name,age\n", "Ada,\nBob,7\nCy,8\n"),
+        ("name:ID,town\nAda,Linz\n", "Bob,Graz\nCy,Wels\n"),
+    ],
+)
+def test_a_later_part_needs_no_header(command: Command, first: str, second: str) -> None:
+    command.write({"a.csv": first, "b.csv": second})
+    command("--nodes Person=a.csv,b.csv")
+    assert [node["name"] for node in command.nodes()] == ["Ada", "Bob", "Cy"]
+
+
+def test_parts_without_any_header_are_refused(command: Command) -> None:
+    command.write({"d/part-00000.csv": "Ada,Linz\nBo,Ulm\n", "d/part-00001.csv": "Cy,Graz\n"})
+    command("d", status=1)
+    assert "no header" in command.said and not command.nodes()
 
 
 @pytest.mark.parametrize(
@@ -214,6 +239,9 @@ NODE = '{"type": "node", "id": 1}\n'
 GRAPHML = '<graphml><key id="k" attr.name="name"/><graph>{}</graph></graphml>'
 STOPPING = {
     "a.csv": "name,,city,\nAda,x,Paris,y\nBob,z,Rome,w\nCy,u,Oslo,v\n",
+    "b.csv": "name,\nAda Byron,\nBob Hope,check\nCy Young,twice\n",
+    "c.csv": "name\nAda\nBob\n\nsku,price\nx,3\ny,4\nz,5\n",
+    "e.csv": "n:ID,:TYPE\n1,x\n",
     "d/license/a.csv": "id\n1\n",
     "d/_old/a.csv": "id\n1\n",
     "a.jsonl": NODE + '{"type": "node", "id": 2, "name": "Bob"}',
@@ -240,6 +268,7 @@ STORED = {
     "a.json": ('[{"rdf:ID": "x", "dc:TYPE": "y"}]', {"rdf:ID": "x", "dc:TYPE": "y"}),
     "b.json": ('{"ada@a.com": [{"n": 1}], "bob@b.com": [{"n": 2}]}', {"list": "bob@b.com"}),
     "c.json": ('{"columns": ["index"], "index": ["x"], "data": [[5]]}', {"index_name": "x"}),
+    "d.json": ('{"Adams": [{"n": 1}], "Adam": [{"n": 2}]}', {"n": 1, "list": "Adams"}),
     "a.jsonl": ('{"type": "node", "id": "ada"}\n' + NODE, {"id": "ada"}),
     "a.graphml": (GRAPHML.format('<data key="k">Club</data><node id="a"/>'), {"name": "Club"}),
     "b.graphml": (
@@ -275,20 +304,42 @@ def test_a_workbook_gets_its_partition(command: Command) -> None:
     assert command.nodes() == [{"name": "Ada", "year": 2024}]
 
 
-@pytest.mark.parametrize("flags", ["", "--null none"])
-def test_a_workbooks_errors_are_read_as_in_csv(command: Command, flags: str) -> None:
-    rows = [["id", *(f"c{n}" for n in range(26)), "word", "share"]]
-    rows += [[1, *[7] * 26, "#REF!", 0.5], [2, *[7] * 26, "oak", "#DIV/0!"]]
+def test_sheets_with_one_label_keep_their_names(command: Command) -> None:
     book = openpyxl.Workbook()
-    sheet = book.create_sheet("R&D")
-    for row in rows:
-        sheet.append(row)
+    for number, name in enumerate(["Sales 2023", "Sales 2024", "Staff"]):
+        sheet = book.create_sheet(name)
+        sheet.append(["id"])
+        sheet.append([number])
     book.save("a.xlsx")
-    written("b.csv", [[*map(str, row)] for row in rows])
-    command(f"--nodes A=a.xlsx --nodes B=b.csv --id id {flags}")
-    for label in "AB":
-        first, second = command.nodes(label)
-        assert (first["word"], second.get("share")) == ("#REF!", "#DIV/0!" if flags else None)
+    command("a.xlsx")
+    assert [node.get("sheet") for node in command.nodes()] == ["Sales 2023", "Sales 2024", None]
+
+
+@pytest.mark.parametrize(("flags", "error"), [("", "#DIV/0!"), ("--null #DIV/0!", None)])
+@pytest.mark.parametrize("name", ["a.xlsx", "a.csv", Path(__file__).with_name("errors.xls")])
+def test_the_error_of_a_formula_is_stored(command: Command, name, flags: str, error) -> None:
+    rows = [["id", "word", "share"], [1, "#REF!", 0.5], [2, "oak", "#DIV/0!"]]
+    written("a.xlsx", rows)
+    written("a.csv", rows)
+    for arguments in (f"{flags} --save-mapping m.yaml", "--mapping m.yaml"):
+        command(f"'{name}' {arguments}")
+    assert [(n["word"], n.get("share")) for n in command.nodes()] == [
+        ("#REF!", 0.5),
+        ("oak", error),
+    ]
+
+
+@pytest.mark.parametrize("refresh", ["", "--refresh"])
+@pytest.mark.parametrize("first", ["1234", "1.5"])
+def test_a_saved_type_drops_no_leading_zero(command: Command, first: str, refresh: str) -> None:
+    command.write({"a.csv": f"id,zip\n1,{first}\n"})
+    command("a.csv --save-mapping m.yaml")
+    command.write({"a.csv": "id,zip\n1,0\n2,007\n"})
+    command(f"--mapping m.yaml {refresh}", status=1)
+    assert "'007'" in command.said and not command.nodes()
+    command("a.csv --column zip=zip:long --save-mapping m.yaml")
+    command(f"--mapping m.yaml {refresh}")
+    assert [node["zip"] for node in command.nodes()] == [0, 7]
 
 
 @pytest.mark.parametrize("flags", ["", "--table later"])
@@ -339,3 +390,12 @@ def test_nested_objects_keep_their_row_and_their_members(command: Command, rows)
     command.write({"a.json": json.dumps(rows)})
     command("a.json --unnest parts", status=1)
     assert not command.nodes()
+
+
+@pytest.mark.parametrize("items", ['[{"p": "a"}]', '[{"name": "Cy", "items": [{"name": "Di"}]}]'])
+def test_the_guessed_key_of_nested_objects_changes_no_value(command: Command, items: str) -> None:
+    for paid, flags, status in ((10, "", 0), (20, "", 1), (20, "--id a.name", 0)):
+        rows = f'[{{"name": "Ada", "paid": {paid}, "items": {items}}}, {{"name": "Bob"}}]'
+        command.write({"a.json": rows})
+        command(f"a.json --unnest items {flags}", status=status)
+        assert command.nodes()[0]["paid"] == (20 if flags else 10)

@@ -92,13 +92,14 @@ def test_a_guessed_key_changes_no_value(command: Command, answer, total, has_pro
     [
         (["John Smith", "Jürgen Müller", "José Muñoz", "Søren Møller", "Hélène"], "cp1252"),
         (["João", "São Paulo – 5 €"], "cp1252"),
+        (["Müller", "Köln"], "cp850"),
         (["Łukasz", "Michał"], "cp1250"),
         (["Dvořák", "Černý"], "cp1250"),
         (["Иван Петров", "Москва"], "cp1251"),
         (["山田太郎", "佐藤花子"], "cp932"),
         (["联通公司", "北京市朝阳区"], "gb18030"),
     ],
-    ids=range(7),
+    ids=range(8),
 )
 def test_a_code_page_is_asked_for_and_saved(command: Command, names, encoding: str) -> None:
     command.write({"d/towns.csv": "town\nŁódź\n"})
@@ -193,3 +194,16 @@ def test_a_handled_signal_does_not_end_the_reading(tmp_path: Path) -> None:
         sender.join()
         signal.signal(signal.SIGTERM, previous)
     assert rows == 1_000_000
+
+
+@pytest.mark.parametrize("remedy", ["--undo", "--forget"])
+def test_an_import_that_another_release_began(command: Command, monkeypatch, remedy: str) -> None:
+    command.write({"a.csv": "id\n1\n2\n"})
+    with monkeypatch.context() as earlier:
+        earlier.setattr("rayft.transfer.files._BATCHES_VERSION", b"")
+        earlier.setattr("rayft.transfer.importer.Importer.forget", lambda _: None)
+        command("a.csv")
+    command("a.csv", status=1)
+    assert remedy in command.said and "Run its command again" not in command.said
+    command(f"a.csv {remedy}")
+    assert command.nodes() == [{"id": 1}, {"id": 2}]

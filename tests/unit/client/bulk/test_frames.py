@@ -208,6 +208,8 @@ def test_rows_update_their_nodes(db: rayft.Database) -> None:
         (pd.concat([SALES, SALES]), "shop", "same shop: 'a', 'b'"),
         (in_pandas(2**60), "x", "too large to keep all digits"),
         (SALES[["shop", "shop"]], None, "several columns are called 'shop'"),
+        (SALES.set_index("shop").assign(shop=1), None, "several columns are called 'shop'"),
+        ([{"x": "a"}, {"x": "\ud83d"}], "x", "half of a surrogate pair"),
         (in_arrow({"a": 1}), None, "row 0 of the frame: column 'x'.*No rows were written"),
         (in_arrow([[1]]), None, "column 'x'.*list within a list"),
         (in_arrow(2**63, pa.uint64()), None, "row 0.*'x'.*64 bits"),

@@ -83,7 +83,7 @@ COPIES = [
 )
 def test_the_graph_follows_migrations(db, source, migrations):
     source.run(SHOP + MORE)
-    with db.follow(source.address) as follower:
+    with db.follow(source.address, leave_out="old.*") as follower:
         db.query(MARK)
         for migration, new in migrations:
             source.run(migration)
@@ -200,6 +200,7 @@ def test_a_table_that_is_rewritten_after_the_snapshot_keeps_its_nodes(
         assert dump(db) == fresh_import(source.address) and not rows(db, UNMARKED)
 
 
+@pytest.mark.filterwarnings("ignore:the graph lacks")
 def test_a_mapping_file_keeps_its_names_and_edits(db, source, caplog):
     source.run(SHOP + MORE + "ALTER TABLE customers ADD zip int DEFAULT 7, ADD age int DEFAULT 3")
     db.import_files(source.address, save_mapping="m.yaml")
@@ -286,7 +287,7 @@ def test_a_guessed_foreign_key_stays_and_needs_no_refresh_at_a_start(db, source)
         assert dump(db) == fresh_import(source.address)
 
 
-def test_only_the_first_import_stops_at_what_a_mapping_lacks(db, source):
+def test_what_a_mapping_lacks_stops_the_first_import_and_is_set_aside_later(db, source):
     source.run("CREATE TABLE items (id int PRIMARY KEY); INSERT INTO items VALUES (1)")
     db.import_files(source.address, save_mapping="m.yaml")
     source.run("ALTER TABLE items ADD size int DEFAULT 3")
@@ -295,5 +296,8 @@ def test_only_the_first_import_stops_at_what_a_mapping_lacks(db, source):
     assert rows(db, "MATCH (n) RETURN count(n)") == [[0]]
     with db.follow(source.address, mapping="m.yaml", leave_out="items.size") as follower:
         source.run("CREATE TABLE news (id int PRIMARY KEY); INSERT INTO items VALUES (2)")
-        follower.catch_up()
+        with pytest.warns(UserWarning, match="--leave-out news"):
+            assert follower.catch_up() == 1
         assert rows(db, "MATCH (n:Item) RETURN n.id, n.size") == [[1, None], [2, None]]
+    with db.follow(source.address, mapping="m.yaml", leave_out=["items.size", "news"]) as follower:
+        assert follower.catch_up() == 0

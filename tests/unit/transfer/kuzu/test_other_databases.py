@@ -303,4 +303,4 @@ def test_an_import_does_not_go_on_with_other_rows(command: Command) -> None:
     arguments = "--nodes A=p.csv --relationships R=k.csv --bad-tolerance 1"
     command(arguments, status=1)
     command(f"{arguments} --ignore-extra-columns", status=1)
-    assert "an import was interrupted" in command.said and command.nodes("A") == [{"n": "b"}]
+    assert "was interrupted" in command.said and command.nodes("A") == [{"n": "b"}]
