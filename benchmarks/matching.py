@@ -71,8 +71,33 @@ CONDITIONS = {
         "date_sub('year', a.born, b.born) > 20",
     ),
     "later": ("a.born + duration('P1Y') < b.born", "a.born + INTERVAL 1 YEAR < b.born"),
+    "cleaned": (
+        "apoc.text.jaroWinklerDistance(toLower(trim(a.name)), toLower(trim(b.name))) < 0.001",
+        "jaro_winkler_similarity(lower(trim(a.name)), lower(trim(b.name))) > 0.999",
+    ),
+    "shared_word": (
+        "any(word IN split(a.name, ' ') WHERE word IN split(b.name, ' '))",
+        "list_has_any(split(a.name, ' '), split(b.name, ' '))",
+    ),
+    "either_score": (
+        "(apoc.text.distance(a.plain, b.plain) < 5 OR apoc.text.distance(a.phone, b.phone) < 3)",
+        "(levenshtein(a.plain, b.plain) < 5 OR levenshtein(a.phone, b.phone) < 3)",
+    ),
 }
 PAIRS = "a.town = b.town AND a.id < b.id"
+# Whole conditions, which choose the pairs in other ways.
+BLOCKS = {
+    "element_ids": (
+        "a.town = b.town AND elementId(a) < elementId(b)",
+        "a.town = b.town AND a.id < b.id",
+    ),
+    "by_date": ("a.born = b.born AND a.id < b.id", None),
+    "by_date_and_text": ("a.born = b.born AND a.first = b.first AND a.id < b.id", None),
+    "by_last_name": (
+        f"{PAIRS} AND split(a.name, ' ')[1] = split(b.name, ' ')[1]",
+        f"{PAIRS} AND split(a.name, ' ')[2] = split(b.name, ' ')[2]",
+    ),
+}
 DUPLICATES = "UNWIND $pairs AS pair MATCH (a:Person {id: pair[0]}), (b:Person {id: pair[1]}) "
 BY_PROCEDURE = "CALL apoc.refactor.mergeNodes([a, b], {}) YIELD node RETURN count(*)"
 BY_CLAUSES = """
@@ -133,7 +158,7 @@ def merges(db: rayft.Database, ids: pa.ChunkedArray) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--only", default=",".join([*CONDITIONS, "merge_nodes"]))
+    parser.add_argument("--only", default=",".join([*CONDITIONS, *BLOCKS, "merge_nodes"]))
     parser.add_argument("--people", type=int, default=40_000)
     options = parser.parse_args()
     source = people(options.people)
@@ -144,11 +169,11 @@ def main() -> None:
     with rayft.open() as db:
 
         def ours(condition: str) -> Any:
-            text = f"MATCH (a:Person), (b:Person) WHERE {PAIRS} AND {condition} RETURN count(*)"
+            text = f"MATCH (a:Person), (b:Person) WHERE {condition} RETURN count(*)"
             return db.query(text).single()[0]
 
         def theirs(condition: str) -> Any:
-            text = f"SELECT count(*) FROM t a, t b WHERE {PAIRS} AND {condition}"
+            text = f"SELECT count(*) FROM t a, t b WHERE {condition}"
             return sql.execute(text).fetchall()[0][0]
 
         db.import_nodes(source, "Person", key="id")
@@ -156,8 +181,10 @@ def main() -> None:
             if name == "merge_nodes":
                 merges(db, source["id"])
             else:
-                cypher, other = CONDITIONS[name]
-                show(name, best(partial(ours, cypher)), best(partial(theirs, other or cypher)))
+                cypher, other = BLOCKS.get(name) or CONDITIONS[name]
+                first = "" if name in BLOCKS else f"{PAIRS} AND "
+                own = best(partial(ours, first + cypher))
+                show(name, own, best(partial(theirs, first + (other or cypher))))
 
 
 if __name__ == "__main__":

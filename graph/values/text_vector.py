@@ -19,6 +19,8 @@ from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 CODED_ROWS_MIN = 512  # drawn: 1..16
 # Distinct codes are found with a lookup table if it needs at most this many slots per row.
 _PLACES_PER_ROW = 8  # drawn: 0..4
+# Up to this dictionary size, an operation runs once for each string, not as a kernel or a view.
+_FEW_TEXTS = 4_096  # drawn: 0..16
 
 
 class Dictionary:
@@ -38,7 +40,7 @@ class Dictionary:
     @property
     def is_large(self) -> bool:
         """Whether a kernel is likely to be faster than computing once for each string."""
-        return False
+        return self.code_count > _FEW_TEXTS
 
     def array(self, codes: IntArray) -> Any:
         """The strings with these codes as an array of Arrow; None if that needs their objects."""

@@ -106,7 +106,8 @@ class CallNode(Compiled):
             return TextList().add(found) if found and found.kind is Kind.STRING else found
 
         column = vectors[self.varying]
-        found = is_for_kernels(column) and for_dictionaries(self, [column], computed, context)
+        is_suited = is_for_kernels(column) and not context.may_hold_entities(self.parameters)
+        found = is_suited and for_dictionaries(self, [column], computed, context)
         return found[0] if found else None
 
     def _by_kernel(self, vectors: list[Vector], length: int, context: Context) -> Vector | None:
@@ -117,8 +118,8 @@ class CallNode(Compiled):
         columns = [each for each in vectors if len(each) > 1]
         if len(columns) == 1 and type(columns[0]) is TextVector and not is_for_kernels(columns[0]):
             return None  # its few strings are computed once each
-        function = self.function
-        return kernels.called(function.kernel, context, vectors, handles_nulls=function.nulls)
+        name = self.function.kernel
+        return kernels.called(name, context, vectors, handles_nulls=self.function.nulls, node=self)
 
     def _once_for_each_text(self, vectors: list[Vector], _: int, context: Context) -> Vector | None:
         def called(some: Vector) -> Vector:

@@ -1,7 +1,10 @@
-"""Converts the values that are compared with ``elementId(x)`` to numeric entity ids."""
+"""Compares ``elementId(x)`` with other values by numeric entity ids, without its string."""
 
 from typing import Any
 
+import numpy as np
+
+from rayft.graph.cypher.expressions.comparison import CompareNode, compare_vectors
 from rayft.graph.cypher.runtime.evaluation import Compiled, Context, counted
 from rayft.graph.values.element_ids import node_number, relationship_number
 from rayft.graph.values.references import boxed, tighten
@@ -9,6 +12,25 @@ from rayft.graph.values.vector import Chunk, Kind, Vector
 
 # An id that no entity has.
 _NOBODY = -1
+_POWERS = 10 ** np.arange(16)  # ``ID_MAX`` has 15 digits
+
+
+class ElementIdOrder(CompareNode):
+    """Compares the element ids of the two variables ``names``."""
+
+    names: tuple[str, str]
+
+    def evaluate(self, chunk: Chunk, context: Context) -> Vector:
+        left, right = (chunk.columns[name] for name in self.names)
+        if left.kind is not right.kind or left.kind not in (Kind.NODE, Kind.RELATIONSHIP):
+            return super().evaluate(chunk, context)
+        return compare_vectors(self.operator, _ranks(left), _ranks(right), chunk.length, context)
+
+
+def _ranks(ids: Vector) -> Vector:
+    """Integers in the order of the ids' strings: by their digits, and then by length."""
+    digits = _POWERS[1:].searchsorted(ids.data, "right")
+    return Vector(Kind.INT, ids.data * _POWERS[::-1].take(digits) * 16 + digits, ids.valid)
 
 
 class NumbersAsked(Compiled):

@@ -38,7 +38,7 @@ from rayft.graph.cypher.expressions.collections import (
     SliceNode,
 )
 from rayft.graph.cypher.expressions.comparison import CompareNode, StringPredicateNode
-from rayft.graph.cypher.expressions.element_ids import NumbersAsked
+from rayft.graph.cypher.expressions.element_ids import ElementIdOrder, NumbersAsked
 from rayft.graph.cypher.expressions.fallback import FallbackNode
 from rayft.graph.cypher.expressions.labels import MatchesLabelsNode
 from rayft.graph.cypher.expressions.lambdas import (
@@ -220,6 +220,9 @@ def _binary(expression: syntax.Binary, scope: Scope) -> Compiled:
         left = compile_expression(expression.left, scope)
         right = compile_expression(expression.right, scope)
     if operator in ("=", "<>", "<", "<=", ">", ">="):
+        match [side.arguments[0] for side in children(expression) if is_element_id(side)]:
+            case [syntax.Variable(one), syntax.Variable(other)]:
+                return ElementIdOrder(left, right, operator, (one, other))
         return CompareNode(left, right, operator)
     if operator == "XOR":
         return XorNode(left, right)

@@ -7,7 +7,7 @@ Equality and IN compare codes, and substring tests search the stored bytes
 (``storage/cells/heap_texts.py``).
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Hashable, Sequence
 from contextlib import suppress
 from itertools import accumulate
 from typing import TypeGuard
@@ -129,18 +129,19 @@ def for_each_text(
     return kept.of(vector, operation)
 
 
-def for_dictionaries(
-    node: Compiled,
+def for_dictionaries[Table](
+    node: Hashable,
     vectors: Sequence[Vector],
-    kernel: Callable[[Vector], Vector | None],
+    kernel: Callable[[Vector], Table | None],
     context: Context,
-) -> list[Vector] | None:
+) -> list[Table] | None:
     """Apply a kernel once to all strings of some dictionaries, and look up each vector's results.
 
-    Returns None unless the rows so far outnumber those strings, as the pairs of a join do.
+    Returns None unless the rows so far outnumber those strings, as the pairs of a join do. The
+    kernel's table is kept under the key ``node``, so it must depend only on the strings.
     """
     coded = [vector for vector in vectors if is_coded(vector)]
-    if len(coded) < len(vectors) or context.may_hold_entities(node.parameters):
+    if len(coded) < len(vectors):
         return None
     sizes = {vector.dictionary: vector.dictionary.code_count - 1 for vector in coded}
     known, rows, table = context.cache.get((node, for_dictionaries), (None, 0, None))
@@ -180,12 +181,12 @@ def _is_small(node: Compiled, vector: TextVector, context: Context) -> bool:
     return bool(rows < min(_FIRST_ROWS, 4 * vector.dictionary.code_count))
 
 
-def _may_hold(node: Compiled, vector: TextVector, size_bytes: int, context: Context) -> bool:
+def _may_hold(node: Hashable, vector: TextVector, size_bytes: int, context: Context) -> bool:
     """Reserve ``size_bytes`` for an operation's code table, or return False if that is too much.
 
     The reservation replaces any earlier one of the same operation.
     """
-    held: dict[Compiled, int] = context.cache.setdefault(_may_hold, {})
+    held: dict[Hashable, int] = context.cache.setdefault(_may_hold, {})
     if vector.dictionary.code_count > _PLACES_PER_ROW * len(vector):
         return False
     if sum(held.values()) - held.get(node, 0) + size_bytes > _HELD_BYTES_MAX:

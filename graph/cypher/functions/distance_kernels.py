@@ -1,6 +1,7 @@
 """Kernels for the distances between two columns of strings (see ``kernels.py``)."""
 
 from collections.abc import Callable
+from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
@@ -8,7 +9,7 @@ import numpy.typing as npt
 from pyarrow import compute
 
 from rayft._lazy_modules import LazyModule
-from rayft.graph.cypher.expressions.basic import repeat
+from rayft.graph.cypher.expressions.texts import for_dictionaries
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.values.arrays import pieces
 from rayft.graph.values.arrow_texts import (
@@ -39,9 +40,11 @@ _IN_WORD = ~np.strings.isspace(np.arange(1 << 16, dtype=np.uint32).view("U1"))
 class _Texts(NamedTuple):
     """Strings whose characters are single units of UTF-16, which APOC counts."""
 
-    column: Vector
-    lengths: IntArray
+    strings: Vector
     letters: Array  # those of all strings, and then enough zeros to read any string as the longest
+    starts: IntArray  # for each string, its position in ``letters``
+    places: IntArray  # for each row, the position of its string
+    lengths: IntArray  # for each row
 
     @staticmethod
     def of(column: Vector, is_lowered: bool) -> _Texts | None:
@@ -55,17 +58,25 @@ class _Texts(NamedTuple):
         if not is_ascii(array):
             lengths = to_numpy(compute.utf8_length(array))
             data = np.frombuffer(data.tobytes().decode().encode("utf-16-le"), "<u2")
-        return _Texts(column, lengths, np.pad(data, (0, TEXT_BYTES_MAX + 1)))
+        letters = np.append(data, np.zeros(TEXT_BYTES_MAX + 1, data.dtype))
+        return _Texts(column, letters, lengths.cumsum() - lengths, np.arange(len(column)), lengths)
+
+    def take(self, rows: IntArray) -> _Texts:
+        return self._replace(places=self.places.take(rows), lengths=self.lengths.take(rows))
 
 
-def of_pairs(measure: Callable[..., Array | None], kind: Kind) -> Callable[..., Vector | None]:
-    def kernel(context: Context, *columns: Vector) -> Vector | None:
-        length = max(map(len, columns))
-        first, second = [_Texts.of(repeat(each, length), measure is dice) for each in columns]
-        found = None if first is None or second is None else measure(context, first, second)
-        return None if found is None else Vector(kind, found)
-
-    return kernel
+def _of_pairs(measure: Any, kind: Kind, context: Context, node: object, *columns: Vector) -> Any:
+    """Apply a measure. A constant, and a string that the pairs of a join repeat, is read once."""
+    read = partial(_Texts.of, is_lowered=measure is dice)
+    length = max(map(len, columns))
+    sides = []
+    for at, column in enumerate(columns):
+        (side,) = for_dictionaries((node, at), [column], read, context) or [read(column)]
+        if side is None:
+            return None
+        sides.append(side if len(column) == length else side.take(np.zeros(length, np.int64)))
+    found = measure(context, *sides)
+    return None if found is None else Vector(kind, found)
 
 
 def levenshtein(context: Context, first: _Texts, second: _Texts) -> Array:
@@ -73,7 +84,7 @@ def levenshtein(context: Context, first: _Texts, second: _Texts) -> Array:
     scorer = rapidfuzz.distance.Levenshtein.distance
     for rows in pieces(first.lengths * second.lengths // 16, _COMPARED_MAX):  # many in one step
         context.deadline_check()
-        some = [side.column.data[rows].tolist() for side in (first, second)]
+        some = [side.strings.data.take(side.places[rows]).tolist() for side in (first, second)]
         found[rows] = rapidfuzz.process.cpdist(*some, scorer=scorer, dtype=np.int64)
     return found
 
@@ -88,29 +99,31 @@ def fuzzy(context: Context, first: _Texts, second: _Texts) -> Array:
 
 
 def hamming(context: Context, first: _Texts, second: _Texts) -> Array | None:
-    if (first.lengths != second.lengths).any():
-        return None
-    ends = first.lengths.cumsum()
-    return np.diff(np.append(0, np.cumsum(first.letters != second.letters))[ends], prepend=0)
+    is_even = (first.lengths == second.lengths).all()
+    counts = _by_width(context, _differences, first, second) if is_even else None
+    return None if counts is None else counts[0].astype(np.int64)
+
+
+def _differences(ours: Array, exists: Array, theirs: Array, _: Array) -> list[Array]:
+    return [(ours != theirs) & exists]
 
 
 def _by_width(
     context: Context, count: Callable[..., list[Array]], first: _Texts, second: _Texts
 ) -> Array | None:
-    """Apply ``count`` to the matrices of the pairs of each width. It marks three kinds of cells."""
+    """Apply ``count`` to the matrices of the pairs of each width. It marks up to three sets."""
     widths = np.maximum(first.lengths, second.lengths) | 1
     used = np.flatnonzero(np.bincount(widths))
     if used.sum() * _LETTERS_PER_STEP_MIN > widths.sum():
         return None
-    sides = [(side, side.lengths.cumsum() - side.lengths) for side in (first, second)]
     counts = np.zeros((3, len(widths)))
     for width in used.tolist():
         alike = np.flatnonzero(widths == width)
-        for piece in pieces(widths[alike] ** 2, _COMPARED_MAX):
+        step = max(_COMPARED_MAX // width**2, 1)
+        for rows in np.split(alike, range(step, len(alike), step)):
             context.deadline_check()
-            rows = alike[piece]
-            ours, theirs = [_matrices(side, starts, rows, width) for side, starts in sides]
-            for total, cells in zip(counts, count(*ours, *theirs), strict=True):
+            marked = count(*_matrices(first, rows, width), *_matrices(second, rows, width))
+            for total, cells in zip(counts, marked, strict=False):
                 total[rows] = cells.view(np.uint8).sum(0, np.min_scalar_type(width))
     return counts
 
@@ -152,12 +165,12 @@ def jaro_winkler(context: Context, first: _Texts, second: _Texts) -> Array | Non
     return np.where(count > 0, 1 - boosted, first.lengths + second.lengths > 0)
 
 
-def _matrices(texts: _Texts, starts: IntArray, rows: IntArray, width: int) -> tuple[Array, Array]:
+def _matrices(texts: _Texts, rows: IntArray, width: int) -> tuple[Array, Array]:
     """The letters of some strings, one row for each position, and which of those cells exist."""
     kind = texts.letters.dtype
     count = len(texts.letters) - width + 1
     spans = np.ndarray(count, f"V{width * kind.itemsize}", texts.letters, 0, kind.itemsize)
-    letters = spans[starts[rows]].view(kind).reshape(-1, width).T.copy()
+    letters = spans[texts.starts[texts.places[rows]]].view(kind).reshape(-1, width).T.copy()
     return letters, np.arange(width, dtype=np.int16)[:, None] < texts.lengths[rows].astype(np.int16)
 
 
@@ -192,3 +205,13 @@ def _matches(ours: Array, is_ours: Array, theirs: Array, is_theirs: Array) -> li
     for at in range(1, len(same)):
         same[at] &= same[at - 1]
     return [is_matched, is_matched & ~in_order, same]
+
+
+KERNELS: dict[str, Callable[..., Vector | None]] = {
+    "levenshtein": partial(_of_pairs, levenshtein, Kind.INT),
+    "similarity": partial(_of_pairs, similarity, Kind.FLOAT),
+    "fuzzy": partial(_of_pairs, fuzzy, Kind.BOOL),
+    "hamming": partial(_of_pairs, hamming, Kind.INT),
+    "dice": partial(_of_pairs, dice, Kind.FLOAT),
+    "jaro_winkler": partial(_of_pairs, jaro_winkler, Kind.FLOAT),
+}

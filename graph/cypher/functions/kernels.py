@@ -2,15 +2,16 @@
 
 A function names its kernel by ``kernel=``. The kernel gets the context, the first argument as a
 column without nulls, and the other arguments as constants that are not null. One of ``OF_COLUMNS``
-gets all arguments as vectors of strings, a constant as one row. A kernel answers only for inputs on
-which it is known to equal the function's plain definition. For any other input, and for one that
-would raise an error, it returns None, and the plain definition decides.
+also gets the calling node, and all arguments as vectors of strings, a constant as one row. A kernel
+answers only for inputs on which it is known to equal the function's plain definition. For any other
+input, and for one that would raise an error, it returns None, and the plain definition decides.
 """
 
 import hashlib
 from collections.abc import Callable, Sequence
 from functools import partial
 from itertools import cycle
+from operator import contains
 from typing import Any
 
 import numpy as np
@@ -66,17 +67,23 @@ _COMPARISONS = {
 
 
 def called(
-    name: str, context: Context, arguments: Sequence[Vector], *, handles_nulls: bool = False
+    name: str,
+    context: Context,
+    arguments: Sequence[Vector],
+    *,
+    handles_nulls: bool = False,
+    node: object = None,
 ) -> Vector | None:
-    """Run a kernel. With ``handles_nulls``, a null argument need not give null."""
-    if handles_nulls and name not in _DISTANCES and any(map(has_nulls, arguments)):
+    """Run a kernel for ``node``. With ``handles_nulls``, a null argument need not give null."""
+    is_distance = name in distance_kernels.KERNELS
+    if handles_nulls and not is_distance and any(map(has_nulls, arguments)):
         return None
     context.deadline_check()
-    if name in _DISTANCES or any(len(each) > 1 for each in arguments[1:]):
+    if is_distance or any(len(each) > 1 for each in arguments[1:]):
         kinds = [each.kind for each in arguments]
         if name not in OF_COLUMNS or kinds != [Kind.STRING] * (3 if name == "replace" else 2):
             return None
-        return where_present(arguments, partial(OF_COLUMNS[name], context))
+        return where_present(arguments, partial(OF_COLUMNS[name], context, node))
     constants = [boxed(each.slice(0, 1))[0] for each in arguments[1:]]
     if not all(map(_is_plain, constants)):
         return None
@@ -104,14 +111,14 @@ def _of_texts(operation: Callable[..., Array | None], *types: type) -> Kernel:
     return kernel
 
 
-def _mapped(method: Callable[..., Any], kind: Kind, context: Context, *columns: Vector) -> Any:
+def _mapped(method: Any, kind: Kind, context: Context, node: object, *columns: Vector) -> Any:
     """Apply a method of ``str`` to the rows of columns of strings, in a loop of C."""
     texts = [column.data.tolist() for column in columns]
     length = max(map(len, texts))
     sides = [cycle(some) if len(some) == 1 else some for some in texts]
     results = paced(map(method, *sides), context)
     if kind is not Kind.STRING:
-        return Vector.of(kind, np.fromiter(results, np.int64, length))
+        return Vector(kind, np.fromiter(results, bool if kind is Kind.BOOL else np.int64, length))
     size = (max(map(len, texts[0])) + 1) * (max(map(len, texts[-1])) + 1)  # it may grow so much
     if size > TEXT_BYTES_MAX:
         return None
@@ -363,19 +370,11 @@ _OF_TEXTS: dict[str, Kernel] = {
     "parse_datetime": partial(temporal_kernels.parsed, TemporalType.ZONED_DATETIME),
     "parse_localdatetime": partial(temporal_kernels.parsed, TemporalType.LOCAL_DATETIME),
 }
-_DISTANCES: dict[str, Kernel] = {
-    "levenshtein": distance_kernels.of_pairs(distance_kernels.levenshtein, Kind.INT),
-    "similarity": distance_kernels.of_pairs(distance_kernels.similarity, Kind.FLOAT),
-    "fuzzy": distance_kernels.of_pairs(distance_kernels.fuzzy, Kind.BOOL),
-    "hamming": distance_kernels.of_pairs(distance_kernels.hamming, Kind.INT),
-    "dice": distance_kernels.of_pairs(distance_kernels.dice, Kind.FLOAT),
-    "jaro_winkler": distance_kernels.of_pairs(distance_kernels.jaro_winkler, Kind.FLOAT),
-}
 OF_COLUMNS: dict[str, Kernel] = {
-    **_DISTANCES,
+    **distance_kernels.KERNELS,
     "starts_with": partial(_mapped, str.startswith, Kind.BOOL),
     "ends_with": partial(_mapped, str.endswith, Kind.BOOL),
-    "contains": partial(_mapped, str.__contains__, Kind.BOOL),
+    "contains": partial(_mapped, contains, Kind.BOOL),
     "index_of": partial(_mapped, str.find, Kind.INT),
     "replace": partial(_mapped, str.replace, Kind.STRING),
 }

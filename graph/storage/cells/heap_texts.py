@@ -43,9 +43,6 @@ _SEARCHED_PER_DECODED = 32  # drawn: 1_000..1
 _TEXT_CHARS_MAX = 64
 # Once at most 1 / _PLACES_PER_CANDIDATE of the positions can still match, only those are checked.
 _PLACES_PER_CANDIDATE = 256  # drawn: 1..16
-# Up to this dictionary size, an operation runs once for each distinct string, and not as a kernel
-# or a lazy view.
-_FEW_TEXTS = 4_096  # drawn: 0..16
 _UNKNOWN, _FALSE, _TRUE = range(3)
 
 
@@ -66,10 +63,6 @@ class HeapTexts(Dictionary):
     @property
     def is_distinct(self) -> bool:
         return self.case is None and not self.heap.retired
-
-    @property
-    def is_large(self) -> bool:
-        return self.heap.count > _FEW_TEXTS
 
     def array(self, codes: IntArray) -> Any:
         texts = heap_columns.stored_texts(self.heap, codes)

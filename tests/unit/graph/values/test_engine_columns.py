@@ -10,8 +10,9 @@ from rayft.graph.cypher.functions import aggregates
 from rayft.graph.cypher.operators import aggregate, sort_keys
 from rayft.graph.cypher.runtime import evaluation, integer_codes
 from rayft.graph.engine import QueryLimits
-from rayft.graph.storage.cells import columns, heap_texts
+from rayft.graph.storage.cells import columns
 from rayft.graph.storage.cells.stored_values import StoredValues
+from rayft.graph.values import text_vector
 from tests.support.block_store import BlockStore
 from tests.unit.graph.engine_support import Graph
 
@@ -101,7 +102,7 @@ PARTS = [
 @pytest.mark.parametrize("form", FORMS)
 @pytest.mark.parametrize("subject", ["n.t", "toLower(n.t)", "toUpper(n.t)", "trim(n.t)"])
 def test_tests_of_strings(form, subject, monkeypatch):
-    monkeypatch.setattr(heap_texts, "_FEW_TEXTS", 0)
+    monkeypatch.setattr(text_vector, "_FEW_TEXTS", 0)
     tests = ["CONTAINS $p", "STARTS WITH $p", "ENDS WITH $p", "= $p", "<> $p", "IN [$p, 'b']"]
     items = ", ".join(f"{subject} {test}" for test in tests)
     statement = f"MATCH (n:N) RETURN {items}, $p < {subject}"
@@ -186,7 +187,7 @@ def test_integer_keys_sort_stably_as_one():
     ],
 )
 def test_stored_strings_are_not_decoded(text, decoded_max, monkeypatch):
-    monkeypatch.setattr(heap_texts, "_FEW_TEXTS", 0)
+    monkeypatch.setattr(text_vector, "_FEW_TEXTS", 0)
     stored = Graph("UNWIND range(1, 1000) AS i CREATE (:N {t: 'text ' + i, i: i})")
     expected = stored.run(text)
     stored.root, decoded, take = BlockStore().reopened(stored.root), [], StoredValues.take

@@ -1,12 +1,15 @@
 """The vectorised paths and the scalar operators agree on any typed columns, errors included."""
 
 import math
+from itertools import product
 from random import Random
 
 import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
+from neo4j.time import Date, DateTime
 
+from rayft.graph.cypher.expressions import element_ids
 from rayft.graph.cypher.expressions.comparison import SCALAR_COMPARISONS
 from rayft.graph.cypher.expressions.expressions import compile_expression
 from rayft.graph.cypher.expressions.lambdas import OncePerRow
@@ -15,8 +18,11 @@ from rayft.graph.cypher.operators.join_table import JoinTable
 from rayft.graph.cypher.runtime.evaluation import ROW_COLUMN, Compiled, Scope
 from rayft.graph.cypher.runtime.value_arithmetic import SCALAR_OPERATORS
 from rayft.graph.errors import GraphError
-from rayft.graph.values.references import NodeRef, boxed
+from rayft.graph.limits import ID_MAX
+from rayft.graph.values.references import NodeRef, RelationshipRef, boxed
 from rayft.graph.values.semantics import equals
+from rayft.graph.values.temporal.vector import as_cells
+from rayft.graph.values.temporal.wide_dates import make_date
 from rayft.graph.values.vector import Chunk, Kind
 from tests.unit.graph.cypher.expression_support import column, context, evaluate, expression, same
 
@@ -236,17 +242,57 @@ def test_parts_of_strings(number):
 @example(([[1, NodeRef(1), None]], [[NodeRef(0), NodeRef(1), None]]))
 @settings(max_examples=100)
 def test_a_join_finds_the_rows_that_are_equal(sides):
-    left, right = (list(zip(*side, strict=True)) for side in sides)
+    joins_equal_rows(*sides, column, column)
+
+
+def joins_equal_rows(asking, held, asking_form, held_form):
     naive = [
         (one, other)
-        for one, asked in enumerate(left)
-        for other, held in enumerate(right)
-        if all(map(equals, asked, held))
+        for one, left in enumerate(zip(*asking, strict=True))
+        for other, right in enumerate(zip(*held, strict=True))
+        if all(map(equals, left, right))
     ]
-    table = JoinTable(list(map(column, sides[1])))
-    pieces = list(table.matches(list(map(column, sides[0])), 3))
+    table = JoinTable(list(map(held_form, held)))
+    pieces = list(table.matches(list(map(asking_form, asking)), 3))
     assert [pair for piece in pieces for pair in zip(*piece, strict=True)] == naive
     assert all(0 < len(rows) <= 3 for rows, _ in pieces)
+    return len(naive)
+
+
+def test_a_join_by_dates_and_by_several_keys():
+    def in_cells(values):
+        return as_cells(column(values)) or column(values)
+
+    rng = Random(1)
+    dates = [Date(1970, 1, 1), Date(1970, 1, 2), Date(1969, 12, 31), make_date(-4000, 1, 1), None]
+    moments = [DateTime(1970, 1, 1), DateTime(1970, 1, 2, 3), None]
+    others = [[0, 1, -1, None], ["a", "b", None], [0.0, 1.0, math.nan], moments, [None]]
+    pools = [dates, dates, dates, *others, [*dates, *moments, 0, 1.0, "a"]]
+    found = 0
+    for _ in range(300):
+        held = rng.choices(pools, k=rng.randint(1, 3))
+        asking = [rng.choice([pool, pool, rng.choice(pools)]) for pool in held]
+        sides = [[rng.choices(pool, k=12) for pool in side] for side in (asking, held)]
+        found += bool(joins_equal_rows(*sides, *rng.choices([column, in_cells], k=2)))
+    assert found > 50
+    assert JoinTable.size_bytes([in_cells(dates)]) == JoinTable.size_bytes([column([1] * 5)])
+
+
+@pytest.mark.parametrize("operator", ["<", "<=", ">", ">="])
+def test_element_ids_are_compared_as_their_strings(operator, monkeypatch):
+    ranked = []
+    ranks = element_ids._ranks
+    monkeypatch.setattr(element_ids, "_ranks", lambda ids: ranked.append(1) or ranks(ids))
+    ids = [None, 0, 1, 2, 9, 10, 11, 19, 99, 100, 101, 10**14 - 1, 10**14, ID_MAX]
+    for kinds in product([NodeRef, RelationshipRef], repeat=2):
+        sides = zip("ab", kinds, zip(*product(ids, ids), strict=True), strict=True)
+        given = {
+            name: column([None if id is None else kind(id) for id in some])
+            for name, kind, some in sides
+        }
+        wanted = evaluate(f"elementId(a) + '' {operator} elementId(b) + ''", given)
+        assert evaluate(f"elementId(a) {operator} elementId(b)", given) == wanted
+    assert len(ranked) == 4
 
 
 @pytest.mark.parametrize("digits", [1, 2, 7, 14, 15])

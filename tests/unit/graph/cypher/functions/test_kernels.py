@@ -28,7 +28,7 @@ from rayft.graph.storage.cells import (
     temporal_cells,
 )
 from rayft.graph.storage.cells.stored_values import DECODED
-from rayft.graph.values import arrow_texts
+from rayft.graph.values import arrow_texts, text_vector
 from rayft.graph.values.nested import list_tables
 from rayft.graph.values.regex_matching import JavaPattern
 from rayft.graph.values.regex_subset import in_re2
@@ -164,7 +164,7 @@ def _few_rows_are_a_column(monkeypatch):
         monkeypatch.setattr(module, "KERNEL_ROWS_MIN", 4)
     for module in (texts, calls, aggregates, sort_keys):
         monkeypatch.setattr(module, "CODED_ROWS_MIN", 4)
-    monkeypatch.setattr(heap_texts, "_FEW_TEXTS", 0)
+    monkeypatch.setattr(text_vector, "_FEW_TEXTS", 0)
     monkeypatch.setattr(heap_segments, "_SEGMENT_VALUES", 16)
     monkeypatch.setattr(heap_columns, "_STRINGS_PER_STEP_MIN", 0)
     monkeypatch.setattr(list_kernels, "_ADDED_PER_STEP_MIN", 0)
@@ -412,6 +412,40 @@ def test_a_shortcut_equals_the_plain_way(monkeypatch, module, name, columns, res
             for other in (column, rng.choice(columns) + "_or_null"):
                 compare(rng, result.format(a=column + end, b=other))
     assert any(found is not None for found in answers)
+
+
+@cache
+def pair_graph(name):
+    """A graph whose heap has only the strings of one kind, so that a kernel can take it whole."""
+    rng = Random(name)
+    rows = [{"a": DRAWS[name](rng), "b": rng.choice([DRAWS[name](rng), None])} for _ in range(ROWS)]
+    made = Graph()
+    made.run("UNWIND $rows AS row CREATE (n:N) SET n = row", rows=rows)
+    made.root = BlockStore().reopened(made.root)
+    return made
+
+
+@pytest.mark.parametrize(
+    "function",
+    [each for each in functions_with_kernels() if each.kernel in distance_kernels.KERNELS],
+    ids=lambda function: function.name,
+)
+def test_a_distance_reads_the_strings_of_pairs_once(function, answered, monkeypatch):
+    read = []
+    of = distance_kernels._Texts.of
+    monkeypatch.setattr(
+        distance_kernels._Texts, "of", lambda some, **how: read.append(1) or of(some, **how)
+    )
+    monkeypatch.setattr(texts, "_ROWS_PER_CODE", 0)
+    for name in ["even"] if function.kernel == "hamming" else ["even", *TEXTS[:4]]:
+        for arguments in ("n.a, m.b", "toUpper(n.b), toLower(trim(m.a))", "n.a, left(m.a, 2)"):
+            statement = f"MATCH (n:N) {PAIRS}RETURN {function.name}({arguments})"
+            wanted = pair_graph(name).fork(3).run(statement)
+            read.clear()
+            answered.clear()
+            assert pair_graph(name).fork(ROWS).run(statement) == wanted, (name, arguments)
+            if name in ("even", "ascii"):  # each side is read once for four chunks
+                assert (len(read), answered[function.kernel, 2]) == (2, 4), arguments
 
 
 def test_stored_texts_and_lists_are_not_decoded(monkeypatch):
