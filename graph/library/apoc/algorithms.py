@@ -11,12 +11,10 @@ import numpy as np
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.library.apoc.paths import between
 from rayft.graph.library.apoc.support.definition import Namespace
-from rayft.graph.library.apoc.support.selection import ids_of, nodes_of, steps_of, ways_of
+from rayft.graph.library.apoc.support.selection import ids_of, nodes_of, steps_of
 from rayft.graph.storage.base.distinct import among
 from rayft.graph.storage.reading.interface import GraphReads
-from rayft.graph.traversal.breadth import (
-    reached_subgraph,
-)
+from rayft.graph.traversal.breadth import reached_subgraph
 from rayft.graph.traversal.cheapest import CheapestPaths
 from rayft.graph.traversal.listing import simple_paths_between
 from rayft.graph.traversal.network import SubgraphNetwork
@@ -63,7 +61,7 @@ def _cheapest(
 
     Consecutive rows with the same settings reuse one search object.
     """
-    ways, costs = ways_of(steps_of(types)), _CostReader(call.root, key, default)
+    ways, costs = steps_of(types), _CostReader(call.root, key, default)
     settings = "apoc", ways, key, repr(default)
     if call.memo.get("settings") != settings:
         rules = StepRules(None, costs.checked, key=settings)
@@ -138,7 +136,7 @@ def a_star_config(
     "All paths between two nodes that visit no node twice, up to the given length.",
 )
 def simple_paths(call: Call, start: Any, end: Any, types: str, most: int) -> Iterator[Any]:
-    network = StoredNetwork(call.root, call.budget, ways_of(steps_of(types)))
+    network = StoredNetwork(call.root, call.budget, steps_of(types))
     yield from ((path,) for path in simple_paths_between(network, start.id, end.id, max(most, 0)))
 
 
@@ -146,6 +144,5 @@ def simple_paths(call: Call, start: Any, end: Any, types: str, most: int) -> Ite
     "apoc.algo.cover(nodes :: ANY) :: (rel :: RELATIONSHIP)", "The relationships between nodes."
 )
 def cover(call: Call, nodes: Sequence[Any]) -> Iterator[Any]:
-    yield from (
-        (RelationshipRef(id),) for id in between(call.root, list(nodes_of(call.root, nodes)))
-    )
+    for id in between(call.root, list(nodes_of(call.root, nodes))):
+        yield (RelationshipRef(id),)

@@ -5,13 +5,12 @@ import zlib
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
-from rayft.graph.cypher.functions.demands import (
-    prints,
-)
+from rayft.graph.cypher.functions.demands import prints
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.library.apoc.support.definition import Namespace, failure
 from rayft.graph.library.apoc.support.formatting import formatted
 from rayft.graph.library.apoc.support.values import text_of
+from rayft.graph.library.apoc.texts import known_charset
 from rayft.graph.neo4j_versions import NEO4J_VERSION
 
 CHECKS = Namespace()
@@ -69,8 +68,8 @@ for _name in ("md5", "sha1", "sha256", "sha384", "sha512"):
     "are those of UTF-8, or of another charset: {charset: 'ISO-8859-1'}.",
 )
 def compress(data: str, config: dict[str, Any] | None) -> bytes:
-    raw, window = _encoded(data, config), _window(config)
-    if window is None:
+    raw = data.encode(_charset(config), errors="replace")
+    if (window := _window(config)) is None:
         return raw
     packer = zlib.compressobj(wbits=window)
     return packer.compress(raw) + packer.flush()
@@ -83,7 +82,7 @@ def compress(data: str, config: dict[str, Any] | None) -> bytes:
 def decompress(data: Any, config: dict[str, Any] | None) -> str:
     window = _window(config)
     if window is None:
-        return _decoded(bytes(data), config)
+        return bytes(data).decode(_charset(config))
     unpacker = zlib.decompressobj(wbits=window)
     try:
         text = unpacker.decompress(bytes(data), _UNPACKED_BYTES_MAX)
@@ -91,23 +90,11 @@ def decompress(data: Any, config: dict[str, Any] | None) -> str:
         raise ValueError(f"the data is not compressed with this algorithm ({error}).") from error
     if unpacker.unconsumed_tail:
         raise ValueError(f"the decompressed text has more than {_UNPACKED_BYTES_MAX} bytes.")
-    return _decoded(text, config)
+    return text.decode(_charset(config))
 
 
-def _decoded(data: bytes, config: dict[str, Any] | None) -> str:
-    charset = str((config or {}).get("charset", "UTF-8"))
-    try:
-        return data.decode(charset)
-    except LookupError:
-        raise ValueError(f"the charset `{charset}` is not known.") from None
-
-
-def _encoded(text: str, config: dict[str, Any] | None) -> bytes:
-    charset = str((config or {}).get("charset", "UTF-8"))
-    try:
-        return text.encode(charset, errors="replace")
-    except LookupError:
-        raise ValueError(f"the charset `{charset}` is not known.") from None
+def _charset(config: dict[str, Any] | None) -> str:
+    return known_charset(str((config or {}).get("charset", "UTF-8")))
 
 
 # The limit on decompressed data, since a value can expand to a thousand times its size.

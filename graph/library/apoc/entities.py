@@ -11,7 +11,6 @@ from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.apoc.support.selection import (
-    TypeAndDirection,
     current_ids,
     ids_of,
     nodes_of,
@@ -25,6 +24,7 @@ from rayft.graph.library.apoc.support.values import (
     property_from,
 )
 from rayft.graph.storage.adjacency.hubs import HUB_ENTRIES
+from rayft.graph.traversal.layouts import Way
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.references import NodeRef, RelationshipRef
 from rayft.graph.values.vector import IntArray, Kind, Vector
@@ -44,14 +44,12 @@ def any_properties(context: Context, thing: Any, keys: Any) -> dict[str, Any]:
     return held if keys is None else {key: held[key] for key in keys if key in held}
 
 
-@ENTITIES.function(
+ENTITIES.function(
     "apoc.any.property(object :: ANY, key :: STRING) :: ANY",
     "A property of a node, a relationship or a map. Those that a procedure gives as stand-ins have "
     "properties for this function only.",
     context=True,
-)
-def any_property(context: Context, thing: Any, key: str) -> Any:
-    return property_from(context, thing, key)
+)(property_from)
 
 
 @ENTITIES.function(
@@ -85,9 +83,10 @@ def label_exists(context: Context, entity: Any, label: str | None) -> bool:
 # ----------------------------------------------------------------------------- one node
 
 
+@ENTITIES.function("apoc.rel.id(rel :: RELATIONSHIP) :: INTEGER", "The id of a relationship.")
 @ENTITIES.function("apoc.node.id(node :: NODE) :: INTEGER", "The id of a node.")
-def node_id(node: Any) -> int:
-    return int(node.id)
+def entity_id(entity: Any) -> int:
+    return int(entity.id)
 
 
 @ENTITIES.function(
@@ -99,9 +98,7 @@ def node_labels(context: Context, node: Any) -> list[str]:
 
 def _degrees(context: Context, ids: IntArray, types: str | None, direction: str | None) -> IntArray:
     totals = np.zeros(len(ids), np.int64)
-    for step in (
-        steps_of(types) if direction is None else [TypeAndDirection(types or None, direction)]
-    ):
+    for step in [Way(direction, (types,) if types else None)] if direction else steps_of(types):
         context.deadline_check()
         totals += context.root.degree(ids, step.direction, step.types)
     return totals
@@ -261,11 +258,6 @@ def link(call: Call, nodes: Any, type: str, config: Mapping[str, Any] | None) ->
 
 
 # ----------------------------------------------------------------------------- relationships
-
-
-@ENTITIES.function("apoc.rel.id(rel :: RELATIONSHIP) :: INTEGER", "The id of a relationship.")
-def rel_id(rel: Any) -> int:
-    return int(rel.id)
 
 
 @ENTITIES.function(

@@ -43,17 +43,12 @@ class _EntityGroup:
                 name = f"{function}_{key}"
                 if key == _ALL:
                     found[name] = len(self.members)
+                elif values and function in _FUNCTIONS:
+                    found[name] = _FUNCTIONS[function](values)
                 elif values:
-                    found[name] = _aggregate(function, values)
+                    known = ", ".join(_FUNCTIONS)
+                    raise ValueError(f"`{function}` is not a supported aggregation: use {known}.")
         return found
-
-
-def _aggregate(function: str, values: list[Any]) -> Any:
-    if function not in _FUNCTIONS:
-        raise ValueError(
-            f"`{function}` is not a supported aggregation: use {', '.join(_FUNCTIONS)}."
-        )
-    return _FUNCTIONS[function](values)
 
 
 _FUNCTIONS: Final[dict[str, Callable[[list[Any]], Any]]] = {
@@ -134,15 +129,13 @@ def _link_groups(
     """Group the relationships between grouped nodes by (source group, type, target group)."""
     root = call.root
     groups: dict[tuple[int, str, int], _EntityGroup] = {}
-    types = config.get("includeRels") or None
-    types = [types] if isinstance(types, str) else types
+    named = config.get("includeRels") or ()
+    types = tuple([named] if isinstance(named, str) else named) or None
     ids = np.array(sorted(places), dtype=np.int64)
     for start in range(0, len(ids), _PAGE):
         call.budget.check()
         page = ids[start : start + _PAGE]
-        rows, relationships, targets = root.expand(
-            page, "out", None if types is None else tuple(types)
-        )
+        rows, relationships, targets = root.expand(page, "out", types)
         call.budget.charge(_MEMBER_BYTES * len(relationships))
         names = [root.type_name(each) for each in root.relationship_types(relationships).tolist()]
         for row, relationship, target, name in zip(
@@ -192,10 +185,7 @@ def collapse(call: Call, nodes: Sequence[Any] | None, config: Map | None) -> Ite
     inside = {node.id for node in chosen}
     found: dict[Any, tuple[Any, str, Any, dict[str, Any]]] = {}
     merged: set[Any] = set()
-    for link in sorted(
-        {link.id: link for node in chosen for link in attached_links(root, [node.id])}.values(),
-        key=lambda link: link.id,
-    ):
+    for link in attached_links(root, inside):
         call.budget.check()
         within = link.source in inside and link.target in inside
         if within and not given.get("selfRel"):

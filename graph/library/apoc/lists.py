@@ -12,12 +12,7 @@ from functools import cmp_to_key, partial, reduce
 from operator import add
 from typing import Any
 
-from rayft.graph.cypher.functions.demands import (
-    ELEMENT_BYTES,
-    demands,
-    prints,
-    walks,
-)
+from rayft.graph.cypher.functions.demands import ELEMENT_BYTES, demands, prints, walks
 from rayft.graph.cypher.functions.plain_lists import (
     DISTINCT,
     GREATEST,
@@ -204,18 +199,13 @@ def pairs_min(items: List) -> list[list[Any]]:
     return _zip(items[:-1], items[1:])
 
 
-def _offset(values: List, offset: int) -> Iterator[list[Any]]:
-    for place, item in enumerate(values):
-        other = place + offset
-        yield [item, values[other] if 0 <= other < len(values) else None]
-
-
 @LISTS.function(
     "apoc.coll.pairWithOffset(coll :: LIST<ANY>, offset :: INTEGER) :: LIST<ANY>",
     "Pairs each element with the one `offset` positions after it.",
 )
 def pair_with_offset(values: List, offset: int) -> list[list[Any]]:
-    return list(_offset(values, offset))
+    places = range(offset, offset + len(values))
+    return _zip(values, [values[place] if 0 <= place < len(values) else None for place in places])
 
 
 @LISTS.procedure(
@@ -223,7 +213,7 @@ def pair_with_offset(values: List, offset: int) -> list[list[Any]]:
     "A row for each element paired with the one `offset` positions after it.",
 )
 def pairs_with_offset(call: Call, values: List, offset: int) -> Iterator[tuple[Any]]:
-    yield from ((pair,) for pair in _offset(values, offset))
+    yield from ((pair,) for pair in pair_with_offset(values, offset))
 
 
 @LISTS.function(
@@ -251,16 +241,9 @@ def partitions(call: Call, values: List | None, size: int) -> Iterator[tuple[Any
     "A row for each part of the list between elements with a value.",
 )
 def split(call: Call, values: List | None, value: Any) -> Iterator[tuple[Any]]:
-    part: list[Any] = []
     separator = group_key(value)
-    for item in values or ():
-        if group_key(item) != separator:
-            part.append(item)
-        elif part:
-            yield (part,)
-            part = []
-    if part:
-        yield (part,)
+    runs = itertools.groupby(values or (), lambda item: group_key(item) != separator)
+    yield from ((list(run),) for is_part, run in runs if is_part)
 
 
 _LETTERS: tuple[tuple[str, str, Callable[[Any], Any]], ...] = (

@@ -5,11 +5,7 @@ from typing import Any
 
 import numpy as np
 
-from rayft.graph.cypher.functions.demands import (
-    ELEMENT_BYTES,
-    demands,
-    walks,
-)
+from rayft.graph.cypher.functions.demands import ELEMENT_BYTES, demands, walks
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.apoc.support.values import (
@@ -129,10 +125,7 @@ def merge(context: Context, first: Any, second: Any) -> Map:
     "apoc.map.mergeList(maps :: LIST<MAP>) :: MAP", "Merges a list of maps.", context=True
 )
 def merge_list(context: Context, maps: List) -> Map:
-    found: dict[str, Any] = {}
-    for map in maps:
-        found.update(properties_from(context, map))
-    return found
+    return {key: value for map in maps for key, value in properties_from(context, map).items()}
 
 
 def _get(held: Map, key: str, default: Any, fail: bool) -> Any:
@@ -230,8 +223,7 @@ def _without(held: Map, keys: frozenset[str], deep: bool) -> dict[str, Any]:
 )
 def remove_key(context: Context, map: Any, key: str, config: Map | None) -> Map:
     held = properties_from(context, map)
-    deep = bool((config or {}).get("recursive"))
-    return _without(held, frozenset((key,)), deep) if key in held else held
+    return remove_keys(context, held, [key], config) if key in held else held
 
 
 @MAPS.function(

@@ -164,10 +164,8 @@ def _merge_relationship(
     _refuse_unequal(held, "a relationship")
     found = _between(call, source, type, held, target)
     if not found:
-        link = call.changes.create_relationship(
-            source, type, target, {**held, **(created or {})}, merged=True
-        )
-        yield link
+        properties = {**held, **(created or {})}
+        yield call.changes.create_relationship(source, type, target, properties, merged=True)
     for id in found:
         call.budget.note_finding(Match(False, (), tuple(held), id))
         if matched:

@@ -6,9 +6,7 @@ from functools import partial
 from itertools import chain
 from typing import Any
 
-from rayft.graph.cypher.functions.demands import (
-    walks,
-)
+from rayft.graph.cypher.functions.demands import walks
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.apoc.support.type_names import apoc_type
@@ -305,12 +303,10 @@ for _what, _entity, _argument in (
     ("node", NODE, "labelName"),
     ("relationship", "relationship", "type"),
 ):
-    for _thing, _constraints in (("index", False), ("constraint", True)):
+    for _article, _thing, _constraints in (("an", "index", False), ("a", "constraint", True)):
         META.function(
             f"apoc.schema.{_what}.{_thing}Exists({_argument} :: STRING, propertyName :: "
             "LIST<STRING>) :: BOOLEAN",
-            f"Whether there is an {_thing} on exactly these properties."
-            if _thing == "index"
-            else "Whether there is a constraint on exactly these properties.",
+            f"Whether there is {_article} {_thing} on exactly these properties.",
             context=True,
         )(partial(_has_rule, _entity, _constraints))

@@ -291,9 +291,8 @@ NUMBERS.function("apoc.math.minDouble() :: FLOAT", "The least positive float.")(
     "A bitwise operation: &, |, ^, ~, <<, >>, >>> or and, or, xor, not.",
 )
 def bitwise(a: int, operator: str | None, b: int | None) -> int | None:
-    name = {"and": "&", "or": "|", "xor": "^", "not": "~"}.get(
-        (operator or "").lower().strip(), (operator or "").strip()
-    )
+    name = (operator or "").strip()
+    name = {"and": "&", "or": "|", "xor": "^", "not": "~"}.get(name.lower(), name)
     name = {"left shift": "<<", "right shift": ">>", "right shift unsigned": ">>>"}.get(name, name)
     if name == "~":
         return ~a

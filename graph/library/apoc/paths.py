@@ -48,14 +48,11 @@ def _references(call: Call, nodes: IntArray) -> list[NodeRef]:
     return [NodeRef(node) for node in nodes.tolist()]
 
 
-def _or_null(rows: Iterator[tuple[Any, ...]], config: Config, columns: int) -> Iterator[Any]:
-    """Yield the rows, or one row of nulls if there are none and the config says ``optional``."""
-    first = next(rows, None)
-    if first is not None:
-        yield first
-        yield from rows
-    elif (config or {}).get("optional"):
-        yield (None,) * columns
+def _or_null(paths: Iterator[PathRef], config: Config) -> Iterator[Any]:
+    """Yield a row for each path, or a null if there is none and the config says ``optional``."""
+    if (first := next(paths, None)) is not None or (config or {}).get("optional"):
+        yield (first,)
+        yield from ((path,) for path in paths)
 
 
 @PATHS.procedure(
@@ -77,7 +74,7 @@ def expand_simply(
     "uniqueness, bfs, limit, endNodes, terminatorNodes, sequence and others.",
 )
 def expand_config(call: Call, start: Any, config: Config) -> Iterator[Any]:
-    yield from _or_null(((path,) for path in _paths(call, start, config)), config, 1)
+    yield from _or_null(_paths(call, start, config), config)
 
 
 def _least(config: Config) -> None:
@@ -126,8 +123,7 @@ def between(root: GraphReads, nodes: Sequence[Any]) -> list[int]:
 )
 def spanning_tree(call: Call, start: Any, config: Config) -> Iterator[Any]:
     _least(config)
-    found = _paths(call, start, config, uniqueness="NODE_GLOBAL")
-    yield from _or_null(((path,) for path in found), config, 1)
+    yield from _or_null(_paths(call, start, config, uniqueness="NODE_GLOBAL"), config)
 
 
 # ----------------------------------------------------------------------------- neighbours
@@ -189,9 +185,8 @@ def count_by_hop(call: Call, node: Any, types: str | None, distance: int) -> Ite
     "The nodes at exactly the given number of hops.",
 )
 def at_hop(call: Call, node: Any, types: str | None, distance: int) -> Iterator[Any]:
-    yield from (
-        (NodeRef(near),) for ring in _rings(call, node, types, distance)[-1:] for near in ring
-    )
+    for ring in _rings(call, node, types, distance)[-1:]:
+        yield from ((NodeRef(near),) for near in ring)
 
 
 @PATHS.procedure(

@@ -533,10 +533,8 @@ def as_boolean(call: Call, entity: Any, key: str, yes: Any, no: Any) -> None:
 def categorize(
     call: Call, key: str, type: str, outgoing: bool, label: str, target: str, copied: Any, size: int
 ) -> None:
-    made: dict[Any, NodeRef] = {}
     root = call.changes.root
-    for id, value in _holding(call, root, None, target, label):
-        made[group_key(value)] = NodeRef(id)
+    made = {group_key(v): NodeRef(id) for id, v in _holding(call, root, None, target, label)}
     for id, value in list(_holding(call, root, None, key)):
         held = call.changes.root_at([id]).node_properties(id)
         category = made.get(group_key(value))
@@ -575,18 +573,12 @@ def _holding(
 
     None disables either filter. If ``chosen`` is not empty, only those nodes are considered.
     """
-    if chosen:
-        pages: Iterator[Any] = iter([ids_of(nodes_of(root, chosen))])
-    else:
-        pages = scan_pages(root.scan_nodes, label, _PAGE, call.budget.check)
-    for ids in pages:
+    pages = scan_pages(root.scan_nodes, label, _PAGE, call.budget.check)
+    for ids in [ids_of(nodes_of(root, chosen))] if chosen else pages:
         found = ids if label is None else ids[root.has_label(ids, label)]
         values = [True] * len(found) if key is None else root.node_property(found, key).to_list()
-        yield from (
-            (id, value)
-            for id, value in zip(found.tolist(), values, strict=True)
-            if value is not None
-        )
+        pairs = zip(found.tolist(), values, strict=True)
+        yield from ((id, value) for id, value in pairs if value is not None)
 
 
 _RENAMED = (

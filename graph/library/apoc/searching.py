@@ -47,9 +47,7 @@ def _found(
     "The different nodes with such a value: {Person: ['name', 'nick']}, 'STARTS WITH', 'A'.",
 )
 def node(call: Call, wanted: Any, operator: str, value: str | None) -> Iterator[Any]:
-    yield from (
-        (each,) for each in {found[0]: None for found in _found(call, wanted, operator, value)}
-    )
+    yield from dict.fromkeys(node_all(call, wanted, operator, value))
 
 
 @SEARCHING.procedure(

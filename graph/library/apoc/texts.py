@@ -13,25 +13,20 @@ from operator import add
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote_plus, unquote_plus
 
-import numpy as np
 import regex
 
 from rayft._lazy_modules import LazyModule
 from rayft.graph.cypher.expressions.basic import type_names
-from rayft.graph.cypher.functions.demands import (
-    ELEMENT_BYTES,
-    demands,
-    prints,
-)
+from rayft.graph.cypher.functions.demands import ELEMENT_BYTES, demands, prints
 from rayft.graph.cypher.runtime.evaluation import Context, counted
 from rayft.graph.cypher.syntax.literals import cypher_name
 from rayft.graph.errors import LimitError, too_large
 from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.apoc.support.formatting import formatted
+from rayft.graph.library.apoc.support.selection import ids_of
 from rayft.graph.library.apoc.support.values import check_chars, properties_from, text_of
 from rayft.graph.values.references import NodeRef, RelationshipRef
 from rayft.graph.values.regex_matching import LOCKED_CHARS_MAX, JavaPattern
-from rayft.graph.values.vector import IntArray
 
 if TYPE_CHECKING:
     from rapidfuzz import distance
@@ -262,11 +257,9 @@ def right_pad(text: str, count: int, delimiter: str) -> str:
 )
 @demands(lambda text, delimiter: check_chars(len(text) * len(delimiter) // 2))
 def slug(text: str, delimiter: str | None) -> str | None:
-    return (
-        None
-        if delimiter is None
-        else _NOT_IN_SLUG.sub(delimiter, text.strip(), concurrent=_is_long(text))
-    )
+    if delimiter is None:
+        return None
+    return _NOT_IN_SLUG.sub(delimiter, text.strip(), concurrent=_is_long(text))
 
 
 _RANGES = {
@@ -392,11 +385,12 @@ for _name, _text, _convert in _CONVERSIONS:
 # ----------------------------------------------------------------------------- characters
 
 
-def _encoded(text: str, charset: str) -> bytes:
+def known_charset(charset: str) -> str:
     try:
-        return text.encode(charset, errors="replace")
+        "".encode(charset)
     except LookupError:
         raise ValueError(f"the charset `{charset}` is not known.") from None
+    return charset
 
 
 @TEXTS.function(
@@ -404,7 +398,7 @@ def _encoded(text: str, charset: str) -> bytes:
     "How many bytes a string has.",
 )
 def byte_count(text: str, charset: str) -> int:
-    return len(_encoded(text, charset))
+    return len(text.encode(known_charset(charset), errors="replace"))
 
 
 @TEXTS.function(
@@ -412,7 +406,7 @@ def byte_count(text: str, charset: str) -> int:
     "The bytes of a string as numbers.",
 )
 def bytes_of(text: str, charset: str) -> list[int]:
-    return list(_encoded(text, charset))
+    return list(text.encode(known_charset(charset), errors="replace"))
 
 
 @TEXTS.function(
@@ -647,9 +641,8 @@ def _cypher(context: Context, value: Any, config: dict[str, Any]) -> str | None:
         labels = "".join(f":{cypher_name(label)}" for label in context.root.labels_of(value.id))
         return f"({name}{labels} {_map(context, properties_from(context, value), config)})"
     if type(value) is RelationshipRef:
-        ids = [value.id]
-        (kind,) = type_names(_ids(ids), context)
-        sources, targets = context.root.relationship_ends(_ids(ids))
+        (kind,) = type_names(ids_of([value]), context)
+        sources, targets = context.root.relationship_ends(ids_of([value]))
         ends = []
         for key, end in (("start", sources), ("end", targets)):
             given = config.get(key)
@@ -664,10 +657,6 @@ def _cypher(context: Context, value: Any, config: dict[str, Any]) -> str | None:
 
 
 _NESTED = (list, tuple, dict, NodeRef, RelationshipRef)
-
-
-def _ids(ids: list[int]) -> IntArray:
-    return np.array(ids, dtype=np.int64)
 
 
 def _map(context: Context, held: dict[str, Any], config: dict[str, Any]) -> str:

@@ -9,9 +9,7 @@ from collections.abc import Callable
 from decimal import Decimal, localcontext
 from typing import Any, Final
 
-from rayft.graph.cypher.functions.demands import (
-    prints,
-)
+from rayft.graph.cypher.functions.demands import prints
 from rayft.graph.cypher.functions.numeric import ROUNDINGS
 from rayft.graph.cypher.functions.similarity import FAMILY as SIMILARITIES
 from rayft.graph.cypher.functions.similarity import cosine

@@ -31,14 +31,11 @@ _PYTHON: Final = {
 
 
 def _properties(group: SchemaGroup) -> list[dict[str, str]]:
+    kinds = {key: found.most_common(1)[0][0] for key, found in group.properties.items()}
     return [
-        {"property": key, "type": _python(found.most_common(1)[0][0])}
-        for key, found in group.properties.items()
+        {"property": key, "type": "list" if kind.startswith("LIST") else _PYTHON.get(kind, kind)}
+        for key, kind in kinds.items()
     ]
-
-
-def _python(kind: str) -> str:
-    return "list" if kind.startswith("LIST") else _PYTHON.get(kind, kind)
 
 
 @SCHEMAS.procedure(

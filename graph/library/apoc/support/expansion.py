@@ -17,9 +17,10 @@ from functools import cache, partial
 from typing import Any, NamedTuple
 
 from rayft.graph.cypher.runtime.procedure import Call
-from rayft.graph.library.apoc.support.selection import TypeAndDirection, nodes_of, steps_of
+from rayft.graph.library.apoc.support.selection import nodes_of, steps_of
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.reading.single import Expander
+from rayft.graph.traversal.layouts import Way
 from rayft.graph.traversal.listing import StepAllowance
 from rayft.graph.values.references import NodeRef, PathRef
 
@@ -78,11 +79,8 @@ class _LabelFilter:
             return _FilterVerdict(True, too_short)
         if has(self.ends):
             return _FilterVerdict(True, True)
-        return (
-            _FilterVerdict(not ends_only, True)
-            if not self.allowed or has(self.allowed)
-            else _PRUNED
-        )
+        is_allowed = not self.allowed or has(self.allowed)
+        return _FilterVerdict(not ends_only, True) if is_allowed else _PRUNED
 
 
 _ANY_LABELS = _LabelFilter()
@@ -115,7 +113,7 @@ def _optional(config: Mapping[str, Any], name: str) -> int | None:
 class Expansion:
     """The parsed configuration of a path expansion. An empty set of nodes filters nothing."""
 
-    steps: list[list[TypeAndDirection]]
+    steps: list[tuple[Way, ...]]
     labels: list[_LabelFilter]
     min_level: int
     max_level: int | None
@@ -160,7 +158,7 @@ class Expansion:
             denied=_ids(root, config.get("denylistNodes"), config.get("blacklistNodes")),
         )
 
-    def steps_at(self, depth: int) -> list[TypeAndDirection]:
+    def steps_at(self, depth: int) -> tuple[Way, ...]:
         """The relationship filters for the step that follows ``depth`` earlier ones."""
         if self.from_start or len(self.steps) == 1:
             return self.steps[depth % len(self.steps)]

@@ -1,7 +1,7 @@
 """Parses the arguments by which APOC's procedures select nodes, relationships and types."""
 
 from collections.abc import Iterator
-from typing import Any, NamedTuple
+from typing import Any
 
 import numpy as np
 
@@ -13,31 +13,15 @@ from rayft.graph.values.references import NodeRef, RelationshipRef
 from rayft.graph.values.vector import IntArray
 
 
-class TypeAndDirection(NamedTuple):
-    """A type of relationships (``None``: any) and the direction to follow them in."""
-
-    type: str | None
-    direction: str
-
-    @property
-    def types(self) -> tuple[str, ...] | None:
-        return None if self.type is None else (self.type,)
-
-
-def steps_of(text: str | None) -> list[TypeAndDirection]:
+def steps_of(text: str | None) -> tuple[Way, ...]:
     """Parse a relationship filter such as ``KNOWS>|<LIKES|HATES``. An empty one allows all."""
     found = []
     for part in (text or "").split("|"):
         inward, outward = "<" in part, ">" in part  # the arrow may precede or follow the name
         direction = "both" if inward == outward else "in" if inward else "out"
         plain = part.strip().strip("<>: ").strip("`")
-        found.append(TypeAndDirection(plain or None, direction))
-    return found
-
-
-def ways_of(steps: list[TypeAndDirection]) -> tuple[Way, ...]:
-    """Convert a relationship filter to the ``Way`` tuples of ``graph/traversal``."""
-    return tuple([Way(step.direction, step.types) for step in steps])
+        found.append(Way(direction, (plain,) if plain else None))
+    return tuple(found)
 
 
 def ids_of(entities: Any) -> IntArray:

@@ -11,7 +11,7 @@ import numpy as np
 
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.library.apoc.support.expansion import Expansion, expand
-from rayft.graph.library.apoc.support.selection import ids_of, ways_of
+from rayft.graph.library.apoc.support.selection import ids_of
 from rayft.graph.storage.base.distinct import among, distinct, numbered
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.traversal.breadth import growing_trees
@@ -84,7 +84,7 @@ def _search(
     call: Call, start: Sequence[NodeRef], wanted: Expansion, *, with_paths: bool
 ) -> Iterator[tuple[SearchTree, IntArray]]:
     """Run the search. Yield its tree as it grows, with the indexes of the new result nodes."""
-    starts, ways, left = ids_of(start), ways_of(wanted.steps[0]), wanted.limit
+    starts, ways, left = ids_of(start), wanted.steps[0], wanted.limit
     filters = None
     if wanted.has_label_filter or wanted.listed_nodes:
         filters = _NodeFilters(call.root, wanted, starts)
