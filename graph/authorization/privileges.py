@@ -208,8 +208,11 @@ class Restrictions:
         for each, condition in (*((one, None) for one in self.privileges), *self.conditional):
             places.setdefault((each.action, each.of_nodes, each.key), []).append((each, condition))
             if each.denied and each.action is GraphAction.READ and each.key is not None:
-                # That property has the keys of merged nodes, and the names of all properties.
-                places.setdefault((each.action, each.of_nodes, ROWS), []).append((each, condition))
+                # That property has kept keys and all names. Only a grant that names it shows it.
+                grants = (each._replace(name=n, key=ROWS, denied=False) for n in (None, each.name))
+                if self.privileges.isdisjoint(grants):
+                    place = each.action, each.of_nodes, ROWS
+                    places.setdefault(place, []).append((each, condition))
         return {
             place: _rule([*own, *places[place[0], place[1], None]]) for place, own in places.items()
         }

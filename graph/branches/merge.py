@@ -26,12 +26,15 @@ revert has more conflicts, and so has the merge of a branch that holds one:
 * an entity does not come back if the parent has deleted it again, or has ruled it out;
 * nor does it come back, or get back a key or label, beside a rival (``rivals.py``).
 
+If the past wins, rows that leave a merged node take their later values away (``listings.py``).
+
 Conversely, a relationship that any branch has created conflicts with a rival that the parent has
 restored since.
 """
 
 from collections.abc import Callable, Iterable
 from dataclasses import replace
+from functools import reduce
 from itertools import islice
 from typing import NamedTuple
 
@@ -57,7 +60,9 @@ from rayft.graph.branches.rival_nodes import RevertedNodes
 from rayft.graph.branches.rivals import Restoration
 from rayft.graph.branches.visible_changes import VisibleChanges
 from rayft.graph.errors import GraphError
+from rayft.graph.library.listings import unmerge
 from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.base.names import ROWS
 from rayft.graph.storage.schema import CLOSED_SCHEMA, NODE, ConstraintInfo, IndexSpec
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import CreateConstraint, DropConstraint, WriteSet
@@ -148,6 +153,11 @@ def merge(
     left_out_nodes, left_out_relationships = work.create(nodes, relationships)
     work.change(relationships, False, left_out_relationships)
     work.change(nodes, True, left_out_nodes)
+    if planned.is_revert and winner and winner.side is Side.BRANCH and ROWS in nodes.properties:
+        ids = reduce(lambda ids, root: ids[root.nodes_alive(ids)], sides, nodes.properties[ROWS])
+        for node in ids[~same_property(base, parent, ids, ROWS, True, check)].tolist():
+            check()
+            unmerge(planned.data, node, sides)
     work.delete(nodes.deleted, relationships.deleted)
     confirmed = work.shared
     if assigned is not None:  # the revert of this revert will need the same identities

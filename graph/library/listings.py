@@ -15,12 +15,14 @@ import msgspec
 from rayft.graph.errors import CypherArgumentError, ErrorText
 from rayft.graph.storage.base.names import MERGED, PART, ROWS
 from rayft.graph.storage.base.value_codec import decode_value, encode_value
+from rayft.graph.storage.reading.interface import GraphReads
+from rayft.graph.storage.write_set import WriteSet
 
 # A key of another type is encoded, and is the only member of a list.
 type KeptKey = int | str | tuple[bytes]
 
 
-class Listing(msgspec.Struct, omit_defaults=True, eq=False):
+class Listing(msgspec.Struct, omit_defaults=True, eq=False, gc=False):
     """One row of a source. Names are sorted."""
 
     part: str = ""
@@ -53,9 +55,16 @@ def listings_of(part: Any, rows: Any, labels: Iterable[str], names: Iterable[str
     except (msgspec.DecodeError, TypeError) as error:
         cause = f"The property {ROWS} has a value that Rayft has not written: {error}."
         raise CypherArgumentError(ErrorText(cause, "Restore or remove it.")) from None
-    parts = _members(part) or ([] if found else [""])
-    own = [*filter(MERGED.__ne__, sorted(labels))]
-    return found + [Listing(str(name), own, {}, sorted({*names} - {PART, ROWS})) for name in parts]
+    if found and part is None:
+        return found
+    own = sorted({*labels} - {MERGED})
+    gives = sorted({*names} - {PART, ROWS})
+    return found + [Listing(str(name), own, {}, gives) for name in _members(part) or [""]]
+
+
+def listings_at(root: GraphReads, node: int) -> list[Listing]:
+    values = root.node_properties(node)
+    return listings_of(values.get(PART), values.get(ROWS), root.labels_of(node), values)
 
 
 def _members(value: Any) -> list[Any]:
@@ -85,11 +94,44 @@ def taken_back(
 ) -> dict[str, Any]:
     """The changes of properties when rows leave an entity.
 
-    Of their ``columns`` and keys, those go that no other row gives. A key passes to the next row.
+    Of their ``columns`` and keys, those go that no other row gives. A key passes to the next row,
+    unless rows of other labels have that key, too: its value might be taken there.
     """
     changes = {}
     for name in (name for one in gone for name in one.gives if name in columns or name in one.keys):
-        giver = next((one for one in rest if name in one.gives), None)
-        if giver is None or name in giver.keys:
-            changes[name] = giver and giver.key(name)
+        givers = [one for one in rest if name in one.gives]
+        if not givers or name in givers[0].keys:
+            passes = givers and all({*one.labels} & {*givers[0].labels} for one in givers[1:])
+            changes[name] = givers[0].key(name) if passes else None
     return changes
+
+
+def unmerge(data: WriteSet, node: int, states: Sequence[GraphReads]) -> None:
+    """Add to the revert of a merge that the rows which leave take their later values away.
+
+    ``states`` are the graph after the merge, at present, and before the merge.
+    """
+    after, present, before = states
+    own = listings_at(before, node)
+    now = listings_at(present, node)
+    added = [row for row in listings_at(after, node) if not _with_key(row, own, before, node)]
+    if gone := [one for row in added for one in _with_key(row, now, present, node)]:
+        rest = [one for one in now if one not in gone]
+        values = taken_back(gone, rest, present.node_properties(node))
+        labels = {MERGED}.union(*(one.labels for one in gone))
+        if not rest:  # the node's own rows have left, and their next refresh deletes it
+            rest = own
+            values |= before.node_properties(node)
+            labels.update(before.labels_of(node))
+        data.set_values(True, node, values | recorded(rest))
+        for label in labels:
+            stays = is_merged(rest) if label == MERGED else any(label in o.labels for o in rest)
+            (data.add_node_label if stays else data.remove_node_label)(node, label)
+
+
+def _with_key(row: Listing, listings: list[Listing], root: GraphReads, node: int) -> list[Listing]:
+    """Those of a node's listings that have a label and the key of ``row``."""
+    stored = root.node_properties(node).get
+    alike = (one for one in listings if {*one.labels} & {*row.labels})
+    wanted = [*map(row.key, row.keys)]
+    return [one for one in alike if [*map(one.key if one.keys else stored, row.keys)] == wanted]

@@ -86,8 +86,8 @@ class Constraint:
             yield from zip(*database.run(query, {"rows": some})[0], strict=True)
 
 
-def key_constraint_name(label: str, table: str) -> str:
-    """Name the constraint on a label's key, so that it records the SQL table behind the label."""
+def key_constraint_name(label: str, table: str = "") -> str:
+    """Name the constraint on a label's key, so that it records the table behind the label."""
     return f"{label} from {table}"
 
 

@@ -111,7 +111,7 @@ class ExistingMatches:
 class Existing:
     """Looks up an import's rows in the graph. Pass a batch without a key only once."""
 
-    def __init__(self, database: ImportTarget) -> None:
+    def __init__(self, database: ImportTarget, listed: SharedEntities | None = None) -> None:
         self._database = database
         self._last_ids: dict[str, int] = {}
         # Keys that are looked up by a Cypher query, because the bulk lookup failed for them.
@@ -122,7 +122,7 @@ class Existing:
         self._created_nodes = CreatedIds(of_nodes=True)
         self._created_relationships = CreatedIds(of_nodes=False)
         self._shared: set[str] = set()  # patterns, as in ``_last_ids``
-        self._listed = SharedEntities(database, of_nodes=True)  # the merged nodes that were read
+        self._listed = listed or SharedEntities(database, of_nodes=True)  # has read merged nodes
         self._kept_keys: dict[NodeIdentity, dict[str, int]] = {}
 
     def nodes_with(self, keys: Keys) -> IntArray:
@@ -212,12 +212,6 @@ class Existing:
                 return np.frombuffer(ids, "<i8")
         self._asked_in_cypher.add(identity)
         return None
-
-    def nodes_having(self, ids: IntArray, name: str) -> list[int]:
-        """The ids among ``ids`` whose nodes have the property ``name``."""
-        has = f"x.{quoted_name(name)} IS NOT NULL"
-        pages = rows_of(self._database, ids, f"AND {has} RETURN collect(i)")
-        return [node for (some,) in pages for node in some]
 
     def first_change(self, batch: Batch, matches: ExistingMatches) -> tuple[int, str] | None:
         """A row that would replace or remove what its match has, and a description of that."""
@@ -331,7 +325,8 @@ class Existing:
         self, batch: Batch, kind: str, last: int, rows: IntArray, found: ExistingMatches
     ) -> None:
         match_by = batch.match_by
-        own, other_label = batch.single or (_scattered_end(batch), "")
+        node_counts = (len(distinct(ids)) for ids in batch.ends)
+        own, other_label = batch.single or (int(np.argmax([*node_counts])), "")
         query = _BETWEEN.format(
             type=quoted_name(kind),
             end="ab"[own],
@@ -446,11 +441,6 @@ def _distinct_keys(keys: Keys) -> tuple[NodeIdentity, Vector, IntArray]:
 
 def _pattern(batch: Batch, name: str) -> str:
     return pattern_of(name, [""] * len(batch.ends))
-
-
-def _scattered_end(batch: Batch) -> int:
-    """The end (0 or 1) of a batch's relationships that has more distinct nodes."""
-    return int(len(distinct(batch.ends[1])) > len(distinct(batch.ends[0])))
 
 
 def _values(text: str, kind: str) -> list[Any]:

@@ -25,6 +25,7 @@ from msgspec import structs
 
 from rayft.actors.base.thread_pool import ThreadPool
 from rayft.client.errors import QueryError
+from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.errors import GraphError, LimitError, message_of
 from rayft.graph.library.procedures.bulk_procedures import CREATE_ROWS, MERGE_ROWS
 from rayft.graph.library.procedures.key_checks import OUTDATED
@@ -50,6 +51,7 @@ from rayft.transfer.id_table import NOWHERE
 from rayft.transfer.import_target import ImportStopped, ImportTarget
 from rayft.transfer.keyed_rows import KeyedRows
 from rayft.transfer.refresh.shared_entities import SharedEntities, updates
+from rayft.transfer.refresh.stored import ids_where
 from rayft.transfer.repetition import Overlaps, guess_would_overwrite
 from rayft.transfer.tables.table import BLOCK_ROWS
 from rayft.transfer.unfinished import forget
@@ -293,7 +295,8 @@ class Importer:
             if work.batch.matching is Matching.REMOVE:
                 keeps |= ~values.null_mask()
             if self._has_old_nodes:
-                keeps |= np.isin(nodes, self._existing.nodes_having(nodes, name))
+                has = f"x.{quoted_name(name)} IS NOT NULL"
+                keeps |= np.isin(nodes, ids_where(self._cluster, nodes, has))
         return np.flatnonzero(keeps & (nodes >= 0))
 
     def _resume(self, record: dict[str, Any], work: _BatchWork, start: int) -> int:

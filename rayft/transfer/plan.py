@@ -35,7 +35,7 @@ from rayft.transfer.mapping.source_graph_type import source_graph_type
 from rayft.transfer.renamed_columns import refuse_renamed
 from rayft.transfer.script_runner import ScriptRunner, check_script
 from rayft.transfer.server_zones import ServerZones
-from rayft.transfer.table_import import constrain_keys, sources_of
+from rayft.transfer.table_import import check_kept_keys, constrain_keys, sources_of
 from rayft.transfer.tables.arrow_tables import ParquetTable
 from rayft.transfer.tables.footers import without_footers
 from rayft.transfer.unfinished import unfinished
@@ -159,6 +159,8 @@ class ImportPlan:
 
     def fitted_to(self, database: ImportTarget | None) -> ImportPlan:
         """Adapt the mappings to a database's graph type, or raise ``FileProblem``."""
+        if database:
+            check_kept_keys(database, self.tables)
         return replace(self, tables=fitted_to_graph_type(database, self.tables))
 
     @property

@@ -5,8 +5,12 @@ from itertools import chain
 from typing import Final
 from uuid import uuid4
 
+import numpy as np
+from msgspec import json
+
 from rayft.client.errors import QueryError
-from rayft.graph.cypher.syntax.literals import quoted_name, shown
+from rayft.graph.cypher.syntax.literals import literal, quoted_name, shown
+from rayft.graph.storage.base.names import MERGED, ROWS
 from rayft.transfer.constraints import key_constraint_name, read_constraints
 from rayft.transfer.declared_schema import fitted_to_graph_type
 from rayft.transfer.entities import FileProblem, Skipped
@@ -16,6 +20,7 @@ from rayft.transfer.importer import Importer, ImportReport, check, unwritable
 from rayft.transfer.keyed_rows import KeyedRows
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.model import TableMapping
+from rayft.transfer.refresh.shared_entities import SharedEntities
 from rayft.transfer.tables.table import Table
 
 _INDEXES: Final = "SHOW RANGE INDEXES YIELD labelsOrTypes, properties"
@@ -66,6 +71,7 @@ def import_tables(
         raise FileProblem("choose either append or skip_existing. No rows were written.")
     mapped = [MappedTable(table, mapping, append=append) for table, mapping in tables]
     mapped = fitted_to_graph_type(database, mapped)
+    check_kept_keys(database, mapped)
     may_overlap = not (append or skip_existing) and any(_may_overlap(database, t) for t in mapped)
     report = _rehearsed(database, mapped, asks_graph=may_overlap)
     if report.skipped:
@@ -143,24 +149,53 @@ def sources_of(
     return [*tables, *others, ImpliedNodes(tables)] if tables else [*others]
 
 
-def unique_keys(database: ImportTarget) -> list[Key]:
-    """Return the (label, properties) of each uniqueness constraint on nodes."""
-    constraints = read_constraints(database)
-    return [(one.owner, one.properties) for one in constraints if one.of_nodes and one.is_unique]
+def unique_keys(database: ImportTarget) -> dict[Key, bool]:
+    """The keys of nodes that have a uniqueness constraint, and whether a load has brought each."""
+    rules = (one for one in read_constraints(database) if one.of_nodes and one.is_unique)
+    return {(c.owner, c.properties): c.name.startswith(key_constraint_name(c.owner)) for c in rules}
 
 
 def has_range_index(database: ImportTarget, label: str, key: Sequence[str]) -> bool:
     return [[label], list(key)] in rows_if_allowed(database, _INDEXES)
 
 
+def _keys_of(tables: Sequence[MappedTable]) -> dict[Key, MappedTable | None]:
+    """The keys by which rows find or create nodes, each with its table of nodes, if it has one."""
+    own = {(t.mapping.labels[0], t.mapping.key_properties): t for t in tables if t.mapping.labels}
+    references = (one for t in tables for one in (*t.mapping.ends, *t.mapping.references))
+    keys = [*own, *((one.label, one.key) for one in references if one.create)]
+    return {key: own.get(key) for key in keys if key[1]}
+
+
+def check_kept_keys(
+    database: ImportTarget, tables: Sequence[MappedTable], *, is_whole: bool = False
+) -> None:
+    """Raise ``FileProblem`` if the tables' keys cannot find a merged node's rows of this part.
+
+    Unless the tables are the whole of the part, only a node that has one of these keys counts.
+    """
+    keys = _keys_of(tables)
+    for label in {label for label, _ in keys}:
+        own = [key for name, key in keys if name == label]
+        has = " OR ".join(f"x.{quoted_name(key[0])} IS NOT NULL" for key in own)
+        fields = ([literal(f"{json.encode(name).decode()}:") for name in key] for key in own)
+        kept = " OR ".join(" AND ".join(f"x.{ROWS} CONTAINS {n}" for n in key) for key in fields)
+        match = f"MATCH (x:{MERGED}:{quoted_name(label)}) WHERE NOT ({kept}) AND ($all OR {has})"
+        found = database.run(f"{match} RETURN collect(id(x))", {"all": is_whole})
+        merged = SharedEntities(database, of_nodes=True)
+        merged.read(np.array(found[0][0], np.int64))
+        for one in chain(*merged.listings.values()):
+            if one.part == database.part and label in one.labels:
+                raise FileProblem(
+                    f"a merged node has kept the key {', '.join(one.keys)}, which the input lacks. "
+                    f"If that property was renamed, replace its name in {ROWS}, too. If the input "
+                    "is another source, name its part"
+                )
+
+
 def _unconstrained_keys(database: ImportTarget, tables: Sequence[MappedTable]) -> list[Key]:
-    keys: dict[Key, None] = {}
-    for mapping in (table.mapping for table in tables):
-        if mapping.unique and mapping.labels and mapping.key_properties:
-            keys[mapping.labels[0], mapping.key_properties] = None
-        references = (*mapping.ends, *mapping.references)
-        keys.update({(one.label, one.key): None for one in references if one.create})
-    known = unique_keys(database) if keys else []
+    keys = [key for key, table in _keys_of(tables).items() if not table or table.mapping.unique]
+    known = unique_keys(database) if keys else {}
     return [key for key in keys if key not in known]
 
 
@@ -180,16 +215,22 @@ def repeated_keys(database: ImportTarget, tables: Sequence[MappedTable]) -> Iter
 
 
 def constrain_keys(database: ImportTarget, tables: Sequence[MappedTable]) -> None:
-    """Give each key a uniqueness constraint. Raises ``FileProblem`` if the graph breaks one."""
-    sources = {
-        (t.mapping.labels[:1], t.mapping.key_properties): t.table.source_table for t in tables
-    }
-    # A name is taken if its table had another key before.
-    taken = {one.name for one in read_constraints(database)} if any(sources.values()) else set()
-    for label, key in _unconstrained_keys(database, tables):
-        source = sources.get(((label,), key), "")
+    """Give each key a uniqueness constraint. Raises ``FileProblem`` if the graph breaks one.
+
+    Its name records that a load has brought the key, unless other nodes or rows had it before.
+    """
+    keys = _unconstrained_keys(database, tables)
+    rules = read_constraints(database) if keys else []
+    for label, key in keys:
+        table = _keys_of(tables)[label, key]
+        source = table.table.source_table if table else ""
+        labels = table.mapping.labels if table else ()
+        is_old = any(one.owner in labels and one.properties == key for one in rules)
+        if not (source or is_old or has_any(database, label, key=key[0])):
+            source = f"rows by {', '.join(key)}"
         name = key_constraint_name(label, source)
-        name = f"{quoted_name(name)} " if source and name not in taken else ""
+        # A name is taken if its table had another key before.
+        name = f"{quoted_name(name)} " if source and all(one.name != name for one in rules) else ""
         properties = ", ".join(f"n.{quoted_name(name)}" for name in key)
         pattern = f"(n:{quoted_name(label)})"
         rule = f"FOR {pattern} REQUIRE ({properties}) IS UNIQUE"

@@ -69,6 +69,8 @@ class PastAccess(NamedTuple):
         """Yield the rows of ``rayft.past.states``: one for each state or load, or each author."""
         for _, states in groupby(self._listed(with_reverts), lambda state: state.load):
             row, authors, reverted_by = reduce(_Listed.joined, states)
+            if row[2] and authors and not any(commits for _, commits in authors):
+                continue  # a refresh that has only confirmed rows
             authors = authors if with_authors else []
             visible = [pair for pair in authors if self._may_see(pair[0])]
             for author, commits in visible:
@@ -148,7 +150,7 @@ class PastAccess(NamedTuple):
     def _line(self, author: Author, commits: int) -> str:
         user, operation, metadata, connection = self._described(author)
         parts = [
-            _counted(commits, "commit"),
+            _counted(commits, "commit") if commits else "confirmed rows",
             operation and f"({operation})",
             user and f"by {shown(user)}",
             f"with the metadata {shown(metadata):.{_METADATA_CHARS_MAX}}" if metadata else "",

@@ -105,6 +105,13 @@ def is_followed(encoded: bytes) -> bool:
     return any(author.metadata == FOLLOWED for author, _ in decode_authors(encoded))
 
 
+def without_load_commits(encoded: bytes) -> bytes:
+    """Count no commit for the loads among the authors of a state that only confirms rows."""
+    found = decode_authors(encoded) if LOAD.encode() in encoded else []
+    counts = [(one, count * (LOAD not in client_metadata(one.metadata))) for one, count in found]
+    return msgpack.encode(counts) if counts else encoded
+
+
 def client_metadata(packed: bytes) -> dict[str, Any]:
     """Decode the client's transaction metadata. Malformed metadata is ignored."""
     try:

@@ -28,6 +28,7 @@ from rayft._lazy_modules import LazyModule
 from rayft.actors.base.bookmarks import bookmark_of, place_of
 from rayft.actors.base.timeline import SKEW_MS, Reading
 from rayft.actors.database.databases.positions import PastPosition
+from rayft.actors.database.past.authors import without_load_commits
 from rayft.actors.database.past.journal import (
     Mark,
     appended,
@@ -235,6 +236,8 @@ class Past:
                 kept.append(
                     encode(WriteSet(write_set.steps, triggers=changes)) if is_reencoded else encoded
                 )
+        if decoded and not any(one.steps or one.triggers for one in decoded):
+            authors = without_load_commits(authors)
         # All servers must agree on the first state that includes triggers. So that state starts a
         # new period, even if this entry adds nothing to the journal.
         begins_triggers = with_triggers and not period.has_triggers

@@ -1,17 +1,18 @@
 """A merge of nodes that keeps their keys (``graph/library/listings.py``)."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.library.apoc.refactoring import MergeOptions, merge_into
 from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.apoc.support.hidden_values import check_nothing_hidden
-from rayft.graph.library.listings import Listing, is_merged, listings_of, recorded
-from rayft.graph.storage.base.names import MERGED, PART, ROWS
+from rayft.graph.library.listings import Listing, is_merged, listings_at, recorded
+from rayft.graph.storage.base.names import MERGED
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import KEY, NODE, UNIQUE
 from rayft.graph.values.references import NodeRef
+from rayft.graph.values.vector import Vector
 
 KEYED_MERGES = Namespace()
 
@@ -38,7 +39,8 @@ def merge_nodes(call: Call, nodes: Sequence[Any] | None, keys: Any) -> Iterator[
         values = {key: v for id in reversed(ids) for key, v in root.node_properties(id).items()}
         held = root.node_properties(first)
         filled = {key: value for key, value in values.items() if key not in held}
-        merge_into(call, NodeRef(first), others, filled | recorded(listings), MergeOptions.of(None))
+        filled |= dict.fromkeys(_taken_keys(call, listings, values)) | recorded(listings)
+        merge_into(call, NodeRef(first), others, filled, MergeOptions.of(None))
         call.changes.add_labels(NodeRef(first), [MERGED] * is_merged(listings))
         survivors |= dict.fromkeys(others, first)
     yield (NodeRef(first),)
@@ -50,12 +52,28 @@ def _survivor(survivors: Mapping[int, int], id: int) -> int:
     return id
 
 
+def _unique_keys(root: GraphReads, labels: Iterable[str]) -> list[tuple[str, tuple[str, ...]]]:
+    rules = (rule for label in labels for rule in root.constraints_on(NODE, label))
+    return [(rule.label, rule.properties) for rule in rules if rule.kind in (UNIQUE, KEY)]
+
+
+def _taken_keys(call: Call, rows: Sequence[Listing], values: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the kept keys whose winning value another node has, under another row's label."""
+    labels = [{*one.labels} for one in rows]
+    for label, key in _unique_keys(call.graph, set.union(*labels) - set.intersection(*labels)):
+        wanted = [*map(values.get, key)]
+        givers = [one for one in rows if [*map(one.key, key)] == wanted and None not in wanted]
+        if givers and all(label not in one.labels for one in givers):
+            index = call.root.find_index(label, key)
+            columns = [Vector.from_values([value]) for value in wanted]
+            if index and len(call.root.index_lookup_rows(index, columns)[1]):
+                yield from key
+
+
 def _keyed_listings(root: GraphReads, id: int, keys: Sequence[str]) -> list[Listing]:
     values = root.node_properties(id)
-    labels = root.labels_of(id)
-    rules = [rule for label in labels for rule in root.constraints_on(NODE, label)]
-    names = {*keys, *(key for r in rules if r.kind in (UNIQUE, KEY) for key in r.properties)}
-    listings = listings_of(values.get(PART), values.get(ROWS), labels, values)
+    names = {*keys}.union(*(key for _, key in _unique_keys(root, root.labels_of(id))))
+    listings = listings_at(root, id)
     for listing in listings:
         listing.keep_keys(values, () if listing.keys else names)
         if not listing.keys:

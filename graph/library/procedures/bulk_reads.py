@@ -85,7 +85,8 @@ def _read(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
     columns = (nulls if key in unused else read(ids, key) for key in keys)
     if not alive.all():  # deleted or hidden entities get nulls
         places = alive.cumsum() * alive
-        columns = (_after_null(read(ids[alive], key)).take(places) for key in keys)
+        found = (read(ids[alive], key).to_list() for key in keys)
+        columns = (Vector.from_values([None, *values]).take(places) for values in found)
     yield Chunk({"page": _page(call, len(ids), columns)}, 1)
 
 
@@ -96,11 +97,8 @@ def _check_visible(call: Call, ids: IntArray, key: str, of_nodes: bool) -> None:
     )
     if (seen != held).any():
         cause = f"This user may not read {key}, which says what other sources have loaded."
-        raise CypherArgumentError(ErrorText(cause, "Load as a user who may read all properties."))
-
-
-def _after_null(values: Vector) -> Vector:
-    return Vector.from_values([None, *values.to_list()])
+        remedy = f"Load as a user who may read all properties, or has GRANT READ {{{ROWS}}}."
+        raise CypherArgumentError(ErrorText(cause, remedy))
 
 
 def _unreadable(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:

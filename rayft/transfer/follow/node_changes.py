@@ -13,7 +13,6 @@ from typing import Final, NamedTuple
 import numpy as np
 
 from rayft.graph.storage.base.distinct import among, common, distinct
-from rayft.graph.storage.base.names import PART, ROWS
 from rayft.graph.values.vector import IntArray
 from rayft.transfer.entity_batches import Batch, Keys
 from rayft.transfer.existing import SEVERAL, Existing
@@ -25,18 +24,14 @@ from rayft.transfer.refresh.difference import NEW, RefreshChanges, RefreshRows
 from rayft.transfer.refresh.hashes import cell_hashes
 from rayft.transfer.refresh.matching import as_stored
 from rayft.transfer.refresh.shared_changes import SharedChanges
-from rayft.transfer.refresh.stored import StoredEntities, joined_ids, owners, read_each
+from rayft.transfer.refresh.stored import StoredEntities, ids_where, joined_ids, owners, read_each
+from rayft.transfer.refresh.writer import HAS_PARTS_LINKS
 from rayft.transfer.table_import import ImpliedNodes
 
 NodeKey = tuple[str, tuple[str, ...]]  # a label, and the properties by which rows refer to it
 
 _BY_LABEL: Final = """
 UNWIND $ids AS i MATCH (n) WHERE id(n) = i UNWIND labels(n) AS label RETURN label, collect(i)
-"""
-_NEEDED_BY_OTHERS: Final = f"""
-UNWIND $ids AS i MATCH (n) WHERE id(n) = i AND (coalesce(n.{PART}, n.{ROWS}) IS NOT NULL
-    OR EXISTS {{ (n)-[r]-() WHERE coalesce(r.{PART}, r.{ROWS}) IS NOT NULL }})
-RETURN 1 LIMIT 1
 """
 
 
@@ -130,7 +125,9 @@ class NodeChanges:
             ids[numbers] = self._with_new_ids(rows.ids)
         self._add_rows(matched)
         self.deleted -= self._kept
-        if self.deleted and self._database.run(_NEEDED_BY_OTHERS, {"ids": list(self.deleted)}):
+        gone = np.fromiter(self.deleted, np.int64)
+        is_own = owners(self._database, gone, of_nodes=True).own.all()
+        if not is_own or len(ids_where(self._database, gone, HAS_PARTS_LINKS)):
             raise RefreshNeeded("a deleted row's node is merged, or another part needs it")
         return found
 

@@ -94,7 +94,7 @@ class GraphKeys:
         A label's keys are its properties in ``ids``; failing that, those with a uniqueness
         constraint; failing that, those named like an id.
         """
-        constrained = unique_keys(self._database) if self._database and self.properties else []
+        constrained = unique_keys(self._database) if self._database and self.properties else {}
         found = []
         for label, properties in self.properties.items():
             (subject,) = names.subjects([label])

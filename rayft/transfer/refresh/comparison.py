@@ -9,7 +9,7 @@ label are not removed. Nor is anything removed that another part has loaded (``u
 from collections import defaultdict
 from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from dataclasses import replace
-from functools import partial
+from functools import cache, partial
 from itertools import chain
 
 import numpy as np
@@ -39,7 +39,7 @@ from rayft.transfer.refresh.resolved_keys import ResolvedKeys
 from rayft.transfer.refresh.shared_entities import kept_keys
 from rayft.transfer.refresh.stored import StoredEntities, check_readable, joined_ids, read_each
 from rayft.transfer.refresh.unclaimed import Sparing
-from rayft.transfer.table_import import Key, sources_of
+from rayft.transfer.table_import import Key, check_kept_keys, sources_of
 
 
 class TableComparison:
@@ -69,11 +69,12 @@ class TableComparison:
         )
         guesses = not (database.part or following)
         self._sparing = Sparing(database, self._difference, tables, self._answer, guesses)
-        self._linked: dict[tuple[str, int, str], IntArray] = {}
+        self._linked = cache(self._linked_nodes)
         self._new_keys: dict[NodeIdentity, tuple[dict[str, int], IntArray]] = {}
 
     def run(self, *, tracks_ids: bool) -> Difference:
         """Compare the tables with the graph in one pass. ``KeyedRows`` explains ``tracks_ids``."""
+        check_kept_keys(self._database, self._tables, is_whole=self._answer != "leave")
         rows = KeyedRows(sources_of(self._tables), tracks_ids=tracks_ids)
         ids = self._compare_nodes(rows.nodes())
         rows.table.add_graph_ids(ids)
@@ -269,17 +270,15 @@ class TableComparison:
         (writes,) = stored_foreign_keys(self._database, [(batch, nodes)], shared)
         self._write_foreign_keys(writes)
         if batch.key_values and batch.single:
-            resolved.add(batch, nodes, self._linked_nodes(batch.names[0][0], *batch.single))
+            resolved.add(batch, nodes, self._linked(batch.names[0][0], *batch.single))
 
     def _linked_nodes(self, kind: str, own_end: int, label: str) -> IntArray:
         """The stored nodes at ``own_end`` of a relationship whose other end has ``label``."""
-        if (kind, own_end, label) not in self._linked:
-            ends = self._relationships.members(kind).ends
-            nodes = ends[own_end]
-            if label and len(nodes):
-                nodes = nodes[among(ends[1 - own_end], self._nodes.members(label).ids)]
-            self._linked[kind, own_end, label] = distinct(nodes)
-        return self._linked[kind, own_end, label]
+        ends = self._relationships.members(kind).ends
+        nodes = ends[own_end]
+        if label and len(nodes):
+            nodes = nodes[among(ends[1 - own_end], self._nodes.members(label).ids)]
+        return distinct(nodes)
 
     def _write_foreign_keys(self, writes: Iterable[RefreshRows]) -> None:
         for rows in writes:

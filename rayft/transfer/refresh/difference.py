@@ -109,6 +109,16 @@ class RefreshChanges:
     def released_count(self) -> int:
         return sum(len(rows.ids) for rows in self.released)
 
+    def spare(self, ids: IntArray) -> None:
+        """Neither remove nor overwrite these entities. Rows that would change one are added."""
+        is_spared = np.isin(self.removed, ids)
+        self.spared += int(is_spared.sum())
+        self.removed = self.removed[~is_spared]
+        for rows in self.rows:
+            rows.ids[np.isin(rows.ids, ids)] += NEW
+            for differs in rows.differs.values():
+                differs[rows.added] = False
+
     def summary(self) -> RefreshSummary:
         added = sum(len(rows.added) for rows in self.rows)
         updated = [rows.ids[rows.changed] for rows in self.rows]

@@ -85,9 +85,9 @@ class Matcher:
         keeps_origins: bool,
     ) -> None:
         self._answer = options.unclaimed
-        self._existing = Existing(database)
         self._holdings: dict[str, Holdings] = {}
         self.shared = SharedChanges(database, of_nodes=of_nodes, answer=self._answer)
+        self._existing = Existing(database, self.shared)
         # By label or type: the rows of a new part that find what another load may have brought.
         self.doubtful: Counter[str] = Counter()
         self._implied = implied
@@ -109,7 +109,9 @@ class Matcher:
         if name not in self._holdings:
             members = self.members(name)
             own, unnamed, shared = owners(self._database, members.ids, of_nodes=self._of_nodes)
-            shared[shared] = self.shared.has_own(members.ids[shared])
+            self.shared.read(ids := members.ids[shared])
+            listings = (self.shared.listings[entity] for entity in ids.tolist())
+            shared[shared] = [any(o.part == self._database.part for o in some) for some in listings]
             unclaimed = members.subset(unnamed if self._database.part else ~own & ~shared)
             found = members.subset(own), members.subset(~own), shared[~own], unclaimed
             self._holdings[name] = Holdings(*found)

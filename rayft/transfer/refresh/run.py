@@ -21,7 +21,7 @@ from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.plan import ImportPlan, goes_on
 from rayft.transfer.refresh.comparison import TableComparison
 from rayft.transfer.refresh.difference import NOT_DONE, Difference, RefreshOptions
-from rayft.transfer.refresh.stored import read_pages
+from rayft.transfer.refresh.stored import ids_where, read_pages
 from rayft.transfer.refresh.summary import RefreshSummary
 from rayft.transfer.refresh.writer import DifferenceWriter
 from rayft.transfer.table_import import constrain_keys, repeated_keys
@@ -79,10 +79,10 @@ def refresh_tables(
     with before_writing():
         difference = compare()
         _note_retyped(database, difference)
-    summary, problems = difference.summary(), tuple(_problems(difference, options))
+    problems = tuple(_problems(difference, options))
     if options.dry_run:
         problems += tuple(repeated_keys(database, tables))
-        return replace(summary, problems=problems, dry_run=True)
+        return replace(difference.summary(), problems=problems, dry_run=True)
     if problems:
         raise FileProblem("\n".join([*problems, NOT_DONE]))
     files = ", ".join(dict.fromkeys(one.table.origin for one in tables))
@@ -93,14 +93,18 @@ def refresh_tables(
         state += ", except for removed ones whose unique values other rows take over"
     with _writing(state):
         attempts = 1
-        while (writer := _add_and_update(database, difference)) is None:
-            difference = compare()
+        latest = difference
+        while (writer := _add_and_update(database, latest)) is None:
+            latest = compare()
             attempts += 1
-            if any(_problems(difference, options)) or attempts > ATTEMPTS_MAX:
+            if any(_problems(latest, options)) or attempts > ATTEMPTS_MAX:
                 raise ImportStopped("the graph or the input has changed during the refresh")
     with _writing("only deletions are left"):
         writer.remove()
-    return replace(summary, before=database.before, after=database.after)
+    left = ids_where(database, difference.deleted(of_nodes=True), "true")
+    for changes in difference.labels.values():
+        changes.spare(left)  # another client has merged or shared them meanwhile
+    return replace(difference.summary(), before=database.before, after=database.after)
 
 
 def _note_retyped(database: ImportTarget, difference: Difference) -> None:

@@ -6,13 +6,12 @@ from typing import Any
 
 import numpy as np
 
-from rayft.graph.library.listings import Listing, is_merged, taken_back, with_label
-from rayft.graph.storage.base.names import MERGED, ROWS
+from rayft.graph.library.listings import is_merged, taken_back
+from rayft.graph.storage.base.names import MERGED
 from rayft.graph.values.vector import IntArray, Vector
-from rayft.transfer.entities import FileProblem
 from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.refresh.difference import RefreshChanges, RefreshRows
-from rayft.transfer.refresh.shared_entities import ListedRows, SharedEntities, kept_key
+from rayft.transfer.refresh.shared_entities import ListedRows, SharedEntities
 from rayft.transfer.refresh.stored import joined_ids
 
 
@@ -23,7 +22,6 @@ class SharedChanges(SharedEntities):
         super().__init__(database, of_nodes=of_nodes, answer=answer)
         self._rows: list[tuple[RefreshRows, IntArray, ListedRows]] = []
         self.lost_labels: dict[str, list[int]] = defaultdict(list)
-        self._leaves_unclaimed = answer == "leave"
         self._released: list[tuple[RefreshChanges, list[int]]] = []
         self._taken_back: dict[int, dict[str, Any]] = defaultdict(dict)
         # The nodes that lose a row's label, so that no later refresh finds its relationships, each
@@ -49,8 +47,6 @@ class SharedChanges(SharedEntities):
         released = []
         for entity in ids.tolist():
             rest = self.listings[entity]
-            if keys and not self._leaves_unclaimed:
-                _check_keys([one for one in with_label(rest, labels[0]) if one.part == part], keys)
             if gone := self.drop(entity, labels[0], keys):
                 released.append(entity)
             if gone and rest:
@@ -74,7 +70,7 @@ class SharedChanges(SharedEntities):
             masks = self.writable(listed)
             for name, differs in rows.differs.items():
                 differs[numbers] &= masks.get(name, False)
-            changes[rows.names[0]].rows += self._writes(listed.ids.tolist())
+            changes[rows.names[0]].rows += self._writes([*dict.fromkeys(listed.ids.tolist())])
         self._rows.clear()
 
     def _writes(self, entities: Sequence[int]) -> Iterator[RefreshRows]:
@@ -89,13 +85,3 @@ class SharedChanges(SharedEntities):
             # Only their number tells the writer that these are relationships.
             ends = () if self._of_nodes else (ids, ids)
             yield RefreshRows((), ids, ends, columns, dict.fromkeys(names, ids >= 0))
-
-
-def _check_keys(own: Sequence[Listing], keys: Collection[Sequence[str]]) -> None:
-    """Raise ``FileProblem`` if none of ``keys`` can find a merged node's rows."""
-    if own and all(one.keys and kept_key(one, key) is None for one in own for key in keys):
-        raise FileProblem(
-            f"a merged node has kept the key {', '.join(own[0].keys)}, which the input lacks. If "
-            f"that property was renamed, replace its name in {ROWS}, too. If the node is another "
-            "source's, answer 'leave' for unclaimed facts"
-        )

@@ -15,7 +15,7 @@ from rayft.graph.library.procedures.bulk_procedures import SEVERAL
 from rayft.graph.storage.base.names import PART, ROWS
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 from rayft.transfer.entities import FileProblem
-from rayft.transfer.entity_batches import KEY_SEPARATOR, Batch, Matching, id_text
+from rayft.transfer.entity_batches import Batch, Matching, key_text
 from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.refresh.stored import owners, read_rows, rows_of
 
@@ -66,12 +66,6 @@ class SharedEntities:
         except GraphError as error:
             raise FileProblem(str(error)) from None
 
-    def has_own(self, ids: IntArray) -> BoolArray:
-        """Whether this part lists each of these entities."""
-        self.read(ids)
-        parts = ({one.part for one in self.listings[entity]} for entity in ids.tolist())
-        return np.array([self.database.part in some for some in parts], np.bool_)
-
     def add(
         self, ids: IntArray, names: Sequence[str], columns: Mapping[str, Vector], key: Sequence[str]
     ) -> ListedRows:
@@ -82,7 +76,7 @@ class SharedEntities:
         found = ListedRows(ids, [], [name for name in columns if name not in key])
         for row, entity in enumerate(ids.tolist()):
             values = {name: column[row] for name, column in cells.items()}
-            text = KEY_SEPARATOR.join(id_text(values[name]) for name in key if name in values)
+            text = key_text([values[name] for name in key if name in values])
             listings = self.listings[entity]
             candidates = with_label(listings, names[0])
             same = [one for one in candidates if not one.keys or kept_key(one, key) == text]
@@ -139,8 +133,10 @@ class SharedEntities:
 
 def kept_key(listing: Listing, key: Sequence[str]) -> str | None:
     """A listing's value of a key, as an import compares it; None if it lacks a property."""
-    has_key = listing.keys.keys() >= set(key)
-    return KEY_SEPARATOR.join(id_text(listing.key(name)) for name in key) if has_key else None
+    if len(key) == 1 and type(value := listing.keys.get(key[0])) in (int, str):
+        return str(value)
+    values = [*map(listing.key, key)]
+    return None if None in values else key_text(values)
 
 
 def kept_keys(

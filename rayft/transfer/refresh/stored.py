@@ -131,6 +131,12 @@ def rows_of(
         yield from database.run(f"{query} {clauses}", {"ids": some})
 
 
+def ids_where(database: ImportTarget, nodes: IntArray, condition: str) -> IntArray:
+    """Those of the nodes that exist, and meet a condition on ``x``."""
+    pages = rows_of(database, nodes, f"AND {condition} RETURN collect(i)")
+    return np.array([node for (some,) in pages for node in some], np.int64)
+
+
 def read_each(
     database: ImportTarget, reads: Sequence[tuple[IntArray, Sequence[str]]], *, of_nodes: bool
 ) -> Iterator[Pages]:

@@ -1,8 +1,8 @@
 """Spares the entities that a refresh would delete, but that are or may be another source's.
 
-A node stays while relationships of other parts lead to it. Sources without parts of their own can
-be told apart only by their traces: a node that also has another table's key may have been merged,
-and an entity with other columns may be another table's. Then the user must say whose these are.
+A node stays while relationships of other parts lead to it. Without parts, the user must say whose
+the facts are at a node that also stands for a row of another table, and those with other columns.
+A table is known by the constraint that its load has made, or by a node that is that table's alone.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -19,9 +19,9 @@ from rayft.graph.storage.base.names import MERGED, PART, ROWS
 from rayft.graph.values.vector import IntArray
 from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.mapping.mapped_table import MappedTable
-from rayft.transfer.refresh.difference import NEW, Difference, RefreshChanges
+from rayft.transfer.refresh.difference import Difference, RefreshChanges
 from rayft.transfer.refresh.shared_entities import SharedEntities, kept_key
-from rayft.transfer.refresh.stored import StoredEntities, joined_ids, owners, rows_of
+from rayft.transfer.refresh.stored import StoredEntities, ids_where, joined_ids, owners, rows_of
 from rayft.transfer.table_import import Key, unique_keys
 
 _ATTACHED: Final = "MATCH (x)-[r]-() RETURN collect(i), collect(id(r))"
@@ -41,7 +41,7 @@ class Sparing:
     _guesses: bool  # whether traces count that a single source might also leave
 
     @cached_property
-    def _keys(self) -> list[Key]:
+    def _keys(self) -> dict[Key, bool]:
         return unique_keys(self._database)
 
     def spare_nodes(self, label: str) -> None:
@@ -49,12 +49,12 @@ class Sparing:
         changes = self._difference.labels[label]
         what = f"nodes :{label} would be deleted"
         keys = (t.mapping.key_properties for t in self._tables if label in t.mapping.labels)
-        for other, nodes in self._with_other_keys(changes.removed, (label, next(keys, ())), "(x)"):
+        for other, nodes in self._with_other_keys(changes.removed, (label, next(keys, ()))):
             if not self._is_input(other):
                 self.doubt(changes, nodes, f"{what} that {_shown(other)}")
         nodes, attached = self._attached(changes.removed)
         found = owners(self._database, attached, of_nodes=False)
-        _spare(changes, needed := distinct(nodes[~found.own & ~found.unnamed]))
+        changes.spare(needed := distinct(nodes[~found.own & ~found.unnamed]))
         nodes_in_doubt = without(distinct(nodes[found.unnamed & ~found.own]), needed)
         self.doubt(changes, nodes_in_doubt, f"{what} with relationships that no part has loaded")
         self._detach(attached[np.isin(nodes, changes.removed)])
@@ -123,29 +123,34 @@ class Sparing:
         )
 
     def _with_other_keys(
-        self, nodes: IntArray, own: Key, pattern: str
+        self, nodes: IntArray, own: Key, pattern: str = "(x)"
     ) -> Iterator[tuple[Key, IntArray]]:
         """Yield each other table's key, with those of the nodes that stand for its rows, too.
 
         That is so for all with the key if ``pattern`` occurs at a node that only it can name.
         """
-        if self._answer == "take" or not own[0]:
+        if self._answer == "take" or not (own[0] and len(nodes)):
             return
-        labels = {label for (label,) in rows_of(self._database, nodes, _LABELS)}
-        keys = [key for key in self._keys if key[0] in labels and key != own] if labels else []
-        keyless = labels - {own[0], MERGED, *(key[0] for key in keys)} if self._guesses else ()
+        database = self._database
+        labels = {label for (label,) in rows_of(database, nodes, _LABELS)} - {MERGED}
+        keys = [key for key in self._keys if key[0] in labels and key != own]
+        keyless = labels - {own[0], *(key[0] for key in keys)} if self._guesses else ()
         for other in [*keys, *((label, ()) for label in keyless)]:
-            pages = rows_of(self._database, nodes, f"AND {_has(other)} RETURN collect(i)")
-            found = np.array([node for (some,) in pages for node in some], np.int64)
-            named = " OR ".join(map(_has, [own] if other[1] else [own, *self._keys]))
-            query = f"MATCH {pattern} WHERE {_has(other)} AND NOT ({named}) RETURN 1 LIMIT 1"
-            if len(found) and self._database.run(query, {"part": self._database.part}):
+            found = ids_where(database, nodes, _has(other))
+            # A label without a key may be a mark that nodes of many labels get.
+            is_alone = "" if other[1] else "AND all(label IN labels(x) WHERE label IN $labels)"
+            query = f"MATCH {pattern} WHERE {_has(other)} AND NOT ({_has(own)}) {is_alone}"
+            parameters = {"part": database.part, "labels": [*labels]}
+            if len(found) and database.run(f"{query} RETURN 1 LIMIT 1", parameters):
                 yield other, found
-            elif other[1] and not self._is_input(other):
-                yield other, self._merged(found, own, other)
+            elif not self._is_input(other):
+                yield other, self._merged(nodes, found, own, other)
 
-    def _merged(self, nodes: IntArray, own: Key, other: Key) -> IntArray:
-        """The nodes that list a row of the table ``other``, or have both its label and its key."""
+    def _merged(self, nodes: IntArray, found: IntArray, own: Key, other: Key) -> IntArray:
+        """The nodes that list a row of ``other``, and all ``found`` if that key is a table's.
+
+        Unless a load has brought the input's own key, any with another label and name may be.
+        """
         is_plain, _, is_shared = owners(self._database, nodes, of_nodes=True)
         shared = SharedEntities(self._database, of_nodes=True)
         shared.read(nodes[is_shared])
@@ -155,29 +160,20 @@ class Sparing:
             for one in rows
             if one.part == self._database.part and _is_of(one, other) and not _is_of(one, own)
         ]
-        differs = self._guesses and other[0] != own[0] and other[1] != own[1]
-        return nodes[np.isin(nodes, listing) | (is_plain & differs)]
+        differs = other[0] != own[0] and other[1] not in ((), own[1])
+        is_table = self._guesses and (self._keys.get(other) if self._keys.get(own) else differs)
+        return nodes[np.isin(nodes, listing) | (is_plain & np.isin(nodes, found) & bool(is_table))]
 
     def doubt(self, changes: RefreshChanges, ids: IntArray, text: str) -> None:
         """Apply the user's answer to some entities that would be lost, or ask for it."""
         if self._answer == "leave":
-            _spare(changes, ids)
+            changes.spare(ids)
         elif not self._answer and len(ids):
             self._difference.doubts.append(f"{len(ids):,} {text}")
 
 
-def _spare(changes: RefreshChanges, ids: IntArray) -> None:
-    is_spared = np.isin(changes.removed, ids)
-    changes.spared += int(is_spared.sum())
-    changes.removed = changes.removed[~is_spared]
-    for rows in changes.rows:
-        rows.ids[np.isin(rows.ids, ids)] += NEW
-        for differs in rows.differs.values():
-            differs[rows.added] = False
-
-
 def _is_of(listing: Listing, key: Key) -> bool:
-    return key[0] in listing.labels and kept_key(listing, key[1]) is not None
+    return key[0] in listing.labels and (not listing.keys or kept_key(listing, key[1]) is not None)
 
 
 def _has(key: Key) -> str:
@@ -186,6 +182,5 @@ def _has(key: Key) -> str:
 
 
 def _shown(key: Key) -> str:
-    if not key[1]:
-        return f"have another table's label, :{key[0]}"
-    return f"have another table's key, {', '.join(key[1])} of :{key[0]}"
+    what = f"key, {', '.join(key[1])} of" if key[1] else "label,"
+    return f"have another table's {what} :{key[0]}"

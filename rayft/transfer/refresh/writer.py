@@ -35,13 +35,11 @@ from rayft.transfer.tables.table import BLOCK_ROWS
 from rayft.transfer.unfinished import DELETE_NODES, DELETE_RELATIONSHIPS
 
 _MERGE: Final = f"CALL {MERGE_ROWS}($rows) YIELD first RETURN first"
-_EACH_NODE: Final = "UNWIND $ids AS i MATCH (n) WHERE id(n) = i"
+_EACH_NODE: Final = "UNWIND $ids AS i MATCH (x) WHERE id(x) = i"
+HAS_PARTS_LINKS: Final = f"EXISTS {{ (x)-[r]-() WHERE coalesce(r.{PART}, r.{ROWS}) IS NOT NULL }}"
 # Since the comparison, another client may have merged a node, or have loaded another part there.
-_DELETE_OWN: Final = f"""
-{_EACH_NODE} AND n.{ROWS} IS NULL AND coalesce(n.{PART}, '') = $part
-    AND NOT EXISTS {{ (n)-[r]-() WHERE coalesce(r.{PART}, r.{ROWS}) IS NOT NULL }}
-DETACH DELETE n
-"""
+_IS_OWN: Final = f"x.{ROWS} IS NULL AND coalesce(x.{PART}, '') = $part AND NOT {HAS_PARTS_LINKS}"
+_DELETE_OWN: Final = f"{_EACH_NODE} AND {_IS_OWN} DETACH DELETE x"
 
 
 class DifferenceWriter:
@@ -68,7 +66,7 @@ class DifferenceWriter:
             else:
                 knows_ids = False
         for label, ids in self._difference.gained_labels.items():
-            self._for_each(f"{_EACH_NODE} SET n:{quoted_name(label)}", ids)
+            self._for_each(f"{_EACH_NODE} SET x:{quoted_name(label)}", ids)
         return knows_ids
 
     def confirm(self) -> None:
@@ -96,7 +94,7 @@ class DifferenceWriter:
             self._remove_label(label, ids)
 
     def _remove_label(self, label: str, ids: IntArray) -> None:
-        self._for_each(f"{_EACH_NODE} REMOVE n:{quoted_name(label)}", ids)
+        self._for_each(f"{_EACH_NODE} REMOVE x:{quoted_name(label)}", ids)
 
     def _update_all(self, groups: list[RefreshRows], handovers: Handovers, delete: str) -> None:
         """Update the stored entities, which releases the unique values that new entities need."""

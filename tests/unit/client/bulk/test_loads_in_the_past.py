@@ -74,6 +74,20 @@ def test_each_load_is_one_named_state(db: rayft.Database, tmp_path: Path) -> Non
     assert db.refresh_nodes([{"id": 1}], "Person", key="id", dry_run=True).after is None
 
 
+def test_an_unchanged_refresh_is_not_listed_but_confirms_its_rows(db: rayft.Database) -> None:
+    db.import_nodes([{"id": 1, "x": 1}], "Person", key="id")
+    load = db.refresh_nodes([{"id": 1, "x": 2}], "Person", key="id")
+    states = db.query(STATES).data()
+    assert [state["operation"] for state in states] == ["refresh", "import"]
+    assert states[0]["previous"] == states[1]["bookmark"]
+    again = db.refresh_nodes([{"id": 1, "x": 2}], "Person", key="id")
+    assert db.query(STATES).data() == states
+    with pytest.raises(rayft.QueryError, match="1 conflict"):
+        db.query(REVERT, before=load.before, after=load.after)
+    with pytest.raises(rayft.QueryError, match="confirmed rows"):
+        db.query(REVERT, before=load.before, after=again.after)
+
+
 def test_an_interrupted_import_shows_only_its_rows(
     db: rayft.Database, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -35,6 +35,20 @@ def test_changes_reach_a_merged_node(db, source):
         assert rows(db, CUSTOMERS)[-1][0] == 9
 
 
+def test_a_renamed_key_stops_the_subscriber(db, source):
+    source.run(SHOP)
+    with db.follow(source.address) as follower:
+        db.query(MERGE)
+        source.run("ALTER TABLE customers RENAME id TO code; UPDATE customers SET city = 'Rome'")
+        with pytest.raises(rayft.RayftError, match="replace its name in rayftRows"):
+            follower.catch_up()
+    db.query("""MATCH (n:RayftMerged) SET n.rayftRows = replace(n.rayftRows, '"id"', '"code"')""")
+    with db.follow(source.address) as follower:
+        assert follower.catch_up() == 0
+    found = rows(db, "MATCH (c:Customer {city: 'Rome'}) RETURN c.code ORDER BY c.code")
+    assert found == [[1], [3], [4], [5]]
+
+
 def test_a_subscriber_has_no_part(db, source):
     source.run(SHOP)
     with (

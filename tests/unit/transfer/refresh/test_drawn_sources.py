@@ -12,7 +12,6 @@ import rayft
 pytestmark = pytest.mark.extended(needs="generated cases")
 
 DAYS = 6
-COLUMNS = ("name", "born", "city", "rank")
 GRAPH = """
 RETURN COLLECT { MATCH (n:!Office) RETURN [id(n), labels(n), properties(n)] ORDER BY id(n) },
     COLLECT { MATCH (a)-[r]->(b) RETURN [type(r), id(a), id(b), properties(r)] ORDER BY id(r) }
@@ -60,9 +59,6 @@ class Days:
         self.knows: dict[Source, list[dict[str, int]]] = {one: [] for one in self.sources}
         self.terms: dict[Source, list[dict[str, int]]] = {one: [] for one in self.sources}
         self.last_merge: Any = None
-        self.reverted: set[Row] = (
-            set()
-        )  # the rows of nodes that may have values of their former twin
 
     def change(self, source: Source) -> None:
         random = self.random
@@ -138,20 +134,17 @@ class Days:
         self.nodes = [node for node in self.nodes if node not in nodes]
         self.nodes.append([row for node in nodes for row in node])
 
-    def revert(self) -> bool:
+    def revert(self) -> None:
+        """Take the last merge back. Each row goes to the node that had its key before."""
         span, nodes = self.last_merge
         self.last_merge = None
-        merged = self.node_of(nodes[0][0])
-        if merged is None or any(self.node_of(n[0]) is not merged for n in nodes):
-            return False
-        if any(self.node_of(row) is not merged for node in nodes for row in node):
-            return False
         self.db.query(
             "REVERT DATABASE neo4j BETWEEN $before AND $after ON CONFLICT KEEP PAST", span
         )
-        self.nodes = [node for node in self.nodes if node is not merged] + nodes
-        self.reverted |= {(source, key) for source in self.sources for _, key in nodes[0]}
-        return True
+        rows = [row for node in self.nodes for row in node]
+        groups = [[row for row in rows if any(same_key(row, o) for o in node)] for node in nodes]
+        taken = [row for group in groups for row in group]
+        self.nodes = [node for node in self.nodes if node[0] not in taken] + [*filter(None, groups)]
 
     def check(self) -> None:
         ids = self.graph_ids()
@@ -159,11 +152,13 @@ class Days:
         for id, labels, values in stored:
             node = self.nodes[ids.index(id)]
             rows = [self.rows[source][key] for source, key in node]
+            wanted = {name: v for row in rows[::-1] for name, v in row.items() if v is not None}
+            is_merged = not all(same_key(row, node[0]) for row in node)
+            assert ("RayftMerged" in labels) == is_merged
             assert {*labels} - {"RayftMerged"} == {source.label for source, _ in node}
-            for name in COLUMNS:
-                wanted = next((row[name] for row in rows if row.get(name) is not None), None)
-                is_left_over = wanted is None and self.reverted.intersection(node)
-                assert is_left_over or values.get(name) == wanted, (name, node)
+            assert (values.pop("rayftRows", None) is None) == (len(node) == 1)
+            assert values.pop("rayftPart", "") == (node[0][0].part if len(node) == 1 else "")
+            assert values == wanted, node
         id_of = {row: id for id, node in zip(ids, self.nodes, strict=True) for row in node}
         assert Counter(
             (a, b, values["since"], values.get("rayftPart", ""))
@@ -198,7 +193,8 @@ def test_the_graph_equals_the_model(db: rayft.Database, seed: int) -> None:
         for source in days.random.sample(days.sources, 3):
             days.change(source)
             days.refresh(source)
-        if days.last_merge and days.random.random() < 0.6 and days.revert():
+        if days.last_merge and days.random.random() < 0.6:
+            days.revert()
             for source in days.sources:
                 days.refresh(source)
         # A value that its row has given up is replaced by the next refresh of the other row.

@@ -35,6 +35,18 @@ def test_a_later_denial_covers_kept_keys() -> None:
                 with pytest.raises(rayft.QueryError, match="may not read rayftRows"):
                     cy.refresh_nodes([], "Person", key="id", max_removed=1)
                 assert cy.refresh_nodes([{"id": 1}], "City", key="id", part="map").unchanged == 1
+                ada.query("GRANT READ {rayftRows} ON GRAPH neo4j NODES Person TO clerk")
+                assert [*cy.query(SEEN).single()[0]] == ["rayftRows"]
+                ada.import_nodes([{"id": 1, "tax": 5}], "City", key="id", part="taxes")
+                ada.query("DENY READ {tax} ON GRAPH neo4j TO clerk")
+                with pytest.raises(rayft.QueryError, match=r"GRANT READ \{rayftRows"):
+                    cy.refresh_nodes([{"id": 1, "size": 2}], "City", key="id", part="map")
+                ada.query("GRANT READ {rayftRows} ON GRAPH neo4j TO clerk")
+                assert cy.refresh_nodes(
+                    [{"id": 1, "size": 2}], "City", key="id", part="map"
+                ).changed
+                assert cy.query("MATCH (n:City) RETURN n.tax").single()[0] is None
+                ada.refresh_nodes([], "City", key="id", part="taxes", max_removed=1)
                 ada.query("DENY READ {rayftPart} ON GRAPH neo4j TO clerk")
                 with pytest.raises(rayft.QueryError, match="may not read rayftPart"):
                     cy.refresh_nodes([], "City", key="id", max_removed=1)

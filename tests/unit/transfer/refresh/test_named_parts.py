@@ -15,6 +15,7 @@ from rayft.transfer.import_target import ImportTarget
 pytestmark = pytest.mark.extended(needs="whole servers")
 
 PAID: dict[str, Any] = {"start": ("Person", "who"), "end": ("Person", "whom")}
+BY_ID: dict[str, Any] = {"start": ("Person", {"id": "who"}), "end": ("Person", {"id": "whom"})}
 PAYMENT = [{"who": 1, "whom": 2, "amount": 10}]
 MERGE = """
 MATCH (a:Person {id: $a}), (b:Person {id: $b})
@@ -278,6 +279,8 @@ def served(label: str, key: str) -> dict[str, Any]:
     [
         ("apoc", ("Federal", "bioguide"), ("State", "openstates"), "year"),
         ("apoc", ("Person", "id"), ("Person", "id"), "district"),
+        ("apoc", ("Person", "bioguide"), ("Person", "openstates"), "year"),
+        ("apoc", ("Federal", "id"), ("State", "id"), "year"),
         ("rayft", ("Federal", "id"), ("State", "id"), "year"),
         ("rayft", ("Person", "bioguide"), ("Person", "openstates"), "year"),
     ],
@@ -299,6 +302,78 @@ def test_a_refresh_asks_although_all_people_were_merged(
             db.refresh_relationships(rows, "SERVED", **served(*federal))
     db.refresh_relationships(later, "SERVED", unclaimed="leave", **served(*federal))
     assert values(db, "MATCH ()-[r]->() RETURN coalesce(r.year, r.district)") == [1990, 2000, 2004]
+
+
+@pytest.mark.parametrize(
+    ("federal", "state", "by_hand"),
+    [
+        ((["Person"], "bioguide"), (["Person"], "openstates"), False),
+        ((["Federal", "Person"], "id"), (["State", "Person"], "id"), False),
+        ((["Federal"], "bioguide"), (["State"], "openstates"), True),
+    ],
+)
+def test_a_refresh_asks_before_it_deletes_a_wholly_merged_register(
+    db: rayft.Database, federal: Any, state: Any, by_hand: bool
+) -> None:
+    for labels, key in (federal, state):
+        if by_hand:
+            db.query(f"CREATE CONSTRAINT FOR (n:{labels[0]}) REQUIRE n.{key} IS UNIQUE")
+        db.import_nodes([{key: 1}], labels, key=key)
+    db.query("MATCH (n) WITH collect(n) AS a CALL apoc.refactor.mergeNodes(a) YIELD node RETURN 1")
+    with pytest.raises(rayft.FrameError, match=r"1 nodes .* have another table's key"):
+        db.refresh_nodes([{federal[1]: 2}], federal[0], key=federal[1], max_removed=1)
+
+
+@pytest.mark.parametrize(
+    "application",
+    [
+        "CREATE CONSTRAINT FOR (n:User) REQUIRE n.login IS UNIQUE;"
+        "MATCH (n:Person) SET n:User, n.login = 'u' + n.id",
+        "CREATE CONSTRAINT FOR (n:Person) REQUIRE n.email IS UNIQUE;"
+        "MATCH (n:Person) SET n.email = 'u' + n.id",
+        "MATCH (n:Person {id: 3}) SET n:Archived CREATE (:Note:Archived)-[:ABOUT]->(n)",
+        "MATCH (n {id: 3})-[r]->(b) SET n.seen = true, r.note = 'x' CREATE (n)-[:LIKES]->(b)",
+        "MATCH (a {id: 2}), (b {id: 1}) CREATE (a)-[:PAID]->(b), (:Person {id: 9})",
+        "MATCH (n:Person) SET n.rank = 1 WITH n WHERE n.id = 3 REMOVE n.name",
+    ],
+)
+def test_the_writes_of_an_application_raise_no_question(
+    db: rayft.Database, application: str
+) -> None:
+    rows = [{"id": n, "name": "x"} for n in (1, 2, 3)]
+    payments = [{"who": n, "whom": 1, "amount": n} for n in (2, 3)]
+    db.import_nodes(rows, "Person", key="id")
+    db.import_relationships(payments, "PAID", **PAID)
+    db.run_script(application)
+    assert db.refresh_relationships(payments[:1], "PAID", max_removed=1, **BY_ID).removed
+    refresh(db, rows[:2])
+    assert (ids(db), count(db)) == ([1, 2], 1)
+
+
+def test_a_table_that_finds_older_nodes_is_no_other_source(db: rayft.Database) -> None:
+    db.import_nodes([{"id": n, "email": f"u{n}"} for n in (1, 2)], "Person", key="id")
+    db.import_nodes([{"email": "u2", "news": True}], "Person", key="email")
+    db.import_relationships([{"who": 2, "whom": 1}], "PAID", **BY_ID)
+    assert db.refresh_relationships([], "PAID", max_removed=1, **BY_ID).removed == 1
+
+
+def test_a_key_that_is_taken_under_the_other_label_is_only_kept(db: rayft.Database) -> None:
+    db.import_nodes(people(1), "Seat", key="id")
+    terms = [{"who": n, "seat": 1} for n in (1, 2, 3)]
+    for label in ("Firm", "Person"):
+        db.import_nodes(people(1, 2, 3), label, key="id", part=label)
+        db.import_relationships(terms, "SERVED", part=label, **served(label, "id"))
+    nodes = "MATCH (a:Firm {id: 1}), (b:Firm {id: 3}), (c:Person {id: 2})"
+    db.query(f"{nodes} CALL rayft.refactor.mergeNodes([a, b, c]) YIELD node RETURN 1")
+    assert ids(db) == [1, 3, None]
+    for label in ("Firm", "Person"):
+        assert db.refresh_nodes(people(1, 2, 3), label, key="id", part=label).unchanged == 3
+        summary = db.refresh_relationships(terms, "SERVED", part=label, **served(label, "id"))
+        assert summary.unchanged == 3
+    db.refresh_nodes(people(2, 3), "Firm", key="id", part="Firm")
+    assert ids(db) == [1, 3, None]
+    db.refresh_nodes(people(2), "Firm", key="id", part="Firm")
+    assert ids(db) == [1, 2, 3]
 
 
 def test_a_refresh_asks_about_a_register_without_constraints(db: rayft.Database) -> None:
@@ -333,13 +408,23 @@ def test_a_row_without_a_part_asks_about_what_it_leaves(
     assert (ids(db), count(db)) == ([2], left)
 
 
-def test_a_renamed_key_brings_no_duplicate_back(db: rayft.Database) -> None:
+def test_a_renamed_key_brings_no_duplicate_back(db: rayft.Database, tmp_path: Path) -> None:
     db.import_nodes(people(1, 2), "Person", key="id")
     db.query(MERGE, a=1, b=2)
     db.query("MATCH (n) SET n.code = n.id REMOVE n.id")
     rows = [{"code": 1}, {"code": 2}]
-    with pytest.raises(rayft.FrameError, match="replace its name in rayftRows"):
-        db.refresh_nodes(rows, "Person", key="code")
+    (tmp_path / "people.csv").write_text("code\n1\n2\n")
+    ends = dict.fromkeys(("start", "end"), ("Person", {"code": "code"}))
+    for load in (
+        lambda: db.refresh_nodes(rows, "Person", key="code"),
+        lambda: db.refresh_nodes([{"other": 1}], "Person", key="other", max_removed=1),
+        lambda: db.import_nodes(rows[1:], "Person", key="code"),
+        lambda: db.import_files(tmp_path / "people.csv", id="code"),
+        lambda: db.import_relationships(rows, "IS", missing_nodes="create", **ends),
+    ):
+        with pytest.raises(rayft.FrameError, match="replace its name in rayftRows"):
+            load()
+    assert values(db, "MATCH (n) RETURN n.code") == [1]
     db.query("""MATCH (n) SET n.rayftRows = replace(n.rayftRows, '"id"', '"code"')""")
     assert db.refresh_nodes(rows, "Person", key="code").unchanged == 2
 
@@ -372,6 +457,6 @@ def test_a_refresh_spares_a_node_that_was_merged_meanwhile(
 ) -> None:
     db.import_nodes(people(1, 2), "Person", key="id")
     before_statement(monkeypatch, "DETACH DELETE", lambda: db.query(MERGE, a=1, b=2))
-    refresh(db, people(2))
-    assert ids(db) == [1]
+    summary = refresh(db, people(2))
+    assert (ids(db), summary.removed, summary.kept) == ([1], 0, 1)
     assert (refresh(db, people(2)).added, ids(db)) == (0, [2])
