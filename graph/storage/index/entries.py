@@ -14,7 +14,6 @@ from typing import Any
 
 from rayft.graph.errors import GraphError, LimitError
 from rayft.graph.storage.base.keys import Key
-from rayft.graph.storage.index.runs import ByteArray
 from rayft.graph.storage.schema import IndexInfo
 from rayft.graph.values.vector import Vector
 
@@ -69,10 +68,6 @@ class Index:
     def keys(self, columns: Sequence[Vector]) -> list[Key | None]:
         """Compute the index key of each row. ``columns`` has a vector for each indexed property."""
         return [self.key((value,)) for value in columns[0].to_list()]
-
-    def key_array(self, columns: Sequence[Vector]) -> ByteArray | None:
-        """Like ``keys``, as an array in which each row has a complete key; None if that fails."""
-        return None
 
     # filling
 

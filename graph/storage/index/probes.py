@@ -30,6 +30,7 @@ from rayft.graph.values.vector import BoolArray, IntArray
 # those. With more entries per key than this, searching the raw bytes is faster.
 _ENTRIES_A_PROBE_MAX = 128  # drawn: 0..16
 _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
+LookupKeys = Sequence[bytes | None] | ByteArray
 
 
 class Probes(NamedTuple):
@@ -143,7 +144,7 @@ def _equal_integers(
     return places.repeat(counts), spans(firsts, counts)
 
 
-def probes_of(keys: Sequence[bytes | None] | ByteArray) -> Iterator[Probes]:
+def probes_of(keys: LookupKeys) -> Iterator[Probes]:
     """Group lookup keys by width class, and yield sorted ``Probes`` for each. Skips None keys."""
     filled = keys if isinstance(keys, np.ndarray) else list(filter(None, keys))
     rows = None if len(filled) == len(keys) else np.flatnonzero(list(map(bool, keys)))

@@ -16,12 +16,10 @@ from typing import Any
 from rayft.graph.storage.base.keys import Key
 from rayft.graph.storage.base.nested_values import column_at, values_at
 from rayft.graph.storage.index.entries import Index
-from rayft.graph.storage.index.runs import ByteArray
 from rayft.graph.storage.index.sort_keys import (
     END,
     equality_key,
     equality_keys,
-    key_array,
     sort_key,
     string_prefix,
     type_range,
@@ -88,9 +86,6 @@ class RangeIndex(Index):
             b"".join(row) if equals else None if row[0] == _NULL else _Incomplete(b"".join(row))
             for equals, row in rows
         ]
-
-    def key_array(self, columns: Sequence[Vector]) -> ByteArray | None:
-        return key_array(columns[0]) if self.single and not self.info.has_paths else None
 
     def set_distinct_keys(self, entries: SortedEntries, distinct: int) -> None:
         """Restore a previously computed estimate of the distinct keys in ``entries``."""

@@ -21,7 +21,7 @@ import numpy.typing as npt
 from rayft.graph.limits import NESTED_LEVELS_MAX
 from rayft.graph.storage.base.byte_strings import padded_rows
 from rayft.graph.values import semantics
-from rayft.graph.values.arrow_texts import ArrowTexts, text_buffers
+from rayft.graph.values.arrow_texts import ArrowTexts, text_array, text_buffers
 from rayft.graph.values.references import Work
 from rayft.graph.values.semantics import order_key, rank_of
 from rayft.graph.values.temporal.values import NANOS_PER_DAY, NANOS_PER_SECOND, zone_name
@@ -190,20 +190,17 @@ def plain_number_keys(numbers: npt.NDArray[np.float64], room: int = 0) -> npt.ND
     return keys
 
 
-def key_array(vector: Vector) -> npt.NDArray[np.bytes_] | None:
+def key_array(columns: Sequence[Vector]) -> npt.NDArray[np.bytes_] | None:
     """The sort keys of many plain numbers or short strings, without an object for each.
 
-    Returns None for any other column, and for one with a null.
+    Returns None for any other column, for one with a null, and for several columns.
     """
-    if len(vector) < _VECTOR_ROWS_MIN:
+    if len(columns) > 1 or len(vector := columns[0]) < _VECTOR_ROWS_MIN:
         return None
     if vector.kind in (Kind.INT, Kind.FLOAT) and (numbers := plain_numbers(vector)) is not None:
         return plain_number_keys(numbers)
-    if (
-        not isinstance(vector, ArrowTexts)
-        or vector.null_mask().any()
-        or not (array := vector.array())
-    ):
+    is_plain = isinstance(vector, ArrowTexts) and not vector.null_mask().any()
+    if not is_plain or (array := text_array(vector)) is None:
         return None
     offsets, data = text_buffers(array)
     sizes = np.diff(offsets)
@@ -296,7 +293,7 @@ def _equality_column(vector: Vector) -> list[bytes | None]:
     if isinstance(vector, TemporalVector) and (keys := _date_time_keys(vector)) is not None:
         return keys
     vector = _tightened(vector)
-    if (array := key_array(vector)) is not None:
+    if (array := key_array([vector])) is not None:
         return array.tolist()  # type: ignore[no-any-return]
     kind = vector.kind
     if kind is Kind.NODE or kind is Kind.RELATIONSHIP:

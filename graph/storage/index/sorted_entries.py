@@ -19,7 +19,7 @@ from operator import itemgetter
 import numpy as np
 
 from rayft.graph.storage.base.merge_ratios import is_merged
-from rayft.graph.storage.index.probes import Probes, probes_of, probes_of_numbers
+from rayft.graph.storage.index.probes import LookupKeys, Probes, probes_of, probes_of_numbers
 from rayft.graph.storage.index.runs import (
     ID_BYTES,
     ByteArray,
@@ -210,9 +210,9 @@ class SortedEntries:
         found.sort()
         return found
 
-    def lookup(self, keys: Sequence[bytes | None], unique: bool) -> tuple[IntArray, IntArray]:
+    def lookup(self, keys: LookupKeys, unique: bool) -> tuple[IntArray, IntArray]:
         """Look up many keys. Returns sorted parallel arrays of (index into ``keys``, entity id)."""
-        if len(keys) <= _FEW_KEYS:
+        if len(keys) <= _FEW_KEYS and not isinstance(keys, np.ndarray):
             rows: list[int] = []
             ids: list[int] = []
             for row, key in enumerate(keys):
@@ -227,9 +227,8 @@ class SortedEntries:
         is_long = len(columns) == 1 and len(columns[0]) > _FEW_KEYS
         if is_long and (numbers := plain_numbers(columns[0])) is not None:
             return self._probed([probes_of_numbers(numbers)], unique)
-        if is_long and (keys := key_array(columns[0])) is not None:
-            return self._probed(probes_of(keys), unique)
-        return self.lookup(equality_keys(columns), unique)
+        keys = key_array(columns) if is_long else None
+        return self.lookup(equality_keys(columns) if keys is None else keys, unique)
 
     def _probed(self, classes: Iterable[Probes], unique: bool) -> tuple[IntArray, IntArray]:
         rows, ids = [_NO_IDS], [_NO_IDS]

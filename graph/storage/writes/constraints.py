@@ -23,6 +23,7 @@ from rayft.graph.errors import ConstraintError, RequiredPropertyError
 from rayft.graph.storage.base.property_types import first_of_other_type, shown_value, type_of
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.ranges import complete, complete_keys
+from rayft.graph.storage.index.sort_keys import key_array
 from rayft.graph.storage.reading.indexes import IndexReads
 from rayft.graph.storage.schema import NODE, TYPE, UNIQUE, ConstraintInfo, IndexInfo
 from rayft.graph.storage.write_set import Step
@@ -53,7 +54,7 @@ def check_constraints(root: IndexReads, steps: list[Step], partial: bool) -> Cla
 def claimed_keys(root: IndexReads, steps: Sequence[Step]) -> Iterator[tuple[str, list[bytes]]]:
     """Yield (uniqueness constraint name, index keys that the steps assign to entities)."""
     for rows in outcome(root, steps, only_unique=True):
-        yield rows.rule.name, _complete_keys(root, rows)[0]
+        yield rows.rule.name, complete_keys(_keys(root, rows))
 
 
 def _keys(root: IndexReads, rows: ConstrainedEntities) -> list[Any]:
@@ -63,48 +64,36 @@ def _keys(root: IndexReads, rows: ConstrainedEntities) -> list[Any]:
     return index.keys(rows.columns)
 
 
-def _complete_keys(root: IndexReads, rows: ConstrainedEntities) -> tuple[list[bytes], bool]:
-    """The keys that must be unique, and whether the columns give them as an array."""
-    index = root.schema.indexes[rows.rule.name]
-    if type(rows.ids) is list or (array := index.key_array(rows.columns)) is None:
-        return complete_keys(_keys(root, rows)), False
-    return array.tolist(), True
-
-
 def _check_unique(
     root: IndexReads, steps: Sequence[Step], rows: ConstrainedEntities, seen: set[bytes]
 ) -> None:
     """Check that the keys of ``rows`` are distinct, not in ``seen``, and not taken in the root."""
-    rule = rows.rule
-    keys, has_array = _complete_keys(root, rows)
-    before = len(seen)
+    rule, keys, before = rows.rule, complete_keys(_keys(root, rows)), len(seen)
     seen.update(keys)
     if len(seen) < before + len(keys):
         raise _claimed_twice(root, steps, rule)
-    holder = _other_holder(root, rows, keys, has_array)
+    holder = _other_holder(root, rows, keys)
     if holder is None:
         return
     index = root.schema.indexes[rule.name]
     if not (root.is_member(rule, holder) and root.entry_key(index, holder) in keys):
         root.distrust_index(rule.name)
-        holder = _other_holder(root, rows, keys, has_array)
+        holder = _other_holder(root, rows, keys)
     if holder is not None:
         raise _taken(index, holder, root.indexed_values(rule, holder))
 
 
-def _other_holder(
-    root: IndexReads, rows: ConstrainedEntities, keys: list[bytes], has_array: bool
-) -> int | None:
+def _other_holder(root: IndexReads, rows: ConstrainedEntities, keys: list[bytes]) -> int | None:
     """An entity that has one of ``keys`` according to the index, and keeps it after the write."""
     entries = root.exact_entries(rows.rule.name)
     holders: list[int] = []
     if type(rows.ids) is list:
         for key in keys:
             holders += entries.ids_with(key, unique=True)
-    elif has_array:
-        holders = entries.lookup_rows(rows.columns, unique=True)[1].tolist()
     else:
-        holders = entries.lookup(keys, unique=True)[1].tolist()
+        has_paths = root.schema.indexes[rows.rule.name].info.has_paths
+        array = None if has_paths else key_array(rows.columns)
+        holders = entries.lookup(keys if array is None else array, unique=True)[1].tolist()
     return next(filterfalse(rows.replaced.__contains__, holders), None) if holders else None
 
 

@@ -33,6 +33,7 @@ from rayft.graph.storage.index.search_entries import (
     SearchIndex,
     Tree,
 )
+from rayft.graph.storage.index.sort_keys import key_array
 from rayft.graph.storage.index.sorted_entries import MissingEntryError
 from rayft.graph.storage.index.text_keys import TextIndex
 from rayft.graph.storage.index.vectors import VectorIndex
@@ -188,7 +189,7 @@ def _created_keys(
             else op.properties[name].slice(start, start + SLICE_ARRAY_KEYS)
             for name in names
         ]
-        array = index.key_array(columns)
+        array = None if index.info.has_paths else key_array(columns)
         yield without_missing(index.keys(columns), ids) if array is None else (array, ids)
 
 

@@ -15,17 +15,11 @@ from rayft._lazy_modules import LazyModule
 from rayft.client.bulk.import_summary import FileImportSummary
 from rayft.client.program_output import ProgramOutput
 from rayft.frames.frame import FrameError
+from rayft.transfer import import_options
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.file_import import FileImport
 from rayft.transfer.files import Location
-from rayft.transfer.import_options import (
-    DEFAULTS,
-    RENAMED,
-    TABLE_OPTIONS,
-    ImportOptions,
-    graph_address,
-    source_among,
-)
+from rayft.transfer.import_options import DEFAULTS, RENAMED, TABLE_OPTIONS, ImportOptions
 from rayft.transfer.import_target import ImportStopped, ImportTarget
 from rayft.transfer.importer import ImportReport
 from rayft.transfer.refresh.summary import RefreshSummary
@@ -60,7 +54,8 @@ def import_files(db: Database, paths: Paths, given: Mapping[str, Any]) -> FileIm
     output = _output()
     with public_errors():
         options = _options("import_files", paths, given, DEFAULTS.keys() - _GUARDS - {"refresh"})
-        source = source_among([graph_address(str(one)) for one in paths], options)
+        addresses = [import_options.graph_address(str(one)) for one in paths]
+        source = import_options.source_among(addresses, options)
         target = ImportTarget(db)
         report = ImportReport()
         with FileImport(target, options, output) as job:

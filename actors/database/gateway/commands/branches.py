@@ -187,13 +187,8 @@ async def _show_past(context: CommandContext, action: c.ShowPast) -> Table:
     answers = await _ask_holders(context, only, requests.ShowPast(name=only))
     found = {row[0]: row for rows in answers for row in rows}.values()
     rows = [
-        [
-            name,
-            driver.Duration(days=seconds // 86_400, seconds=seconds % 86_400),
-            _time(oldest),
-            *sizes,
-        ]
-        for name, seconds, oldest, *sizes in sorted(found)
+        [name, driver.Duration(days=kept // 86_400, seconds=kept % 86_400), _time(oldest), *sizes]
+        for name, kept, oldest, *sizes in sorted(found)
     ]
     return _PAST_COLUMNS, rows
 

@@ -36,8 +36,8 @@ def test_hashes_are_crcs(count, chars_max):
 def test_an_array_has_the_keys_of_its_strings(chars_max):
     texts = drawn_texts(100, chars_max)
     column = ArrowTexts.of_array(from_strings(texts))
-    assert key_array(column.slice(3, 90)).tolist() == list(map(sort_key, texts[3:90]))
-    assert key_array(column.with_nulls(np.arange(100) > 0)) is None
+    assert key_array([column.slice(3, 90)]).tolist() == list(map(sort_key, texts[3:90]))
+    assert key_array([column.with_nulls(np.arange(100) > 0)]) is None
 
 
 @pytest.mark.parametrize("prefix", ["", "a", "https://example.org/"])
