@@ -250,6 +250,21 @@ def test_an_error_goes_when_the_user_tries_again(page, db):
     assert page.locator("#notice").is_hidden()
 
 
+def test_a_named_load_is_one_row_and_an_unchanged_refresh_has_none(page, db):
+    db.import_nodes([{"id": 1, "name": "a"}], "Person", key="id", part="crm")
+    people = [{"id": 1, "name": "b"}, {"id": 2, "name": "c"}]
+    load = db.refresh_nodes(people, "Person", key="id", part="crm")
+    again = db.refresh_nodes(people, "Person", key="id", part="crm")
+    show_range(page, db, load.after)
+    assert len(rows(page)) == 3
+    operations = page.locator("[data-heading=Operation]").all_inner_texts()
+    assert [*filter(None, map(str.strip, operations))] == ["refresh", "import"]
+    assert "crm" in page.locator("tr", has_text="refresh").inner_text()
+    assert "Rayft" not in " ".join(rows(page))
+    assert page.get_by_label(again.after, exact=True).count() == 0
+    page.get_by_text("2 conflicts with later commits").wait_for()
+
+
 def test_a_database_without_a_past_says_how_to_keep_one(page, db):
     db.query("ALTER DATABASE neo4j REMOVE OPTION pastRetention")
     show_range(page, db)
