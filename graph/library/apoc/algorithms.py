@@ -61,7 +61,8 @@ def _cheapest(
 
     Consecutive rows with the same settings reuse one search object.
     """
-    ways, costs = steps_of(types), _CostReader(call.root, key, default)
+    ways = steps_of(types)
+    costs = _CostReader(call.root, key, default)
     settings = "apoc", ways, key, repr(default)
     if call.memo.get("settings") != settings:
         rules = StepRules(None, costs.checked, key=settings)

@@ -84,7 +84,9 @@ def _search(
     call: Call, start: Sequence[NodeRef], wanted: Expansion, *, with_paths: bool
 ) -> Iterator[tuple[SearchTree, IntArray]]:
     """Run the search. Yield its tree as it grows, with the indexes of the new result nodes."""
-    starts, ways, left = ids_of(start), wanted.steps[0], wanted.limit
+    starts = ids_of(start)
+    ways = wanted.steps[0]
+    left = wanted.limit
     filters = None
     if wanted.has_label_filter or wanted.listed_nodes:
         filters = _NodeFilters(call.root, wanted, starts)

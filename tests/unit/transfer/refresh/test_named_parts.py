@@ -429,6 +429,24 @@ def test_a_renamed_key_brings_no_duplicate_back(db: rayft.Database, tmp_path: Pa
     assert db.refresh_nodes(rows, "Person", key="code").unchanged == 2
 
 
+def test_a_revert_takes_back_later_values_and_keeps_a_later_merge(db: rayft.Database) -> None:
+    db.query("ALTER DATABASE neo4j SET OPTION pastRetention '1 day'")
+    refresh(db, people(1), part="crm")
+    refresh(db, people(2), part="shop")
+    refresh(db, [{"id": 3, "city": "Oslo"}], part="map")
+    before = db.bookmark
+    db.query(MERGE, a=1, b=2)
+    span = {"before": before, "after": db.bookmark}
+    refresh(db, [{"id": 2, "orders": 4}], part="shop")
+    db.query(MERGE, a=1, b=3)
+    db.query("MATCH (n) SET n.score = 1")
+    db.query("REVERT DATABASE neo4j BETWEEN $before AND $after ON CONFLICT KEEP PAST", span)
+    refresh(db, [{"id": 2, "orders": 4}], part="shop")
+    assert refresh(db, [{"id": 3, "city": "Oslo"}], part="map").unchanged == 1
+    found = values(db, "MATCH (n) RETURN [n.id, n.orders, n.city, n.score]")
+    assert found == [[1, None, "Oslo", 1], [2, 4, None, None]]
+
+
 def before_statement(monkeypatch: pytest.MonkeyPatch, word: str, other: Any) -> None:
     """Let another client act once, just before a load's first statement with ``word``."""
     run = ImportTarget.run
