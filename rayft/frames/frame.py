@@ -8,6 +8,7 @@ imported before a program has passed one of its frames.
 import os
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import fields, is_dataclass
 from decimal import Decimal
 from functools import lru_cache, partial
@@ -252,6 +253,8 @@ def _pandas_columns(frame: Any) -> Columns:
 
 
 def _are_equal(series: Any, other: Any) -> bool:
+    with suppress(TypeError, ValueError):  # as after frame.index = to_datetime(frame["day"])
+        other = other.astype(series.dtype)
     first, second = (one.astype(object).reset_index(drop=True) for one in (series, other))
     return bool(first.equals(second))
 

@@ -62,10 +62,10 @@ _BEGINNINGS: Final = {
     b'{"': "JSON",
     b"[{": "JSON",
 }
-# The files in a folder that have no cells: documents, pictures, programs, mappings and markers.
+# The files in a folder that have no cells: documents, pictures, programs and markers.
 _NO_DATA: Final = re.compile(
     r"(readme|licen[cs]e)(\.txt)?|_[^.]*|(\.|~\$).*|.*manifest|"
-    r".*\.(md|rst|pdf|docx?|png|jpe?g|gif|svg|py|sh|ipynb|ya?ml|yaml\.bak|toml|log|crc|args)",
+    r".*\.(md|rst|pdf|docx?|png|jpe?g|gif|svg|py|sh|ipynb|ya?ml\.bak|crc|args)",
     re.IGNORECASE,
 )
 _SCRATCH_FOLDER: Final = re.compile(r"\..*|_temporary|_spark_metadata|__pycache__")
@@ -160,7 +160,9 @@ class Files:
             rest = (one[-1] for one in groups if one[-1] not in exported)
             others += (path for path in rest if not DERIVED_FILE.fullmatch(path.name))
             groups = [[path] for path in exported]
-        for path in others:
+        # The shell may just have created the import's own log. A download is empty until fetched.
+        is_local = self.shown(str(folder)) == str(folder)
+        for path in (p for p in others if not (is_local and p.is_file() and not p.stat().st_size)):
             what = "a folder within the folder" if path.is_dir() else "no part of a known format"
             self.omissions[path.name] = f"{path} is {what}"
         if not groups:
@@ -426,7 +428,7 @@ def _groups_in(path: Path, others: list[Path]) -> list[list[Path]]:
             header = file.with_name(file.name.removesuffix(".gz").removesuffix(".csv") + HEADER_END)
             if _form(file) in _FORMATS or (is_numbered(file) and not file.suffix):
                 groups.append([header, file] if header.exists() else [file])
-            else:
+            elif not (file.suffix in (".yaml", ".yml") and is_mapping(file)):
                 others.append(file)
         elif file.is_symlink() and path.resolve().is_relative_to(file.resolve()):
             continue
@@ -443,6 +445,12 @@ def _groups_in(path: Path, others: list[Path]) -> list[list[Path]]:
             elif inner or rest:
                 others.append(file)
     return groups
+
+
+def is_mapping(path: Path) -> bool:
+    """Whether a file looks like a mapping, which may have been edited and have mistakes."""
+    with path.open("rb") as file:
+        return re.search(rb"""(?m)^[{ "']*tables["' ]*:""", file.read(2**16)) is not None
 
 
 def name_of(paths: Sequence[Path], flags: str) -> str:

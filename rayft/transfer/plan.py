@@ -68,9 +68,11 @@ def omissions_of(files: Files, proposal: Proposal, options: MappingOptions) -> d
         if has_null_ends(table, mapping):
             text = "rows with a null in place of their start or end give no relationship"
             table.omissions[f"{table.name}:incomplete"] = text
+        for name, text in table.contradicted_partitions.items():
+            table.omissions[f"{table.name}:{name}"] = f"{name!r} differs from its folder {text}"
         used = (*mapping.label_columns, mapping.type_column)
         for name, column in mapping.columns.items():
-            if column.role in ("LABEL", "TYPE") and name not in used:
+            if column.role in ("LABEL", "TYPE") and name not in used and table.has_values(name):
                 text = f"these rows have no use for the column {name!r}; --column renames it"
                 table.omissions[f"{table.name}.{name}"] = text
     omissions = dict(files.omissions)

@@ -159,6 +159,9 @@ class Planner:
         plan = plan.declared_part(self._graph)
         self._notes += self._saved.notes if self._saved else ()
         self._omissions = omissions_of(files, Proposal(), options)
+        for table, _ in pairs:  # rows with a null end are set aside one by one
+            self._omissions.pop(name := f"{table.name}:incomplete", None)
+            table.may_lack_ends = not {name, "*"}.isdisjoint(options.leave_out)
         declared = plan.tables
         plan = plan.fitted_to(self._graph)
         in_file = [mapping for _, mapping in pairs] if self._saved else [None] * len(declared)

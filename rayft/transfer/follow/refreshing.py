@@ -132,7 +132,7 @@ class TableRefresh:
         """Yield the nodes and relationships that the graph has for a table's refused rows."""
         names, mapping = self._applier.screens[mapped].names, mapped.mapping
         refused = self._refused[mapped.table.origin]
-        lines = [line for line, refusal in refused.items() if not refusal.needs_refresh]
+        lines = [line for line, one in refused.items() if not (one.needs_refresh or one.is_written)]
         if not lines or names.is_whole_row:
             return
         rows = sql_table(mapped).with_lines(lines)

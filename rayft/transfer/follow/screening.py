@@ -13,7 +13,7 @@ from rayft.transfer.follow.row_names import RowName, RowNames
 from rayft.transfer.follow.set_aside import Entry, Place, Refusal, SetAside
 from rayft.transfer.follow.source_tables import Member
 from rayft.transfer.importer import ROW_BYTES_MAX
-from rayft.transfer.mapping.mapped_table import MappedTable
+from rayft.transfer.mapping.mapped_table import MappedTable, nullable_ends
 from rayft.transfer.mapping.model import TableMapping
 from rayft.transfer.refresh.difference import Violation
 from rayft.transfer.sources.cells import DECIMAL, SourceType
@@ -52,7 +52,8 @@ class RowScreen:
             n for n, kind in types.items() if not _always_fits(mapping.column(n), kind)
         ]
         self._lists = {name for name, kind in types.items() if kind.is_array}
-        self._nullable_key = () if mapping.ends else table.nullable_columns & {*mapping.key}
+        ends = [] if table.may_lack_ends else nullable_ends(table, mapping)
+        self._nullable_key = ends if mapping.ends else table.nullable_columns & {*mapping.key}
 
     def refusals(self, table: Table) -> dict[int, Refusal]:
         """Find the rows with a value that is too large or does not fit, by their lines."""
@@ -88,6 +89,7 @@ class RowScreen:
         return found
 
     def _misfits(self, table: Table) -> Iterator[tuple[int, Refusal]]:
+        has_ends = bool(self._mapping.ends)  # a null end removes the row's relationship
         for block in table.blocks() if self._doubtful or self._nullable_key else ():
             for name in dict.fromkeys([*self._doubtful, *self._nullable_key]):
                 column = self._mapping.column(name)
@@ -96,7 +98,7 @@ class RowScreen:
                 refusal = Refusal(f"the value of {name} does not fit the type {column.type}", name)
                 yield from ((block.lines.item(row), refusal) for row in sorted(wrong))
                 if name in self._nullable_key:
-                    refusal = Refusal(f"its key {name} is null", name)
+                    refusal = Refusal(f"its key {name} is null", name, is_written=has_ends)
                     for line in block.lines[vector.null_mask()].tolist():
                         yield line, refusal
 
@@ -139,6 +141,7 @@ class RowScreen:
                 change = self._retried(rows, change, old[number], left_out)
             if refusal:
                 set_aside.add(Place(names, new[number]), refusal)
+            if refusal and not refusal.is_written:
                 stays = old.get(number) == new[number] and not names.is_whole_row
                 change = SelectedChange(None if stays else change.old, None)
             changes[number] = change

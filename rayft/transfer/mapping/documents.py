@@ -53,6 +53,11 @@ def _is_text(draft: MappingDraft, column: str) -> bool:
     return column not in draft.profile.members and not all(map(str.isdigit, samples))
 
 
+def _may_name_rows(draft: MappingDraft, column: str) -> bool:
+    table = draft.profile.table
+    return _is_text(draft, column) or (isinstance(table, JsonTable) and column in table.primary_key)
+
+
 class Documents:
     """The tables of an import, once their keys are known. ``evidence`` examines a column."""
 
@@ -75,7 +80,7 @@ class Documents:
             for draft in self._drafts
             if draft.kind != RELATIONSHIPS and not draft.profile.is_neo4j
             for name in draft.id_columns
-            if draft.key == (name,) or (not draft.key and _is_text(draft, name))
+            if draft.key == (name,) or (not draft.key and _may_name_rows(draft, name))
             if draft.profile.table.row_count and draft.profile.distinct_share(name) == 1
         ]
 

@@ -25,6 +25,7 @@ from rayft.transfer.tables.csv_blocks import TableBlock, take_records
 from rayft.transfer.tables.csv_columns import NATIVE, ImportColumn
 from rayft.transfer.tables.footers import without_footers
 from rayft.transfer.tables.joined_blocks import joined_blocks
+from rayft.transfer.tables.json_tables import JsonTable
 from rayft.transfer.tables.table import Table
 from rayft.transfer.typed_text import split_list
 
@@ -33,12 +34,12 @@ _SHOWN_CHARS: Final = 240
 
 def has_null_ends(table: Table, mapping: TableMapping) -> bool:
     """Whether a SQL table has rows that ``MappedTable`` passes over, since they lack an end."""
-    places = list(map(table.header.index, _nullable_ends(table, mapping)))
+    places = list(map(table.header.index, nullable_ends(table, mapping)))
     blocks = table.blocks() if places else ()
     return any(None in block.columns[place] for block in blocks for place in places)
 
 
-def _nullable_ends(table: Table, mapping: TableMapping) -> list[str]:
+def nullable_ends(table: Table, mapping: TableMapping) -> list[str]:
     return [name for end in mapping.ends for name in end.columns if name in table.nullable_columns]
 
 
@@ -62,6 +63,8 @@ class MappedTable:
         self._append = append
         self._undeclared: Collection[str] = ()
         self._implied_labels: Mapping[str, Sequence[str]] = {}
+        # The column by which nested objects name their row, even if the rows have no key.
+        self._nested_key = table.primary_key if isinstance(table, JsonTable) else ()
         self._own_columns = mapping.own_columns(table.header)
         # Rows whose ids are not stored as properties come from an export, and are never matched
         # with the graph. Their ids mean nothing here, and nodes with equal properties may still be
@@ -120,7 +123,8 @@ class MappedTable:
         if mapping.ends:
             return
         for rows in self._rows():
-            keys = [self._own_keys(rows)] if mapping.key or mapping.references else []
+            has_ids = mapping.key or mapping.references or self._nested_key
+            keys = [self._own_keys(rows)] if has_ids else []
             names, kinds = rows.names(mapping.label_columns, mapping.labels, are_labels=True)
             batch = rows.batch(names, kinds, keys, rows.properties(self._own_columns))
             yield self._matched(batch, mapping.key_properties or None)
@@ -150,7 +154,7 @@ class MappedTable:
 
     def relationships(self) -> Iterator[Batch]:
         if self.mapping.ends:
-            nullable = _nullable_ends(self.table, self.mapping)
+            nullable = nullable_ends(self.table, self.mapping)
             yield from map(self._relationships, self._rows(nullable, self.mapping.ends))
         for reference in self.mapping.references:
             for rows in self._rows(reference.columns, [reference]):
@@ -212,9 +216,13 @@ class MappedTable:
 
     def _own_keys(self, rows: _RowConverter) -> Keys:
         mapping = self.mapping
+        label = "".join(mapping.labels[:1])
+        properties = mapping.key_properties
+        if not mapping.key and self._nested_key:
+            space = key_space(None, label, [mapping.column(n).name for n in self._nested_key])
+            return rows.keys(self._nested_key, space, label, (), "the row has no id")
         if not mapping.key:  # without a key, a row is identified by its file and line
             return Keys(f"the rows of {self.table.origin}", rows.places())
-        label, properties = "".join(mapping.labels[:1]), mapping.key_properties
         space = key_space(mapping.space, label, properties or mapping.key)
         keys = rows.keys(mapping.key, space, label, properties, "the row has no id")
         return replace(keys, is_joined=mapping.joined)

@@ -19,7 +19,7 @@ import msgspec
 import yaml
 
 from rayft.transfer.entities import FileProblem
-from rayft.transfer.files import Files, Location
+from rayft.transfer.files import Files, Location, is_mapping
 from rayft.transfer.mapping.mapping_edits import (
     updated_entry,
     with_saved_names,
@@ -268,7 +268,8 @@ class MappingFile:
             # The cells of a query's CSV are JSON only if that result has needed it.
             exported = table.exported_types.get(name, given.type)
             kind = exported if JSON in (exported, given.type) else given.type
-            nulls = frozenset(given.nulls)
+            is_sheet = table.is_typed_in and not table.is_text
+            nulls = frozenset([*given.nulls, *["#N/A"] * (is_sheet and kind != "string")])
             reading = TextConventions(
                 given.array_delimiter,
                 given.dates,
@@ -287,7 +288,7 @@ class MappingFile:
                 trims_members=given.trim_members,
                 keeps_misfits=given.keep_misfits,
                 force_null=given.force_null,
-                refuses_zeros=kind in _GUESSED_NUMBERS and not given.round,
+                refuses_zeros=kind in _GUESSED_NUMBERS and not (given.round or f":{kind}" in name),
             )
         if table.is_typed_in:
             columns |= _with_conventions(columns, entry, table)
@@ -332,7 +333,7 @@ def earlier_mapping(path: Path, notes: list[str] | None = None) -> MappingFile |
     With ``notes``, an invalid one is about to be replaced. It is copied, and a note says so.
     """
     try:
-        return MappingFile(path) if path.is_file() and _is_mapping(path) else None
+        return MappingFile(path) if path.is_file() and is_mapping(path) else None
     except FileProblem as problem:
         if notes is not None:
             notes.append(
@@ -363,7 +364,7 @@ def save_mapping(
 
     Raises ``FileProblem`` if another kind of file is there, as when the flag's value was forgotten.
     """
-    if path.is_file() and path.stat().st_size and not _is_mapping(path):
+    if path.is_file() and path.stat().st_size and not is_mapping(path):
         raise FileProblem(f"{path} exists already, and is not a mapping; choose another name")
     entries = _entries(path, [(named.table, mapping) for named, mapping in tables], options)
     seen = {named.table.name for named, _ in tables}
@@ -486,12 +487,6 @@ def _with_all_nulls(
         reading = replace(column.reading, nulls=column.reading.nulls | nulls)
         found[name] = replace(column, reading=reading)
     return found
-
-
-def _is_mapping(path: Path) -> bool:
-    """Whether a file looks like a mapping, which may have been edited and have mistakes."""
-    with path.open("rb") as file:
-        return re.search(rb"""(?m)^[{ "']*tables["' ]*:""", file.read(2**16)) is not None
 
 
 def _written(name: str, column: ImportColumn, *, is_chosen: bool) -> str | ColumnEntry:

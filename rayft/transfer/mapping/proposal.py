@@ -681,6 +681,11 @@ class _Proposer:
             choices["keep it as a property"] = [("reference", f"{name}=none")]
             text = f"{column!r} is not linked, because {verdict.doubt}."
             self._ask(draft, text, choices, is_optional=True)
+        elif is_pointer and self._others(draft) and not self._documents.relationship_flags(draft):
+            # Unique values are rather a further id of the rows than a reference that has failed.
+            names_table = any(names.likeness(column, d.subject) > 1 for d in self._others(draft))
+            if names_table or draft.profile.has_repeats(column):
+                draft.profile.notes.append(f"{column!r} matches no key, and stays a property")
 
     # ----------------------------------------------------------------- relationships
 

@@ -52,6 +52,7 @@ class SqlTable(SpooledTable):
     """The copy of a relation's ``selected`` columns. ``catalog`` has all relations by name."""
 
     exact_decimals: Sequence[str] = ()  # the columns of ``keep_exact``
+    may_lack_ends = False  # whether a subscriber's user has left out the rows with a null end
 
     def __init__(
         self,

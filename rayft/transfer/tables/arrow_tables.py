@@ -53,6 +53,7 @@ class ParquetTable(Table):
         self.adjust: Callable[[list[Any]], list[Any]] = list
         names: dict[str, None] = {}
         count = 0
+        schemas = set()
         has_variants = False
         self._partitions = typed_partitions(paths)
         for path in paths:
@@ -64,6 +65,7 @@ class ParquetTable(Table):
                         f"{path}: several columns have the same name; rename all but one"
                     )
                 names |= dict.fromkeys((*_range_index(file), *fields.names))
+                schemas.add(frozenset(fields.names))
                 has_variants |= any(map(Variants(file).are_in, fields.types))
             names |= dict.fromkeys(self._partitions[path])
         self._names = list(names)
@@ -73,6 +75,9 @@ class ParquetTable(Table):
         super().__init__(table_name(paths[0]), str(whole), self._names, count, paths)
         if whole.is_dir() and parts_in(whole) == self.paths:
             self.sources = [whole]  # save the folder: a later export has other part files
+        self.partitions = names.keys() - frozenset().union(*schemas)
+        if len(schemas) > 1:
+            self.notes.append("its parts have different columns, and are read as one table")
         if has_variants and not nested:
             self.notes.append(
                 "the objects and the nested or mixed lists of a VARIANT are JSON text without the "

@@ -76,7 +76,8 @@ def header_place(rows: Sequence[Sequence[Any]]) -> int:
 
 def _has_numbers(rows: Sequence[Sequence[Any]]) -> bool:
     """Whether the first row has a word above a column of numbers or dates."""
-    columns = (list(map(str, column)) for column in zip(*rows, strict=False))
+    filled = (column for column in zip(*rows, strict=False) if column[0] is not None)
+    columns = ([str(cell) for cell in column if cell is not None] for column in filled)
     named = (cells for name, *cells in columns if name[:1].isalpha() and name not in NULL_MARKS)
     return any(cells and all(map(_NUMBER.fullmatch, cells)) for cells in named)
 
@@ -86,6 +87,8 @@ def above_header(rows: Sequence[Sequence[Any]], lines: Sequence[int], place: int
     has_digits = [bool(re.search(r"\d", "".join(map(str, row)))) for row in rows[: place + 2]]
     # Several rows may be the start of a column, beside which only later rows have remarks.
     is_marked = lines[place] - lines[place - 1] > 1 or _has_numbers(rows[place:])
+    is_wide = sum(map(bool, rows[place])) > 3
+    is_marked |= not has_digits[place] and (is_wide or any(has_digits[:place]))
     words = sum(" " not in "".join(map(str, row)) for row in rows[:place])
     may_be_column = place > (_TITLES if is_marked and words < 3 else 1)
     for number, row in enumerate(rows[:place]):

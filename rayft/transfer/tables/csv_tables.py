@@ -91,8 +91,8 @@ class CsvTable(Table):
         header = [cell for cell in layout.header if not is_types_header(cell)]
         header = [cell and unguarded(cell) for cell in header] if types else header
         added = (name for path in paths for name in partition_of(path) if name not in header)
-        self._partitions = list(dict.fromkeys(added))
-        header += self._partitions
+        self.partitions = list(dict.fromkeys(added))
+        header += self.partitions
         super().__init__(table_name(paths[0]), str(paths[0]), header, lines, paths)
         if types:
             self._declare(parse_types_header(types, self.origin))
@@ -120,10 +120,12 @@ class CsvTable(Table):
         if sorted(found) == sorted(names) and (found == names or len({*names}) == len(names)):
             return own
         shared = len({*found} & {name.partition(":")[0] for name in names} - {""})
-        is_data = 2 * shared <= len(names) and not own.has_numbers
-        # A file of only names says that data follows. Otherwise words alone may be another header.
-        if self.files[0].lines > self._layout.header_line + 1 and not self._layout.has_graph_header:
-            is_data &= not shared and any(cell[:1].isdigit() for cell in found)
+        is_header = own.has_numbers and not any(map(str.isdigit, found))
+        is_data = 2 * shared <= len(names) and not is_header
+        if self._layout.has_graph_header:  # neo4j-admin takes each later line for data
+            is_data |= not shared
+        elif self.files[0].lines > self._layout.header_line + 1:  # words may be another header
+            is_data &= not shared and any(re.search(r"^-?\d|\d\d", cell) for cell in found)
         if not is_data:
             raise FileProblem(
                 f"{file.path} seems to have other columns than {self.files[0].path}: "
@@ -179,7 +181,7 @@ class CsvTable(Table):
                 block.columns = list(map(_unguarded_cells, others))
             elif not self._layout.has_graph_header:
                 block = _without_frame(block, own.header_line, file.lines)
-            constant = ([partition.get(name)] * len(block.lines) for name in self._partitions)
+            constant = ([partition.get(name)] * len(block.lines) for name in self.partitions)
             block.columns = [*block.columns, *map(TextCells.picked, constant)]
             block.broken = [(line, why) for line, why in block.broken if line > own.header_line]
             block.file = str(file.path)

@@ -8,7 +8,9 @@ import json
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
+from functools import partial
 from itertools import chain, filterfalse, islice
+from math import isinf
 from types import NoneType
 from typing import Any, Final
 
@@ -51,7 +53,7 @@ def decoded_line(line: str) -> Any:
         if _encode(value).count(b":") == line.count(":") and "\\u003" not in line:
             return value
     try:  # Python writes NaN, which only its own decoder takes
-        value = json.loads(line, object_pairs_hook=with_distinct_keys)
+        value = from_json(line)
         json.dumps(value, ensure_ascii=False).encode()  # which refuses half a surrogate pair
     except (ValueError, RecursionError) as error:
         return ValueError(str(error))
@@ -64,6 +66,15 @@ def with_distinct_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
         ((key, _),) = Counter(key for key, _ in pairs).most_common(1)
         raise ValueError(f"an object has the key {key!r} twice; rename or remove one")
     return found
+
+
+def _finite(text: str) -> float:
+    if isinf(number := float(text)):
+        raise ValueError(f"{text[:40]} is too large for a Float; put it in quotes")
+    return number
+
+
+from_json: Final = partial(json.loads, object_pairs_hook=with_distinct_keys, parse_float=_finite)
 
 
 class JsonLines:

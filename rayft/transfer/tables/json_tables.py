@@ -5,7 +5,6 @@ such as ``address.city``. A document is a list of rows, or an object whose membe
 one for each table. A document is read whole, JSON Lines line by line.
 """
 
-import json
 import re
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
@@ -23,7 +22,13 @@ from rayft.transfer.entity_batches import id_text
 from rayft.transfer.sources.spool_file import SpoolFile
 from rayft.transfer.tables.cell_forms import is_rounded
 from rayft.transfer.tables.csv_blocks import TableBlock
-from rayft.transfer.tables.json_blocks import Columns, JsonLines, NumberedRows, with_distinct_keys
+from rayft.transfer.tables.json_blocks import (
+    Columns,
+    JsonLines,
+    NumberedRows,
+    from_json,
+    with_distinct_keys,
+)
 from rayft.transfer.tables.native_values import PLAIN_TYPES
 from rayft.transfer.tables.part_names import alike_names, table_name, typed_partitions
 from rayft.transfer.tables.table import BLOCK_ROWS, ForeignKey, Table
@@ -83,6 +88,7 @@ class JsonTable(Table):
         self.object_lists = list(self._lists)
         partition = typed_partitions([path])[path]
         self._partition = {n: v for n, v in partition.items() if n not in self._names}
+        self.partitions = self._partition.keys()
         super().__init__(name, origin, [*self._names, *self._partition], count, [path])
 
     def derived(self, name: str, path: str, rows: Rows) -> JsonTable:
@@ -171,7 +177,7 @@ def json_tables(file: TextFile, nested: bool, spool: SpoolFile) -> list[Table]:
         return [JsonTable(name, str(path), path, JsonLines(file), nested, spool)]
     with file.open() as text:
         try:
-            document = _from_split(json.load(text, object_pairs_hook=with_distinct_keys))
+            document = _from_split(from_json(text.read()))
         except (ValueError, RecursionError) as error:
             raise FileProblem(f"{path} is neither JSON nor JSON Lines: {error}") from None
     members = document.items() if isinstance(document, dict) else ()

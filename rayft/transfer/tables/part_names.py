@@ -52,6 +52,11 @@ def typed_partitions(paths: Sequence[Path]) -> dict[Path, dict[str, Any]]:
     return found
 
 
+def plain_text(value: str) -> str:
+    """Drop what a folder's name and a cell may spell differently: zeros, dashes and the time."""
+    return re.sub(r"^0+|\.0+$|(?<=\d)(-|[ t]\d\d:.*)", "", value.strip().casefold())
+
+
 def alike_names(names: Iterable[str]) -> set[str]:
     """The names that may give one label, as ``Sales 2023`` and ``Sales 2024`` do."""
     letters = {name: re.sub(r"[\W\d_]|s\b", "", name.casefold()) for name in names}

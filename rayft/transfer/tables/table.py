@@ -1,8 +1,9 @@
 """``Table``: the common interface of all readers of rows, whatever the file format."""
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from itertools import batched
 from pathlib import Path
 from typing import Any, Final
@@ -11,6 +12,7 @@ import numpy as np
 
 from rayft.frames.text_cells import null_mask
 from rayft.transfer.tables.csv_blocks import TableBlock
+from rayft.transfer.tables.part_names import partition_of, plain_text
 
 BLOCK_ROWS: Final = 10_000
 
@@ -43,6 +45,7 @@ class Table:
     source_table = ""  # for a table of a SQL server, its name with the schema
     unread: Sequence[str] = ()  # the columns that were not read, and so are not in the header
     nullable_columns: frozenset[str] = frozenset()  # the columns that a schema allows to be null
+    partitions: Collection[str] = ()  # the columns that only folders such as year=2024 give
     query = ""  # the SQL that gives the rows, if they are not those of a table
     primary_key: tuple[str, ...] = ()
     has_guessed_key = False  # whether a proposal has chosen a key that may be unique by chance
@@ -87,6 +90,20 @@ class Table:
         """Whether some row has a cell in a column."""
         place = self.header.index(column)
         return not all(null_mask(block.columns[place]).all() for block in self.blocks())
+
+    @cached_property
+    def contradicted_partitions(self) -> dict[str, str]:
+        """The columns with another value than a folder of their name, and one such folder."""
+        names = {name for path in self.paths for name in partition_of(path) if name in self.header}
+        names.difference_update(self.partitions)
+        return {
+            name: f"{name}={text}"
+            for block in (self.blocks() if names else ())
+            for name, text in partition_of(Path(block.file or self.paths[0])).items()
+            if text and name in names
+            for cell in set(map(str, block.columns[self.header.index(name)]))
+            if plain_text(cell) != plain_text(text)
+        }
 
     def blocks(self) -> Iterator[TableBlock]:
         """Yield all rows in blocks. Raises ``FileProblem`` if the rest cannot be read."""

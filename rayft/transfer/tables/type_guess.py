@@ -368,7 +368,10 @@ class TypeGuess:
 
 def _first_rounded(texts: TextCells, separator: str) -> str:
     """The first of some numbers that a float would round; empty if there is none."""
-    if not (is_long := texts.lengths > _FLOAT_DIGITS).any():
+    is_long = texts.lengths > _FLOAT_DIGITS
+    if (texts.buffers[1] | 32 == ord("e")).any():  # 1e999 is short, but out of range
+        is_long |= texts.matching(re.compile(r".*[eE][+-]?\d{3,}"))
+    if not is_long.any():
         return ""
     texts = texts.take(is_long)
     with suppress(arrow.ArrowInvalid):  # most long numbers are the shortest texts of floats
@@ -377,7 +380,7 @@ def _first_rounded(texts: TextCells, separator: str) -> str:
             texts = texts.take(arrow_bits(compute.not_equal(shortest, texts.array)))
     for text in texts:
         plain = text if separator == "." else text.replace(".", "").replace(",", ".")
-        if len(text) > _FLOAT_DIGITS and is_rounded(_GROUPING.sub("", plain)):
+        if is_rounded(_GROUPING.sub("", plain)):
             return str(text)
     return ""
 

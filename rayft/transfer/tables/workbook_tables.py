@@ -54,7 +54,7 @@ class _Sheet(Table):
         first = header_place(sample)
         line, header = rows[first]
         names = [str(cell).strip() if _is_filled(cell) else None for cell in header]
-        added = {n: text for n, text in added.items() if n not in names}
+        self.partitions = added = {n: text for n, text in added.items() if n not in names}
         self._rows = [(number, [*row, *added.values()]) for number, row in rows[first + 1 :]]
         super().__init__(name, f"{path}[{part}]", [*names, *added], len(self._rows), [path])
         self.part = part

@@ -11,6 +11,8 @@ from random import Random
 from typing import Any
 
 import openpyxl
+import pyarrow as pa
+import pyarrow.parquet as pq
 import pytest
 
 from tests.unit.transfer.import_run import Command, command
@@ -164,6 +166,21 @@ def test_titles_and_totals_need_no_word(command: Command, text: str) -> None:
 
 
 @pytest.mark.parametrize(
+    "text",
+    [
+        "Our staff\nMarch 2024\nname,town\nAda,Linz\nBob,Graz\n",
+        "Our staff\nConfidential\nname,town,role,team\nAda,Linz,a,b\nBob,Graz,c,d\n",
+        "Our staff\nConfidential\nname,pay\nAda,\nBob,3\n",
+        "name:ID,:TYPE\nAda,\nBob,\n",
+    ],
+)
+def test_tables_of_words_need_no_flag(command: Command, text: str) -> None:
+    command.write({"staff.csv": text})
+    command("staff.csv")
+    assert [node["name"] for node in command.nodes()] == ["Ada", "Bob"]
+
+
+@pytest.mark.parametrize(
     ("first", "second"),
     [
         ("code,owner,company\nx1,Ada,Acme\n", "code,company,boss\nx2,Zeta,Bob\n"),
@@ -187,6 +204,9 @@ def test_parts_with_other_columns_are_refused(command: Command, first: str, seco
         ("name,age\n", "Ada,NA\nBob,7\nCy,8\n"),
         ("name,age\n", "Ada,\nBob,7\nCy,8\n"),
         ("name:ID,town\nAda,Linz\n", "Bob,Graz\nCy,Wels\n"),
+        ("name:ID,zip\n", "Ada,SW1A\nBob,10115\nCy,80331\n"),
+        ("id,name,zip\n", "1,Ada,SW1A\n2,Bob,10115\n3,Cy,80331\n"),
+        ("code,name\nP001,Ada\n", "P002,Bob\nP003,Cy\n"),
     ],
 )
 def test_a_later_part_needs_no_header(command: Command, first: str, second: str) -> None:
@@ -242,6 +262,13 @@ STOPPING = {
     "b.csv": "name,\nAda Byron,\nBob Hope,check\nCy Young,twice\n",
     "c.csv": "name\nAda\nBob\n\nsku,price\nx,3\ny,4\nz,5\n",
     "e.csv": "n:ID,:TYPE\n1,x\n",
+    "f.csv": "id,x\n1,0.5\n2,1e999\n",
+    "g.csv": "id,x\n1,0.5\n2,-1E-999\n",
+    "f.json": '[{"x": 1e999}]',
+    "f.jsonl": '{"x": 0.5}\n' * 200 + '{"x": -1e999}',
+    "g.jsonl": NODE + '{"type": "node", "id": 2, "properties": {"a": [1e999]}}',
+    "d/people.yaml": "- name: Ada\n",
+    "d/visits.log": "Ada came\n",
     "d/license/a.csv": "id\n1\n",
     "d/_old/a.csv": "id\n1\n",
     "a.jsonl": NODE + '{"type": "node", "id": 2, "name": "Bob"}',
@@ -302,6 +329,39 @@ def test_a_workbook_gets_its_partition(command: Command) -> None:
     written("d/year=2024/a.xlsx", [["name"], ["Ada"]])
     command("d")
     assert command.nodes() == [{"name": "Ada", "year": 2024}]
+
+
+@pytest.mark.parametrize("form", ["csv", "jsonl", "xlsx", "parquet"])
+def test_a_column_does_not_hide_its_partition(command: Command, form: str) -> None:
+    folder = Path("d/month=01/day=2024-01-05")
+    folder.mkdir(parents=True)
+    path = folder / f"part-00000.{form}"
+    for month, status in ((2, 1), (1, 0)):
+        row = {"name": "Ada", "month": month, "day": "2024-01-05 10:00"}
+        if form == "parquet":
+            pq.write_table(pa.Table.from_pylist([row]), path)
+        elif form == "jsonl":
+            path.write_text(json.dumps(row))
+        else:
+            written(str(path), [[*row], [*map(str, row.values())]])
+        command("d", status=status)
+        assert len(command.nodes()) == 1 - status
+
+
+def test_a_folder_may_hold_its_mapping_and_its_log(command: Command) -> None:
+    command.write({"d/a.csv": "id\n1\n", "d/README.md": "People", "d/import.log": ""})
+    for flags in ("--save-mapping d/m.yaml", "--mapping d/m.yaml", ""):
+        command(f"d {flags}")
+    assert command.nodes() == [{"id": 1}]
+
+
+def test_a_saved_type_takes_what_it_has_taken_before(command: Command) -> None:
+    written("a.xlsx", [["id", "month:long", "share"], [1, "01", "#N/A"]])
+    columns = "{id: long, 'month:long': {type: long, property: month}, share: double}"
+    entry = f"{{table: a, files: [a.xlsx], labels: [A], columns: {columns}}}"
+    command.write({"m.yaml": f"tables: [{entry}]"})
+    command("--mapping m.yaml")
+    assert command.nodes() == [{"id": 1, "month": 1}]
 
 
 def test_sheets_with_one_label_keep_their_names(command: Command) -> None:

@@ -87,6 +87,34 @@ def test_a_guessed_key_changes_no_value(command: Command, answer, total, has_pro
     assert command.graph.values(amounts) == [total]
 
 
+@pytest.mark.parametrize("saves", [False, True])
+@pytest.mark.parametrize("is_tree", [False, True])
+@pytest.mark.parametrize("ids", [("p", "q", "r"), (1, 2, 3)])
+def test_further_rows_keep_their_nested_objects(command: Command, ids, is_tree, saves) -> None:
+    def write(day: str, other: object, inner: object) -> None:
+        item = {"name": f"{day} item"} | ({"id": inner, "items": [{"id": day}]} if is_tree else {})
+        rows = [{"id": ids[0], "name": day, "items": [item]}, {"id": other, "name": f"{day} too"}]
+        command.write({"a.json": json.dumps(rows)})
+
+    write("Mon", ids[1], 8)
+    command("a.json --unnest items")
+    write("Tue", ids[2], 9)
+    command("a.json --unnest items", status=1)
+    meaning, flags = list(answers(command).items())[1]
+    command.graph.run(re.findall("DROP CONSTRAINT .*", meaning)[0], {})
+    command(f"a.json --unnest items {flags}" + " --save-mapping m.yaml" * saves)
+    if saves:
+        command("--mapping m.yaml")
+    links = [one.split() for one in command.relationships() if one.split()[1] == "item"]
+    assert [(one[0], one[-1]) for one in links] == [("Mon", "Mon"), ("Tue", "Tue")]
+
+
+def test_a_reference_that_matches_no_key_is_named(command: Command) -> None:
+    command.write({"d/customers.csv": "id\nA\nB\n", "d/orders.csv": "id,customer_id\n1,x\n2,x\n"})
+    command("d --kind orders=nodes")
+    assert "'customer_id' matches no key" in command.said
+
+
 @pytest.mark.parametrize(
     ("names", "encoding"),
     [

@@ -177,6 +177,7 @@ SALES = pd.DataFrame({"shop": ["a", "b"], "year": [1, 2], "sum": [3, 4]})
         (SALES[::-1], {"shop": "b", "year": 2, "sum": 4}),
         (SALES.set_index(["shop", "year"]), {"shop": "a", "year": 1, "sum": 3}),
         (SALES.set_index("shop", drop=False), {"shop": "a", "year": 1, "sum": 3}),
+        (SALES.set_index(SALES["year"].astype(str)), {"shop": "a", "year": 1, "sum": 3}),
         (SALES.set_index("shop").rename_axis(None)[["sum"]], {"index": "a", "sum": 3}),
         (SALES.groupby("shop").agg({"sum": ["max"]}), {"shop": "a", "sum_max": 3}),
         (pd.DataFrame([[1, 2]]), {"0": 1, "1": 2}),

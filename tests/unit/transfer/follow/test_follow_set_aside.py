@@ -41,6 +41,26 @@ def test_references_come_and_go_with_their_nodes_without_a_refresh(db, source):
         assert follower.status().refreshes == 1
 
 
+@pytest.mark.parametrize("leave_out", [[], ["gifts:incomplete"]])
+@pytest.mark.parametrize("identity", ["DEFAULT", "FULL"])
+def test_a_row_with_a_null_end_is_set_aside(db, source, identity, leave_out):
+    source.run(f"""CREATE TABLE customers (id int PRIMARY KEY); INSERT INTO customers VALUES (1);
+        CREATE TABLE gifts (id int PRIMARY KEY, giver int, taker int);
+        ALTER TABLE gifts REPLICA IDENTITY {identity}; INSERT INTO gifts VALUES (1, 1, 1)""")
+    ends = {"start": ENDS["start"], "end": ENDS["end"]}
+    with db.follow(source.address, leave_out=leave_out, **ends) as follower:
+        for change, count, linked in [
+            ("INSERT INTO gifts VALUES (2, 1, NULL)", 1, [[1]]),
+            ("UPDATE gifts SET giver = NULL WHERE id = 1", 2, []),
+            ("ALTER TABLE customers ADD note text", 2, []),  # causes a refresh
+            ("UPDATE gifts SET taker = 1 WHERE id = 2", 1, [[2]]),
+            ("DELETE FROM gifts WHERE id = 1", 0, [[2]]),
+        ]:
+            source.run(change)
+            assert follower.catch_up() == (0 if leave_out else count), change
+            assert rows(db, "MATCH ()-[r]->() RETURN r.id") == linked, change
+
+
 def test_waiting_warns_and_a_new_follower_knows_what_is_set_aside(db, source, caplog):
     source.run(SHOP + "ALTER TABLE orders DISABLE TRIGGER ALL; INSERT INTO orders VALUES (9, 3)")
     name = "orders (id = 9): it refers to no node :Customer with id = 3"
