@@ -94,7 +94,7 @@ def padded_rows(
     zeros = np.zeros(width, np.uint8)
     padded = np.concatenate([zeros, data] if are_ends else [data, zeros])
     windows = np.ndarray(len(data) + 1, f"V{width}", padded, strides=(1,))
-    rows = windows[bounds].view(np.uint8).reshape(len(bounds), width)
+    rows: Bytes = windows[bounds].view(np.uint8).reshape(len(bounds), width)
     masks = np.tri(width + 1, width, -1, np.uint8) * np.uint8(255)
     rows &= (masks[:, ::-1] if are_ends else masks).take(sizes, axis=0)
     return rows
