@@ -112,7 +112,8 @@ def _check_part(name: str, value: Any, kinds: tuple[str, ...]) -> None:
             raise _wrong(f"`{name}` needs `select: '{concerned}'`")
     else:
         raise _wrong(f"`{name}` is not a valid key; use {', '.join([*_OF_EVENTS, *_OF_METADATA])}")
-    if not (_is_strings(value) if wanted is list else isinstance(value, wanted)):
+    is_strings = isinstance(value, (list, tuple)) and all(isinstance(item, str) for item in value)
+    if not (is_strings if wanted is list else isinstance(value, wanted)):
         raise _wrong(f"`{name}` must be {_TYPES[wanted]}, not {value!r}")
     if name in ("start", "end"):
         for part, inner in value.items():
@@ -120,10 +121,6 @@ def _check_part(name: str, value: Any, kinds: tuple[str, ...]) -> None:
                 raise _wrong(f"`{name}` accepts the keys {', '.join(_OF_ENDS)}, not `{part}`")
             if part != "select":
                 _check_part(part, inner, ("n",))
-
-
-def _is_strings(value: Any) -> bool:
-    return isinstance(value, (list, tuple)) and all(isinstance(item, str) for item in value)
 
 
 _TYPES: Final[Mapping[type, str]] = {str: "a string", list: "a list of strings", dict: "a map"}

@@ -222,7 +222,9 @@ class TableComparison:
             changes.stored_count = int(np.count_nonzero(is_meant))
             kept = self._following.kept_relationships if self._following else stored.ids[:0]
             changes.removed = without(stored.ids[is_meant & ~stored.claimed], kept)
-            listed = without(others.ids[self._are_between(others, is_listed, pairs)], kept)
+            is_between = self._are_between(others, is_listed, pairs)
+            takes = self._database.part and self._answer == "take"
+            listed = without(others.ids[is_listed if takes else is_between], kept)
             columns = self._relationships.columns[name]
             self._relationships.shared.release(changes, listed, [name], (), columns)
             self._sparing.spare_relationships(name, stored, pairs)
@@ -233,7 +235,8 @@ class TableComparison:
                 changes.stored_count += len(strays)
                 changes.removed = joined_ids([changes.removed, strays])
                 text = f"relationships :{name} of this part lead between other labels"
-                self._sparing.doubt(changes, strays, text)
+                shared = others.ids[is_listed & ~is_between]
+                self._sparing.doubt(changes, joined_ids([strays, shared]), text)
         self._relationships.shared.finish(self._relationships.changes)
 
     def _are_between(
