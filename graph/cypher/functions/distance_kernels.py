@@ -71,7 +71,8 @@ def _of_pairs(measure: Any, kind: Kind, context: Context, node: object, *columns
     length = max(map(len, columns))
     sides = []
     for at, column in enumerate(columns):
-        (side,) = for_dictionaries((node, at), [column], read, context) or [read(column)]
+        kept = for_dictionaries((node, at), [column], read, context)
+        side = kept[0] if kept else read(column)
         if side is None:
             return None
         sides.append(side if len(column) == length else side.take(np.zeros(length, np.int64)))

@@ -259,7 +259,7 @@ def right_pad(text: str, count: int, delimiter: str) -> str:
 def slug(text: str, delimiter: str | None) -> str | None:
     if delimiter is None:
         return None
-    return _NOT_IN_SLUG.sub(delimiter, text.strip(), concurrent=_is_long(text))
+    return str(_NOT_IN_SLUG.sub(delimiter, text.strip(), concurrent=_is_long(text)))
 
 
 _RANGES = {

@@ -155,7 +155,8 @@ class TypeGuess:
             row = 0
             if PATTERNS[form].fullmatch(first):
                 if are_alike or (fits := texts.matching(PATTERNS[form])).all():
-                    are_digits = form == ("long", "") and texts.lengths.max() <= _INTEGER_DIGITS
+                    longest = int(texts.lengths.max())
+                    are_digits = form == ("long", "") and longest <= _INTEGER_DIGITS
                     continue
                 row = int(fits.argmin())
             self._forms.remove(form)
