@@ -1,6 +1,5 @@
 """Sends batches together with the check that their keys are still free (``key_checks.py``)."""
 
-from bisect import bisect_right
 from collections.abc import Collection, Sequence
 from typing import Any, Final
 
@@ -29,22 +28,18 @@ class CreatedIds:
 
     def __init__(self, *, of_nodes: bool) -> None:
         self._of_nodes = of_nodes
-        self._bounds: list[int] = []
+        self._bounds: IntArray = np.empty(0, np.int64)
 
     def add(self, first: int, count: int) -> None:
-        place = bisect_right(self._bounds, first)
-        if place and self._bounds[place - 1] == first:
-            self._bounds[place - 1] += count
-        else:
-            self._bounds[place:place] = first, first + count
+        self._bounds = _joined(np.append(self._bounds, [first, first + count]))
 
     def contains(self, ids: IntArray) -> BoolArray:
         return within(ids, self._bounds)
 
     def check(self, rules: Collection[KeyRule], seen: IntArray) -> KeyCheck:
         """Build the check of ``rules``. Neither these ids nor the ranges ``seen`` are rivals."""
-        bounds = np.concatenate([np.array(self._bounds, np.int64), seen])
-        return KeyCheck(self._of_nodes, tuple(rules), tuple(_joined(bounds).tolist()))
+        bounds = _joined(np.append(self._bounds, seen))
+        return KeyCheck(self._of_nodes, tuple(rules), tuple(bounds.tolist()))
 
 
 def id_ranges(ids: IntArray) -> IntArray:

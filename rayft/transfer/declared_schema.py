@@ -158,13 +158,9 @@ class _DeclaredSchema:
 
     def problems(self, table: MappedTable) -> Iterator[str]:
         mapping = table.mapping
-        links = [(mapping.type, [end.label for end in mapping.ends])] if mapping.ends else []
-        for one in mapping.references:
-            ends = ["".join(mapping.labels[:1]), one.label]
-            links.append((one.type, ends[::-1] if one.reverse else ends))
-        for name, ends in links:
-            if all(ends) and ends != self._ends[name] == ends[::-1]:
-                yield f":{name} must lead from :{ends[1]} to :{ends[0]}, and not the other way"
+        for name, (start, end), _ in mapping.links():
+            if start and end and start != end and self._ends[name] == [end, start]:
+                yield f":{name} must lead from :{end} to :{start}, and not the other way"
         if not self.is_closed:
             return
         # A graph type that was inferred from the data lacks the source's empty tables and columns.

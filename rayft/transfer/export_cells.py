@@ -16,25 +16,16 @@ from rayft.bolt.columns import ColumnKind, WireColumn, maps_of
 from rayft.frames.extras import arrow, compute
 from rayft.graph.values import Node
 from rayft.graph.values.nested.entities import NODE_FIELDS, entities_of, property_maps
-from rayft.graph.values.temporal.vector import TemporalType
 from rayft.graph.values.temporal.vector_text import cell_texts, date_texts
 from rayft.transfer.driver_values import with_local_times
 from rayft.transfer.entities import EntityBlock
-from rayft.transfer.typed_text import TemporalText
+from rayft.transfer.typed_text import TEMPORAL_NAMES, TemporalText
 
 if TYPE_CHECKING:
     from rayft.frames import arrow_tables
 else:
     arrow_tables = LazyModule("rayft.frames.arrow_tables")
 
-_TYPE_NAMES: Final = {
-    TemporalType.DATE: "date",
-    TemporalType.LOCAL_TIME: "localtime",
-    TemporalType.ZONED_TIME: "time",
-    TemporalType.LOCAL_DATETIME: "localdatetime",
-    TemporalType.ZONED_DATETIME: "datetime",
-    TemporalType.DURATION: "duration",
-}
 # Our name of each type of Arrow.
 _PLAIN_TYPES: Final = {
     "bool": "boolean",
@@ -51,7 +42,7 @@ _BLOCK_ROWS_MIN: Final = 64
 def temporal_type(column: WireColumn) -> str | None:
     """The name that ``type_of`` gives the values of a temporal column; None for other columns."""
     if column.kind is ColumnKind.TEMPORAL:
-        return _TYPE_NAMES[column.parts[0].type]
+        return TEMPORAL_NAMES[column.parts[0].type]
     return "date" if column.kind is ColumnKind.DATE else None
 
 

@@ -1,6 +1,6 @@
 """The batches of an import with their keys resolved, which the dry run and the write share."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import batched
 from typing import Final
@@ -77,11 +77,17 @@ class KeyedRows:
         self.table.known = 0
         return self._spool.kept((self._name, 0), self._nodes()) if self._spool else self._nodes()
 
-    def relationships(self) -> Iterator[Batch]:
-        batches = (batch for source in self._sources for batch in source.relationships())
-        numbered = with_end_numbers(batches, self.table)
-        kept = self._spool.kept((self._name, 1), numbered) if self._spool else numbered
-        return with_end_ids(kept, self.table)
+    def relationships(self, only: ImportInput | None = None) -> Iterator[Batch]:
+        """Yield those of all sources, or of one. Unlike their ids, the ends' numbers are kept."""
+        table = self.table
+        batches = (b for one in ([only] if only else self._sources) for b in one.relationships())
+        numbered = (replace(one, ends=list(map(table.numbers, one.keys))) for one in batches)
+        for batch in self._spool.kept((self._name, 1, only), numbered) if self._spool else numbered:
+            ends = [
+                np.array(keys.values) if keys.space == GRAPH_IDS else table.ids(numbers)
+                for keys, numbers in zip(batch.keys, batch.ends, strict=True)
+            ]
+            yield replace(batch, ends=ends)
 
     def planned(self, keys: Keys) -> IntArray:
         """For a dry run, find new nodes by a property other than their key, with placeholder ids.
@@ -106,38 +112,19 @@ class KeyedRows:
                 table.add_graph_ids(_FIRST_PLACEHOLDER + table.known + np.arange(count))
 
     def _nodes(self) -> Iterator[Batch]:
+        """Yield batches of nodes without the rows whose id the import has seen before."""
         self.table = IdTable()
-        batches = (batch for source in self._sources for batch in source.nodes())
-        yield from distinct_nodes(batches, self.table) if self._tracks_ids else batches
-
-
-def distinct_nodes(batches: Iterable[Batch], table: IdTable) -> Iterator[Batch]:
-    """Yield batches of nodes without the rows whose id the import has seen before."""
-    number = 0
-    for batch in batches:
-        skipped = list(batch.skipped)
-        if batch.keys:
-            (keys,) = batch.keys
-            fresh = table.add(keys, number)
-            if batch.matching is not Matching.FIRST:
-                for row in np.flatnonzero(~fresh).tolist():
-                    reason = f"another node has the id {keys.shown(row)}"
-                    skipped.append(Skipped(batch.origin(row), reason))
-            if not fresh.all():
-                batch = batch.take(fresh)
-        number += len(batch)
-        yield replace(batch, skipped=skipped)
-
-
-def with_end_numbers(batches: Iterable[Batch], table: IdTable) -> Iterator[Batch]:
-    """Give relationships the sequence numbers of their ends, which are the same in each pass."""
-    return (replace(batch, ends=list(map(table.numbers, batch.keys))) for batch in batches)
-
-
-def with_end_ids(batches: Iterable[Batch], table: IdTable) -> Iterator[Batch]:
-    for batch in batches:
-        ends = [
-            np.array(keys.values) if keys.space == GRAPH_IDS else table.ids(numbers)
-            for keys, numbers in zip(batch.keys, batch.ends, strict=True)
-        ]
-        yield replace(batch, ends=ends)
+        number = 0
+        for batch in (batch for source in self._sources for batch in source.nodes()):
+            skipped = list(batch.skipped)
+            if batch.keys and self._tracks_ids:
+                (keys,) = batch.keys
+                fresh = self.table.add(keys, number)
+                if batch.matching is not Matching.FIRST:
+                    for row in np.flatnonzero(~fresh).tolist():
+                        reason = f"another node has the id {keys.shown(row)}"
+                        skipped.append(Skipped(batch.origin(row), reason))
+                if not fresh.all():
+                    batch = batch.take(fresh)
+            number += len(batch)
+            yield replace(batch, skipped=skipped)

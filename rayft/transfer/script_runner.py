@@ -56,7 +56,6 @@ def check_script(path: Path, encoding: str, statements_max: int | None = None) -
     """
     for statement in islice(_statements(TextFile(path, encoding)), statements_max):
         if statement.is_command:
-            _check_command(path, statement)
             continue
         try:
             parsed = parse(without_use(statement.text))
@@ -78,15 +77,13 @@ def _leaves_database(parsed: object) -> bool:
 def _statements(file: TextFile) -> Iterator[ScriptStatement]:
     with file.open() as text:
         pieces = iter(lambda: "".join(text.readlines(_PIECE_CHARS)), "")
-        yield from modernized(split_script(pieces))
-
-
-def _check_command(path: Path, statement: ScriptStatement) -> None:
-    if statement.text.lower().split()[0] not in _IGNORED:
-        raise FileProblem(
-            f"{path}:{statement.line}: {statement.text.split()[0]} is a command of the shell. Run "
-            "this script with rayft shell -f"
-        )
+        for statement in modernized(split_script(pieces)):
+            if statement.is_command and (word := statement.text.split()[0]).lower() not in _IGNORED:
+                raise FileProblem(
+                    f"{file.path}:{statement.line}: {word} is a command of the shell. Run this "
+                    "script with rayft shell -f"
+                )
+            yield statement
 
 
 class ScriptRunner:
@@ -122,7 +119,6 @@ class ScriptRunner:
         for statement in _statements(self._file):
             progress()
             if statement.is_command:
-                _check_command(self.path, statement)
                 continue
             if self._done < done:
                 self._count(statement)

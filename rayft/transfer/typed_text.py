@@ -29,6 +29,7 @@ from rayft.graph.values.number_vectors import (
     vector_type,
 )
 from rayft.graph.values.temporal.values import temporal_text
+from rayft.graph.values.temporal.vector import TemporalType
 from rayft.graph.values.temporal.wide_dates import refuse_wide
 
 ANY: Final = "any"
@@ -37,7 +38,15 @@ TYPE_KEY, VALUE_KEY = "$type", "$value"
 # The ``$type`` that escapes a user's map whose only keys are "$type" and "$value". The map is
 # written as a list of pairs.
 PAIRS: Final = "map"
-_PLAIN_NAMES: Final = {bool: "boolean", int: "long", float: "double", str: "string"}
+PLAIN_NAMES: Final = {bool: "boolean", int: "long", float: "double", str: "string"}
+TEMPORAL_NAMES: Final = {
+    TemporalType.DATE: "date",
+    TemporalType.LOCAL_TIME: "localtime",
+    TemporalType.ZONED_TIME: "time",
+    TemporalType.LOCAL_DATETIME: "localdatetime",
+    TemporalType.ZONED_DATETIME: "datetime",
+    TemporalType.DURATION: "duration",
+}
 
 
 class TemporalText(Struct):
@@ -53,12 +62,12 @@ def is_temporal(value: Any) -> bool:
 
 def type_of(value: Any) -> str:
     """The type of a property value, such as ``long`` or ``date[]``; ``[]`` for an empty list."""
-    if name := _PLAIN_NAMES.get(type(value)):
+    if name := PLAIN_NAMES.get(type(value)):
         return name
     if is_temporal(value):
         return value.type if type(value) is TemporalText else temporal_function(value)
-    if type(value) is list and len(set(map(type, value))) == 1 and type(value[0]) in _PLAIN_NAMES:
-        return f"{_PLAIN_NAMES[type(value[0])]}[]"
+    if type(value) is list and len(set(map(type, value))) == 1 and type(value[0]) in PLAIN_NAMES:
+        return f"{PLAIN_NAMES[type(value[0])]}[]"
     if isinstance(value, (bytes, bytearray)):
         return "byte[]"
     if is_driver_vector(value) or type(value) is NumberVector:
@@ -68,7 +77,7 @@ def type_of(value: Any) -> str:
     if isinstance(value, list):
         name = type_of(value[0]) if value else ""
         return f"{ANY if name.endswith((']', '}')) else name}[]"
-    for kind, name in _PLAIN_NAMES.items():
+    for kind, name in PLAIN_NAMES.items():
         if isinstance(value, kind):
             return name
     if isinstance(value, driver.TEMPORALS):
@@ -82,7 +91,7 @@ def type_of(value: Any) -> str:
 
 def text_of(value: Any) -> str:
     """Format a property value that is not a list as text for a file."""
-    if type(value) in _PLAIN_NAMES:
+    if type(value) in PLAIN_NAMES:
         return value if type(value) is str else scalar_text(value)
     if is_temporal(value):
         return value.text if type(value) is TemporalText else temporal_text(value)

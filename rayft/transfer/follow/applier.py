@@ -13,12 +13,7 @@ from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.confirmations import Confirmation, bounds_of
 from rayft.graph.values.vector import IntArray
 from rayft.transfer.follow.errors import RefreshNeeded
-from rayft.transfer.follow.followed_table import (
-    ChangedRows,
-    FollowedTable,
-    changed_rows,
-    links_of,
-)
+from rayft.transfer.follow.followed_table import ChangedRows, FollowedTable, changed_rows
 from rayft.transfer.follow.net_changes import NetChanges
 from rayft.transfer.follow.node_changes import NodeChanges
 from rayft.transfer.follow.relationship_changes import RelationshipChanges
@@ -54,7 +49,7 @@ class Applier:
     def __init__(self, tables: Sequence[tuple[MappedTable, Sequence[Member]]]) -> None:
         self._tables = tables
         self._followed = [one for table in tables for one in _followed_tables(*table)]
-        self._links = {link: mapped for mapped, _ in tables for link in links_of(mapped.mapping)}
+        self._links = {link: mapped for mapped, _ in tables for link in mapped.mapping.links()}
         self.screens = {mapped: RowScreen(mapped, members) for mapped, members in tables}
         self._label_uses = Counter(label for one, _ in tables for label in one.mapping.labels)
         self.members = {member.oid: member for _, members in tables for member in members}
@@ -177,7 +172,7 @@ class Applier:
             if mapping.ends:
                 ((count,),) = graph.run(_ALL_RELATIONSHIPS.format(quoted_name(mapping.type)), {})
                 if count <= TRANSACTION_ROWS_MAX:
-                    relationships.deleted.update(relationships.stored(next(links_of(mapping))))
+                    relationships.deleted.update(relationships.stored(next(mapping.links())))
             else:
                 query = _ALL_NODES.format(quoted_name(mapping.labels[0]))
                 ((ids,),) = graph.run(query, {"limit": TRANSACTION_ROWS_MAX + 1})

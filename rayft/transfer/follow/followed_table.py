@@ -22,37 +22,13 @@ from rayft.transfer.follow.errors import RefreshNeeded
 from rayft.transfer.follow.net_changes import NetChange, NetChanges
 from rayft.transfer.follow.source_tables import Member
 from rayft.transfer.mapping.mapped_table import MappedTable
-from rayft.transfer.mapping.model import Reference, TableMapping
 from rayft.transfer.sources.sql_tables import SqlTable
 from rayft.transfer.typed_text import quoted
-
-
-class Link(NamedTuple):
-    """The relationships of one type between two labels, which a table's mapping makes."""
-
-    type: str
-    labels: tuple[str, str]
-    ends: tuple[Reference | None, Reference | None]  # None: the row's own node
-
-    def __str__(self) -> str:
-        return f"(:{self.labels[0]})-[:{self.type}]->(:{self.labels[1]})"
 
 
 def sql_table(mapped: MappedTable) -> SqlTable:
     assert isinstance(mapped.table, SqlTable)
     return mapped.table
-
-
-def links_of(mapping: TableMapping) -> Iterator[Link]:
-    if mapping.start and mapping.end:
-        labels = mapping.start.label, mapping.end.label
-        yield Link(mapping.type, labels, (mapping.start, mapping.end))
-    own = "".join(mapping.labels[:1])
-    for one in mapping.references:
-        if one.reverse:
-            yield Link(one.type, (one.label, own), (one, None))
-        else:
-            yield Link(one.type, (own, one.label), (None, one))
 
 
 class SelectedChange(NamedTuple):
@@ -205,10 +181,10 @@ def mapping_problems(
     tables: Sequence[tuple[MappedTable, Sequence[Member]]],
 ) -> Iterator[tuple[MappedTable, str]]:
     """Yield each table whose changes cannot be applied through its mapping, with a reason."""
-    makers = Counter(link[:2] for mapped, _ in tables for link in links_of(mapped.mapping))
+    makers = Counter(link[:2] for mapped, _ in tables for link in mapped.mapping.links())
     for mapped, members in tables:
         mapping, name = mapped.mapping, mapped.table.name
-        links = list(links_of(mapping))
+        links = list(mapping.links())
         is_labelled = (mapping.labels or mapping.ends) and all(all(one.labels) for one in links)
         if mapping.label_columns or mapping.type_column or not is_labelled:
             needed = "fixed labels and types, also at the ends of its relationships"

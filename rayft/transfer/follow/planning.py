@@ -236,7 +236,7 @@ class Planner:
             chosen = (
                 self._saved.rounding[table] if self._saved else self._options.typed_columns(table)
             )
-            table.keep_exact(exact_columns(table, mapping, chosen))
+            table.exact_decimals = exact_columns(table, mapping, chosen)
             yield table, mapping
 
     def _followable(

@@ -20,7 +20,7 @@ from rayft.transfer.checked_writes import confirm
 from rayft.transfer.entities import FileProblem, Origin
 from rayft.transfer.existing import Existing
 from rayft.transfer.follow.applier import Applier
-from rayft.transfer.follow.followed_table import links_of, sql_table
+from rayft.transfer.follow.followed_table import sql_table
 from rayft.transfer.follow.node_changes import NodeChanges
 from rayft.transfer.follow.position import FencedGraph
 from rayft.transfer.follow.relationship_changes import RelationshipChanges
@@ -112,7 +112,7 @@ class TableRefresh:
 
     def _compare_once(self) -> Difference:
         tables = [
-            one.with_table(sql_table(one).without_lines(lines)) if lines else one
+            one.with_table(sql_table(one).with_lines(lines, inverted=True)) if lines else one
             for one in self._tables
             for lines in [self._refused[one.table.origin]]
         ]
@@ -144,7 +144,7 @@ class TableRefresh:
             stored = [ids[ids >= 0] for _, ids in found.of_rows(named, names.columns)]
             yield np.arange(0), joined_ids(stored)
             return
-        links = list(links_of(mapping))
+        links = list(mapping.links())
         for batch in MappedTable(rows, replace(mapping, references=(), columns=columns)).nodes():
             nodes = Existing(self._graph).nodes_with(batch.keys[0]) if len(batch) else np.arange(0)
             nodes = nodes[nodes >= 0]
@@ -194,7 +194,7 @@ class TableRefresh:
                 rows = sql_table(mapped).with_lines(refused)
                 for line, name in screen.names.of_table(rows).items():
                     set_aside.add(Place(screen.names, name), refused[line])
-            types = {link.type for link in links_of(mapped.mapping)}
+            types = {link.type for link in mapped.mapping.links()}
             for batch in following.unlinked:
                 is_own = batch.file == origin and batch.names[0][0] in types
                 if is_own and bool(mapped.mapping.ends) == (batch.own_end is None):

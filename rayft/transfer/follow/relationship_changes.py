@@ -16,7 +16,7 @@ from rayft.graph.storage.base.names import PART, ROWS
 from rayft.graph.values.vector import BoolArray, IntArray
 from rayft.transfer.entity_batches import Batch, Keys, Matching
 from rayft.transfer.follow.errors import RefreshNeeded
-from rayft.transfer.follow.followed_table import ChangedRows, Link, links_of
+from rayft.transfer.follow.followed_table import ChangedRows
 from rayft.transfer.follow.node_changes import (
     MatchedRows,
     NodeChanges,
@@ -27,6 +27,7 @@ from rayft.transfer.follow.node_changes import (
 from rayft.transfer.id_table import NOWHERE
 from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.mapping.mapped_table import MappedTable
+from rayft.transfer.mapping.model import Link
 from rayft.transfer.refresh.comparison import stored_foreign_keys
 from rayft.transfer.refresh.difference import NEW, RefreshChanges, RefreshRows
 from rayft.transfer.refresh.hashes import cell_hashes
@@ -125,7 +126,7 @@ class RelationshipChanges:
         """
         own_nodes = nodes[changes.new_changes]
         stored = own_nodes[own_nodes < NEW].tolist()
-        links = {(one.type, one.labels): one for one in links_of(changes.table.mapping)}
+        links = {(one.type, one.labels): one for one in changes.table.mapping.links()}
         # For each link, the relationships of each stored node.
         present = {link: self._by_own_node(link, stored) for link in links.values()}
         self.deleted.update(*(ids for by_node in present.values() for ids in by_node.values()))
@@ -200,7 +201,7 @@ class RelationshipChanges:
 
     def _take_over(self, changes: ChangedRows, batch: Batch, ids: IntArray) -> None:
         """Let new rows keep the relationships of deleted rows with the same ends and key."""
-        (link,) = links_of(changes.table.mapping)
+        (link,) = changes.table.mapping.links()
         is_free = (ids >= NEW) & (np.maximum(*batch.ends) < NEW)
         for mask in changes.omitted.values():  # such a row needs its own relationship's value
             is_free &= ~mask[changes.new_changes[batch.lines - 1]]
@@ -229,7 +230,7 @@ class RelationshipChanges:
     ) -> Iterator[tuple[Batch, IntArray]]:
         """Find the relationships of rows by some columns, and add them to ``deleted``."""
         mapping = rows.mapping
-        (link,) = links_of(mapping)
+        (link,) = mapping.links()
         known = [n for n, end in enumerate(mapping.ends) if set(end.columns) <= set(identity)]
         key = [mapping.column(name).name for name in mapping.own_columns(identity)]
         for batch in _old_batches(rows, known):

@@ -7,7 +7,7 @@ has that key. Meanwhile a node has its foreign key as a property, as after a fre
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any, Final, NamedTuple
 
 import numpy as np
@@ -15,7 +15,7 @@ import numpy as np
 from rayft.graph.values.vector import IntArray, Vector
 from rayft.transfer.entity_batches import Keys, NodeIdentity, key_text
 from rayft.transfer.follow.errors import RefreshNeeded
-from rayft.transfer.follow.followed_table import ChangedRows, Link
+from rayft.transfer.follow.followed_table import ChangedRows
 from rayft.transfer.follow.node_changes import NodeChanges
 from rayft.transfer.follow.relationship_changes import RelationshipChanges
 from rayft.transfer.follow.row_names import RowNames
@@ -26,6 +26,7 @@ from rayft.transfer.follow.set_aside import (
     reference_place,
 )
 from rayft.transfer.import_target import ImportTarget
+from rayft.transfer.mapping.model import Link
 from rayft.transfer.refresh.difference import NEW, RefreshRows
 from rayft.transfer.refresh.stored import read_rows
 
@@ -40,19 +41,13 @@ class _Loose(NamedTuple):
     values: Sequence[Any] | None = None  # the key that it has just lost; None if it was set aside
 
 
+@dataclass
 class Relinking:
-    """``links`` has the table that fills each link."""
-
-    def __init__(
-        self,
-        database: ImportTarget,
-        nodes: NodeChanges,
-        relationships: RelationshipChanges,
-        set_aside: SetAside,
-        links: Mapping[Link, RowNames],
-    ) -> None:
-        self._database, self._nodes, self._relationships = database, nodes, relationships
-        self._set_aside, self._links = set_aside, links
+    _database: ImportTarget
+    _nodes: NodeChanges
+    _relationships: RelationshipChanges
+    _set_aside: SetAside
+    _links: Mapping[Link, RowNames]  # the table that fills each link
 
     def run(self, tables: Sequence[ChangedRows], nodes: Sequence[IntArray], rows_max: int) -> None:
         """Add to the relationships' changes. ``nodes`` has the node of each change of ``tables``.

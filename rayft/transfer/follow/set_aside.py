@@ -21,10 +21,10 @@ from rayft.graph.values.vector import IntArray
 from rayft.transfer.constraints import Constraint
 from rayft.transfer.entity_batches import Batch
 from rayft.transfer.existing import SEVERAL
-from rayft.transfer.follow.followed_table import Link, links_of
 from rayft.transfer.follow.node_changes import NodeKey
 from rayft.transfer.follow.row_names import RowName, RowNames, shown_key
 from rayft.transfer.import_target import ImportTarget
+from rayft.transfer.mapping.model import Link
 from rayft.transfer.refresh.difference import NEW, Difference, Violation
 
 NAMES_MAX: Final = 10
@@ -140,7 +140,7 @@ class SetAside:
 
     def add_unlinked(self, table: RowNames, batch: Batch) -> None:
         """Add a table's relationships that lack a node. The batch has their keys and ends."""
-        links = (one for one in links_of(table.mapped.mapping) if one.type == batch.names[0][0])
+        links = (one for one in table.mapped.mapping.links() if one.type == batch.names[0][0])
         labels = [keys.identity.label if keys.identity else "" for keys in batch.keys]
         link = next(one for one in links if all(_fits(one, n, labels[n], batch) for n in (0, 1)))
         keys = zip(*(one.texts() for one in batch.keys), strict=True)

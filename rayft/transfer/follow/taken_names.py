@@ -6,7 +6,7 @@ the scores that the graph has added. It becomes ``public_score`` instead, and ke
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from functools import cached_property
+from functools import cache
 from typing import Final
 
 from rayft.transfer.follow.applied import AppliedTable, Scope
@@ -30,6 +30,7 @@ class TakenNames:
         self._graph, self._lineage, self._notes = graph, lineage, notes
         self._links = {scope for old in lineage.earlier.tables for _, scope in old.links()}
         self._former_labels: dict[str, str] = {}
+        self._listed = cache(lambda query: {name for (name,) in rows_if_allowed(graph, query)})
 
     def avoided(
         self, tables: Sequence[tuple[SqlTable, TableMapping]]
@@ -102,13 +103,5 @@ class TakenNames:
 
     def _has(self, scope: Scope, name: str = "") -> bool:
         """Whether the graph has an entity of a scope, with the property ``name`` if given."""
-        is_known = (name or scope.name) in (self._keys if name else self._types)
-        return is_known and has_any(self._graph, *scope, name)
-
-    @cached_property
-    def _keys(self) -> set[str]:
-        return {name for (name,) in rows_if_allowed(self._graph, "CALL db.propertyKeys()")}
-
-    @cached_property
-    def _types(self) -> set[str]:
-        return {name for (name,) in rows_if_allowed(self._graph, "CALL db.relationshipTypes()")}
+        listing = "CALL db.propertyKeys()" if name else "CALL db.relationshipTypes()"
+        return (name or scope.name) in self._listed(listing) and has_any(self._graph, *scope, name)

@@ -7,7 +7,6 @@ As with any Parquet file, a struct becomes a map, or is flattened into columns s
 from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
-from rayft.actors.base.csv_reader import BadRecord
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.kuzu.schema import END_COLUMNS, DeclaredTable
 from rayft.transfer.kuzu.values import fields_of, parser_of
@@ -83,11 +82,8 @@ class KuzuTable(Table):
         dialect = DIALECTS["legacy" if "\\" in options.get("escape", "") else "csv"]
         delimiter = options.get("delim", ",").replace("\\t", "\t")
         header_line = int(options.get("header", "").lower() == "true")
-        try:
-            for block in dialect.blocks(file, delimiter, len(types)):
-                yield self._typed(take_records(block, block.lines > header_line))
-        except BadRecord as error:
-            raise FileProblem(f"{file.path}:{error.line}: {error}") from None
+        for block in dialect.blocks(file, delimiter, len(types)):
+            yield self._typed(take_records(block, block.lines > header_line))
 
     def _typed(self, block: TableBlock) -> TableBlock:
         wrong: dict[int, str] = {}

@@ -49,7 +49,8 @@ def recognize_tables(
     """Set ``label`` and ``relationship_type`` of the relations that the graph has."""
     if database is None or not (graph := GraphTypes(database)).labels:
         return
-    usual = dict(zip(chosen, usual_subjects(chosen), strict=True))
+    in_empty_graph = names.distinct_subjects([one.name for one in chosen], chosen)
+    usual = dict(zip(chosen, in_empty_graph, strict=True))
     relations = [one for one in catalog if one in usual or not one.is_partition]
     recorded = _recorded_labels(graph, relations)
     for relation, labels in recorded.items():
@@ -86,14 +87,6 @@ def subject_of_label(relation: Relation) -> names.Words:
     subjects = (spelling.subject for spelling in _spellings(relation))
     own = (subject for subject in subjects if names.label_of(subject) == relation.label)
     return next(own, names.subjects([relation.label])[0])
-
-
-def usual_subjects(chosen: Sequence[Relation]) -> list[names.Words]:
-    """The subjects that these tables get in an empty graph."""
-    subjects = names.subjects([one.name for one in chosen])
-    counts = Counter(subjects)
-    pairs = zip(chosen, subjects, strict=True)
-    return [s if counts[s] == 1 else names.words(one.name) or s for one, s in pairs]
 
 
 def _recorded_labels(graph: GraphTypes, relations: Sequence[Relation]) -> dict[Relation, list[str]]:

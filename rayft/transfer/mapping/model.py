@@ -5,8 +5,9 @@ Flags, the headers of ``neo4j-admin``, the proposal and a mapping file all produ
 names them.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.entity_batches import GRAPH_IDS
@@ -30,6 +31,17 @@ class Reference:
     properties: tuple[str, ...] = ()  # columns stored on the created node, not the row's own
     many: bool = False  # whether the column holds lists, of which each member names a node
     joined: bool = False  # as in ``TableMapping``
+
+
+class Link(NamedTuple):
+    """The relationships of one type between two labels, which a table's mapping makes."""
+
+    type: str
+    labels: tuple[str, str]
+    ends: tuple[Reference | None, Reference | None]  # None: the row's own node
+
+    def __str__(self) -> str:
+        return f"(:{self.labels[0]})-[:{self.type}]->(:{self.labels[1]})"
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,6 +76,16 @@ class TableMapping:
         """The names of the key's properties; empty if any key column is not stored."""
         names = tuple(self.column(name).name for name in self.key)
         return names if all(names) else ()
+
+    def links(self) -> Iterator[Link]:
+        if self.start and self.end:
+            yield Link(self.type, (self.start.label, self.end.label), (self.start, self.end))
+        own = "".join(self.labels[:1])
+        for one in self.references:
+            if one.reverse:
+                yield Link(one.type, (one.label, own), (one, None))
+            else:
+                yield Link(one.type, (own, one.label), (None, one))
 
     def own_columns(self, header: Sequence[str]) -> list[str]:
         """The columns that become properties of the rows' own nodes or relationships."""

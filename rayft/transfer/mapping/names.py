@@ -7,7 +7,7 @@
 
 import re
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 from functools import cache, lru_cache
 from typing import Final
 
@@ -96,6 +96,13 @@ def subjects(names: Sequence[str]) -> list[Words]:
         while word := _shared_word(found, place):
             found = [parts[rest] if parts[place] == word else parts for parts in found]
     return found
+
+
+def distinct_subjects(names: Sequence[str], shapes: Sequence[Hashable]) -> list[Words]:
+    """Like ``subjects``, but ``orders_2023`` and ``orders_2024`` share one only if shaped alike."""
+    found = subjects(names)
+    counts = Counter(subject for subject, _ in {*zip(found, shapes, strict=True)})
+    return [s if counts[s] == 1 else words(name) or s for name, s in zip(names, found, strict=True)]
 
 
 def _shared_word(subjects: Sequence[Words], place: int) -> str:

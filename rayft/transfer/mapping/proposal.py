@@ -8,7 +8,6 @@ which tables hold relationships. The user's choices are never overruled. If the 
 ambiguous, the proposal contains a question instead of a guess, and the user answers it with a flag.
 """
 
-from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
@@ -152,18 +151,6 @@ def _is_derived(draft: MappingDraft) -> bool:
     return isinstance(table, JsonTable) and table.is_derived
 
 
-def _subjects(tables: Sequence[Table]) -> list[names.Words]:
-    """The subject of each table, which is its name as normalized words, such as ``("order",)``.
-
-    Tables such as ``orders_2023`` and ``orders_2024`` share one if they have the same columns.
-    """
-    pairs = list(zip(tables, names.subjects([table.name for table in tables]), strict=True))
-    # Two tables of a database never share a subject, because each has its own keys.
-    shapes = {(s, frozenset(t.header), t.part if t.is_declared else "") for t, s in pairs}
-    headers = Counter(subject for subject, *_ in shapes)
-    return [s if headers[s] == 1 else names.words(table.name) or s for table, s in pairs]
-
-
 class _Proposer:
     def __init__(
         self,
@@ -180,7 +167,10 @@ class _Proposer:
         self._has_graph_files = has_graphs
         self._proposal = Proposal()
         self._doubtful_keys: list[MappingDraft] = []
-        subjects = _subjects([named.table for named in tables])
+        opened = [named.table for named in tables]
+        # Two tables of a database never share a subject, because each has its own keys.
+        shapes = [(frozenset(one.header), one.part if one.is_declared else "") for one in opened]
+        subjects = names.distinct_subjects([one.name for one in opened], shapes)
         self._drafts = [
             MappingDraft(named, TableProfile(named, options), subject)
             for named, subject in zip(tables, subjects, strict=True)

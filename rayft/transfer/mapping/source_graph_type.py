@@ -96,24 +96,17 @@ def _elements(mapped: MappedTable, has_dangling: bool) -> Iterator[_Element]:
             stored |= {mapping.column(name).name: name for name in one.properties}
             created = {key: _Property(_property(mapped, n).type) for key, n in stored.items()}
             yield _Element(NODE, one.label, created)
-    if mapping.ends and mapping.type:
-        yield _relationships(mapping.type, [end.label for end in mapping.ends], own)
-    label = "".join(mapping.labels[:1])
+    for kind, labels, _ in mapping.links():
+        if kind:
+            ends = frozenset(end for end in zip((SOURCE, TARGET), labels, strict=True) if end[1])
+            yield _Element(RELATIONSHIP, kind, own if mapping.ends else {}, ends)
     for one in mapping.references:
-        yield _relationships(
-            one.type, [one.label, label] if one.reverse else [label, one.label], {}
-        )
         if has_dangling or _may_lack_node(table, one):
             for key, name in mapped.fallback_properties(one).items():
                 own.setdefault(key, _Property(_property(mapped, name).type))
-    if label:
+    if label := "".join(mapping.labels[:1]):
         implied = frozenset((IMPLIED, other) for other in mapping.labels[1:])
         yield _Element(NODE, label, own, implied)
-
-
-def _relationships(kind: str, ends: Sequence[str], properties: dict[str, _Property]) -> _Element:
-    labels = frozenset(end for end in zip((SOURCE, TARGET), ends, strict=True) if end[1])
-    return _Element(RELATIONSHIP, kind, properties, labels)
 
 
 def _may_lack_node(table: SqlTable, reference: Reference) -> bool:

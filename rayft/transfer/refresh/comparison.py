@@ -20,10 +20,10 @@ from rayft.transfer.checked_writes import key_rule
 from rayft.transfer.entities import Origin, Skipped
 from rayft.transfer.entity_batches import Batch, Keys, Matching, NodeIdentity
 from rayft.transfer.existing import SEVERAL, Existing
-from rayft.transfer.id_table import NOWHERE, IdTable
+from rayft.transfer.id_table import NOWHERE
 from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.importer import not_found, unwritable
-from rayft.transfer.keyed_rows import KeyedRows, with_end_ids, with_end_numbers
+from rayft.transfer.keyed_rows import KeyedRows
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.refresh.constraint_check import check_constraints
 from rayft.transfer.refresh.difference import (
@@ -78,7 +78,7 @@ class TableComparison:
         rows = KeyedRows(sources_of(self._tables), tracks_ids=tracks_ids)
         ids = self._compare_nodes(rows.nodes())
         rows.table.add_graph_ids(ids)
-        self._compare_relationships(rows.table)
+        self._compare_relationships(rows)
         if not self._difference.keeps_nodes:
             for label in self._nodes.changes:
                 columns = {*self._nodes.columns[label]}
@@ -190,7 +190,7 @@ class TableComparison:
                 lost[label] = common(without(stored, wanted), kept)
         self._count_changed(joined_ids([*gained.values(), *lost.values()]))
 
-    def _compare_relationships(self, table: IdTable) -> None:
+    def _compare_relationships(self, rows: KeyedRows) -> None:
         # For each relationship type, the labels and keys of its two ends. "" means any label.
         between: dict[str, set[tuple[Key, Key]]] = defaultdict(set)
         for mapped in self._tables:
@@ -198,8 +198,7 @@ class TableComparison:
             mapping = mapped.mapping
             resolved = ResolvedKeys(is_followed=is_followed)
             types = [mapping.type] if mapping.type else []
-            numbered = with_end_numbers(mapped.relationships(), table)
-            for batch in self._reported(with_end_ids(numbered, table)):
+            for batch in self._reported(rows.relationships(mapped)):
                 if batch.matching is not Matching.REMOVE:
                     self._match(self._relationships, self._with_all_ends(batch))
                 if batch.own_end is not None:

@@ -129,13 +129,6 @@ class MysqlConnection:
             result.unbuffered_active = False
         self._connection.close()
 
-    def stream(self, query: str) -> Iterator[Any]:
-        self._cursor.execute(query)
-        names = [column[0] for column in self._cursor.description]
-        while rows := self._cursor.fetchmany(_FETCHED_ROWS):
-            arrays = list(map(arrow.array, zip(*rows, strict=True)))
-            yield arrow.Table.from_arrays(arrays, names)
-
     def _rows(self, query: str) -> list[tuple[Any, ...]]:
         self._cursor.execute(query)
         return list(self._cursor.fetchall())
@@ -208,7 +201,11 @@ class MysqlConnection:
         """No table can have been replaced, because all were locked before the snapshot."""
 
     def copy(self, relation: Relation, columns: str) -> Iterator[Any]:
-        return self.stream(f"SELECT {columns} FROM {relation.sql} AS q")  # noqa: S608
+        self._cursor.execute(f"SELECT {columns} FROM {relation.sql} AS q")  # noqa: S608
+        names = [column[0] for column in self._cursor.description]
+        while rows := self._cursor.fetchmany(_FETCHED_ROWS):
+            arrays = list(map(arrow.array, zip(*rows, strict=True)))
+            yield arrow.Table.from_arrays(arrays, names)
 
     def columns(self, relation: Relation) -> list[SelectedColumn]:
         selected, declared = "*", {}

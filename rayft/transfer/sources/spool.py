@@ -15,7 +15,7 @@ import numpy as np
 
 from rayft.frames.extras import arrow, compute
 from rayft.graph.errors import GraphError
-from rayft.graph.values.vector import IntArray
+from rayft.graph.values.vector import BoolArray
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.sources.cells import DECIMAL, FLAG, CellReader, SourceType
 from rayft.transfer.sources.spool_file import SpoolFile
@@ -91,8 +91,7 @@ class SpooledTable(Table):
         self._places: list[range] = []
         self._is_converted = False
         self._held: list[TableBlock] = []  # the rows of ``with_rows``, in place of the spool's
-        self._left_out = np.arange(0)
-        self._kept: IntArray | None = None
+        self._is_kept: BoolArray | None = None  # by line, in a result of ``with_lines``
         # For each line with large cells, the bytes of those cells by column.
         self.large_cells: dict[int, dict[str, int]] = {}
         for block in _in_blocks(pieces):
@@ -111,15 +110,11 @@ class SpooledTable(Table):
         table._held = [self._converted(self._packed(rows), 0)] if len(rows) else []
         return table
 
-    def without_lines(self, lines: Collection[int]) -> Self:
-        """Return this table without some rows. The others keep their line numbers."""
+    def with_lines(self, lines: Collection[int], *, inverted: bool = False) -> Self:
+        """Return this table with only some rows, or without them. Line numbers do not change."""
         table = copy(self)
-        table._left_out = np.fromiter(lines, np.int64)
-        return table
-
-    def with_lines(self, lines: Collection[int]) -> Self:
-        table = copy(self)
-        table._kept = np.fromiter(lines, np.int64)
+        table._is_kept = np.full(self.row_count + 1, inverted)
+        table._is_kept[np.fromiter(lines, np.int64)] = not inverted
         return table
 
     def _note_large_cells(self, rows: Any, rows_before: int) -> None:
@@ -149,10 +144,8 @@ class SpooledTable(Table):
 
     def blocks(self) -> Iterator[TableBlock]:
         for block in self._all_blocks():
-            if len(self._left_out):
-                block = take_records(block, ~np.isin(block.lines, self._left_out))
-            if self._kept is not None:
-                block = take_records(block, np.isin(block.lines, self._kept))
+            if self._is_kept is not None:
+                block = take_records(block, self._is_kept[block.lines])
             if len(block.lines):
                 yield block
 
@@ -160,8 +153,7 @@ class SpooledTable(Table):
         yield from self._held
         done = 0
         for table in map(self._spool.read, self._places):
-            kept = self._kept
-            if kept is None or ((kept > done) & (kept <= done + len(table))).any():
+            if self._is_kept is None or self._is_kept[done + 1 : done + 1 + len(table)].any():
                 yield self._converted(table, done)
             done += len(table)
         self._is_converted = True

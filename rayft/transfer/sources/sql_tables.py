@@ -5,7 +5,7 @@ catalog, from which ``mapping/declarations.py`` derives its mapping.
 """
 
 import re
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from decimal import Decimal
 from typing import Any, Final, NamedTuple, Protocol
@@ -51,7 +51,7 @@ class SourceTables(NamedTuple):
 class SqlTable(SpooledTable):
     """The copy of a relation's ``selected`` columns. ``catalog`` has all relations by name."""
 
-    exact_decimals: Sequence[str] = ()  # the columns of ``keep_exact``
+    exact_decimals: Sequence[str] = ()  # columns that keep a ``Decimal`` if a float would round it
     may_lack_ends = False  # whether a subscriber's user has left out the rows with a null end
 
     def __init__(
@@ -90,11 +90,6 @@ class SqlTable(SpooledTable):
         referring = (column for key in relation.foreign_keys for column in key.columns)
         keys = {*relation.primary_key, *relation.referred_columns, *referring}
         return kind.is_whole or (kind.has_any_scale and name in keys)
-
-    def keep_exact(self, names: Collection[str]) -> None:
-        """From now on, give a ``Decimal`` for each decimal in these columns that a float rounds."""
-        decimals = (one.name for one in self.selected if one.type.name == DECIMAL)
-        self.exact_decimals = [name for name in decimals if name in names]
 
     def _converted(self, table: Any, rows_before: int) -> TableBlock:
         block = super()._converted(table, rows_before)

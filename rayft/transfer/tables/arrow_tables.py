@@ -27,6 +27,7 @@ from rayft.transfer.tables.csv_blocks import TableBlock
 from rayft.transfer.tables.parquet_values import (
     INT96,
     column_cells,
+    has_type,
     is_of_ray,
     leaf_types,
 )
@@ -58,7 +59,8 @@ class ParquetTable(Table):
         self._partitions = typed_partitions(paths)
         for path in paths:
             with self._opened(path) as file:
-                fields = self._columns([], Variants(file), file.schema_arrow).schema
+                variants = Variants(file)
+                fields = self._columns([], variants, file.schema_arrow).schema
                 count += file.metadata.num_rows
                 if len(set(fields.names)) < len(fields):
                     raise FileProblem(
@@ -66,7 +68,7 @@ class ParquetTable(Table):
                     )
                 names |= dict.fromkeys((*_range_index(file), *fields.names))
                 schemas.add(frozenset(fields.names))
-                has_variants |= any(map(Variants(file).are_in, fields.types))
+                has_variants |= any(has_type(kind, variants.is_variant) for kind in fields.types)
             names |= dict.fromkeys(self._partitions[path])
         self._names = list(names)
         whole = paths[0]
@@ -139,9 +141,9 @@ class ParquetTable(Table):
                             array = arrow.array(digits, "string")
                         try:
                             found = column_cells(array, finer, leaves)
-                            if variants.are_in(array.type):
+                            if has_type(array.type, variants.is_variant):
                                 found = variants.cells(found, array.type, nested=self.allows_nested)
-                            if isinstance(found, list) and _has_zones(array.type):
+                            if isinstance(found, list) and has_type(array.type, _has_zone):
                                 found = self.adjust(found)
                             columns[name] = _with_periods(file, name, array, found)
                         except _UNREADABLE as error:
@@ -206,9 +208,8 @@ def _range_index(file: Any) -> dict[str, range]:
     return {name: index for name, index in ranges.items() if len(index) == file.metadata.num_rows}
 
 
-def _has_zones(kind: Any) -> bool:
-    members = (kind.field(number).type for number in range(kind.num_fields))
-    return getattr(kind, "tz", None) not in (None, "UTC") or any(map(_has_zones, members))
+def _has_zone(kind: Any) -> bool:
+    return getattr(kind, "tz", None) not in (None, "UTC")
 
 
 def _with_periods(file: Any, name: str, column: Any, cells: Sequence[Any]) -> Sequence[Any]:

@@ -29,7 +29,7 @@ from rayft.graph.values.arrow_texts import text_buffers
 from rayft.graph.values.lazy_driver import driver
 from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.spreadsheets import unguarded
-from rayft.graph.values.temporal.vector import TemporalType, TemporalVector, as_cells
+from rayft.graph.values.temporal.vector import TemporalVector, as_cells
 from rayft.graph.values.temporal.vector_parse import parsed_bytes
 from rayft.graph.values.vector import Kind, Vector
 from rayft.transfer.entities import FileProblem
@@ -38,6 +38,8 @@ from rayft.transfer.tables.native_values import native_value
 from rayft.transfer.typed_text import (
     DEFAULT_READING,
     JSON,
+    PLAIN_NAMES,
+    TEMPORAL_NAMES,
     TYPES,
     TextConventions,
     parse_list,
@@ -290,11 +292,6 @@ class ImportColumn:
         return parse_scalar(text_of(value), self.type, replace(self.reading, decimal="."))
 
 
-_AS_THEY_ARE: Final[dict[type, tuple[str, ...]]] = {
-    int: (NATIVE, "long"),
-    float: (NATIVE, "double"),
-    bool: (NATIVE, "boolean"),
-}
 # NumPy's unit for a column's type and the classes of its cells.
 _UNITS: Final[dict[tuple[str, frozenset[type]], str]] = {
     (NATIVE, frozenset({date})): "D",
@@ -309,11 +306,7 @@ _TYPE_OF_KIND: Final = {
     Kind.FLOAT: "double",
     Kind.STRING: "string",
 }
-_DATED: Final = {
-    "date": TemporalType.DATE,
-    "localdatetime": TemporalType.LOCAL_DATETIME,
-    "datetime": TemporalType.ZONED_DATETIME,
-}
+_DATED: Final = {name: kind for kind, name in TEMPORAL_NAMES.items() if "date" in name}
 _OF_NUMBERS: Final = ("double[]", "string[]")
 _HALF: Final = re.compile("[\ud800-\udfff]")
 _HALF_PAIR: Final = ValueError("the text has half of a surrogate pair, which is no character")
@@ -351,8 +344,8 @@ def _cast(cells: TextCells, kind: str) -> Vector | None:
 
 def _are_values(column_type: str, kind: type, cells: Sequence[Any]) -> bool:
     """Whether cells of the class ``kind`` need no conversion for a column."""
-    if kind in _AS_THEY_ARE or kind is str or column_type != NATIVE:
-        return column_type in _AS_THEY_ARE.get(kind, ())
+    if kind in PLAIN_NAMES or column_type != NATIVE:
+        return kind is not str and column_type in (NATIVE, PLAIN_NAMES.get(kind))
     if kind is driver.DateTime:
         return not any(one is not None and type(one.date()) is driver.WideDate for one in cells)
     return kind in (driver.Date, driver.Time)

@@ -20,6 +20,7 @@ from typing import IO, Any, Final, cast
 
 from rayft.actors.base.csv_reader import BadRecord
 from rayft.frames.text_cells import TextCells, in_utf8
+from rayft.transfer.entities import FileProblem
 from rayft.transfer.tables.csv_blocks import (
     BLOCK_CHARS,
     NULL_WORDS,
@@ -68,12 +69,15 @@ class CsvDialect:
         trims: bool = False,
         protected: frozenset[str] = NULL_WORDS,
     ) -> Iterator[TableBlock]:
-        """Yield a file's records in blocks. Raises ``BadRecord`` if a quote is never closed."""
-        with self.open(file, delimiter) as text:
-            for block in read_blocks(text, delimiter, width, cuts, trims, protected):
-                if isinstance(text, _Masked):
-                    block.columns = [text.restored(cells) for cells in block.columns]
-                yield block
+        """Yield a file's records in blocks. Raises ``FileProblem`` if a quote is never closed."""
+        try:
+            with self.open(file, delimiter) as text:
+                for block in read_blocks(text, delimiter, width, cuts, trims, protected):
+                    if isinstance(text, _Masked):
+                        block.columns = [text.restored(cells) for cells in block.columns]
+                    yield block
+        except BadRecord as error:
+            raise FileProblem(f"{file.path}:{error.line}: {error}") from None
 
 
 _CSV: Final = CsvDialect("csv", True, False, "")
@@ -184,6 +188,6 @@ def _faults(dialect: CsvDialect, file: TextFile, delimiter: str, width: int) -> 
             if delimiter != "," and not dialect.has_escapes:
                 spanning = (c for cells in block.columns for c in cells if c and "\n" in c)
                 count += sum(cell.count(delimiter) >= width - 1 for cell in spanning)
-    except BadRecord:
+    except FileProblem:
         return 2**62
     return count

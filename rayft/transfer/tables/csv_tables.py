@@ -12,10 +12,9 @@ from typing import Any, Final
 
 import numpy as np
 
-from rayft.actors.base.csv_reader import BadRecord
 from rayft.frames.text_cells import Quoted, TextCells, in_utf8
 from rayft.graph.values.spreadsheets import unguarded
-from rayft.transfer.entities import FileProblem
+from rayft.transfer.entities import FileProblem, Origin
 from rayft.transfer.sources.spool_file import SpoolFile
 from rayft.transfer.tables.csv_blocks import (
     NULL_WORDS,
@@ -158,10 +157,7 @@ class CsvTable(Table):
 
     def blocks(self) -> Iterator[TableBlock]:
         for file, dialect in zip(self.files, self._dialects, strict=True):
-            try:
-                yield from self._spool.kept(file, self._blocks(file, dialect))
-            except BadRecord as error:
-                raise FileProblem(f"{file.path}:{error.line}: {error}") from None
+            yield from self._spool.kept(file, self._blocks(file, dialect))
 
     def _blocks(self, file: TextFile, dialect: CsvDialect) -> Iterator[TableBlock]:
         """Yield the records of one file below its header, in blocks."""
@@ -174,6 +170,7 @@ class CsvTable(Table):
         for block in dialect.blocks(
             file, own.delimiter, len(names), self._cuts, trims, self._protected
         ):
+            block.file = str(file.path)
             block = _below_header(block, own)
             block.columns = [block.columns[place] for place in order]
             if self._types_place is not None:
@@ -184,7 +181,6 @@ class CsvTable(Table):
             constant = ([partition.get(name)] * len(block.lines) for name in self.partitions)
             block.columns = [*block.columns, *map(TextCells.picked, constant)]
             block.broken = [(line, why) for line, why in block.broken if line > own.header_line]
-            block.file = str(file.path)
             if len(block.lines) or block.broken:
                 yield block
 
@@ -211,9 +207,8 @@ def _below_header(block: TableBlock, layout: CsvLayout) -> TableBlock:
     for row in suspects.nonzero()[0].tolist() if len(names) > 1 else ():
         found = [(cells[row] or "").strip("\ufeff \t") or None for cells in block.columns]
         if found != names and {*found} == {*names}:
-            raise BadRecord(
-                block.lines.item(row), "this header has another order. Split the file here"
-            )
+            origin = Origin(block.file, block.lines.item(row))
+            raise FileProblem(f"{origin}: this header has another order. Split the file here")
         kept[row] &= found != names
     return block if kept.all() else take_records(block, kept)
 

@@ -9,7 +9,7 @@ microseconds and in nanoseconds.
 """
 
 import struct
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any, Final
 from uuid import UUID
 
@@ -47,7 +47,7 @@ def column_cells(array: Any, in_nanos: Any, types: Iterator[str]) -> Sequence[An
     INT96 was read as microseconds for ``array``, and as nanoseconds for ``in_nanos``.
     """
     own = [next(types) for _ in range(_leaf_count(array.type))]
-    if INT96 not in own and _FROM_BYTES.keys().isdisjoint(own) and not _holds_ray_type(array.type):
+    if {INT96, *_FROM_BYTES}.isdisjoint(own) and not has_type(array.type, is_of_ray):
         return array_cells(array)
     if own == [INT96] and _is_timestamp(array) and not _further_nanos(array, in_nanos).any():
         return array_cells(array)
@@ -60,9 +60,9 @@ def column_cells(array: Any, in_nanos: Any, types: Iterator[str]) -> Sequence[An
     return array_values(array, values)
 
 
-def _holds_ray_type(kind: Any) -> bool:
-    members = (kind.field(number).type for number in range(kind.num_fields))
-    return is_of_ray(kind) or any(map(_holds_ray_type, members))
+def has_type(kind: Any, test: Callable[[Any], bool]) -> bool:
+    """Whether an Arrow type, or one of its members at any depth, passes a test."""
+    return test(kind) or any(has_type(kind.field(n).type, test) for n in range(kind.num_fields))
 
 
 def _leaf_count(kind: Any) -> int:

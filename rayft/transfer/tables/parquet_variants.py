@@ -76,11 +76,6 @@ class Variants:
         is_binary = "binary" in str(kind.field("metadata").type)
         return is_binary and (self._are_declared or "typed_value" in names)
 
-    def are_in(self, kind: Any) -> bool:
-        """Whether an Arrow type is a VARIANT, or has one among its members."""
-        members = (kind.field(number).type for number in range(kind.num_fields))
-        return self.is_variant(kind) or any(map(self.are_in, members))
-
     def flattened(self, table: Any) -> Any:
         """Replace a table's structs, except for those of a VARIANT, by a column for each field."""
         number = 0
