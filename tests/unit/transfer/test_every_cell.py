@@ -349,7 +349,7 @@ def test_a_column_does_not_hide_its_partition(command: Command, form: str) -> No
 
 
 def test_a_folder_may_hold_its_mapping_and_its_log(command: Command) -> None:
-    command.write({"d/a.csv": "id\n1\n", "d/README.md": "People", "d/import.log": ""})
+    command.write({"d/a.csv": "id\n1\n", "d/README": "People", "d/import.log": ""})
     for flags in ("--save-mapping d/m.yaml", "--mapping d/m.yaml", ""):
         command(f"d {flags}")
     assert command.nodes() == [{"id": 1}]
