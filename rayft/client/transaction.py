@@ -52,11 +52,15 @@ class Transaction:
         The query's ``$`` parameters are given as a mapping, as keywords, or both. Raises
         ``QueryError`` if the query fails, which also ends the transaction.
         """
-        if self._session is None:
-            raise RayftError(NOT_OPEN)
-        return self._session.run(text, {**(parameters or {}), **more})
+        return self._run(text, {**(parameters or {}), **more})
 
     run = query  # the name in Neo4j's driver
+
+    def _run(self, text: str, parameters: Mapping[str, Any]) -> Result:
+        """Run a statement without the feedback that is meant for the program's own."""
+        if self._session is None:
+            raise RayftError(NOT_OPEN)
+        return self._session.run(text, parameters)
 
     @with_feedback
     async def aquery(

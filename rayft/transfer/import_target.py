@@ -117,7 +117,7 @@ class ImportTarget:
 
         def attempt() -> None:
             with self.db.transaction(transaction_id=name) as transaction:
-                work(lambda *statement: self._note(transaction.query(*statement).consume()))
+                work(lambda *statement: self._note(transaction._run(*statement).consume()))
 
         self._begin(is_batch=True)
         _repeated(attempt)

@@ -143,14 +143,14 @@ class FencedGraph(ImportTarget):
             if not name:
                 if self._reader is None:
                     return self._target.run(text, parameters)
-                return [row.values() for row in self._reader.query(text, parameters)]
+                return [row.values() for row in self._reader._run(text, parameters)]
             if self._bytes > _REFRESH_BYTES_MAX and not self._is_atomic:
                 self._transaction, self._bytes = None, 0
                 self._stack.close()
                 self._committed_token = self._token
             self._bytes += sum(map(_size, parameters.values()))
             transaction = self._transaction or self._fence({})
-            return [row.values() for row in transaction.query(text, parameters)]
+            return [row.values() for row in transaction._run(text, parameters)]
 
     def count_written(self, entities: int) -> None:
         """Add the entities that a statement has changed to the size of its transaction."""
@@ -189,7 +189,7 @@ class FencedGraph(ImportTarget):
             )
         values = {**values, "token": uuid4().hex}
         parameters = {"slot": self._slot, "token": self._token, "values": values}
-        if not self._transaction.query(_FENCE, parameters).single()[0]:
+        if not self._transaction._run(_FENCE, parameters).single()[0]:
             raise Interrupted(_REPLACED)
         self._token = values["token"]
         return self._transaction

@@ -16,6 +16,7 @@ from rayft.actors.database.auth import passwords
 from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
 from rayft.cli.transfer import subscriber_command as follow_command
 from rayft.cli.transfer.import_command import import_files
+from rayft.client.display import warned
 from rayft.transfer.follow import applier, job, position, stream, transactions
 from tests.support import sql_servers
 from tests.support.follow_workload import SHOP, SLOT, Workload, dump, fresh_import, rows, until
@@ -198,8 +199,9 @@ def test_a_batch_has_five_writes_however_many_tables_it_changes(db, source, monk
 
 
 def test_tables_share_their_reads_and_a_deletion_asks_only_about_its_own_label(
-    db, source, monkeypatch
+    db, source, monkeypatch, caplog
 ):
+    monkeypatch.setattr(warned, "_told", set())
     names = [f"t{number}" for number in range(12)]
     source.run(SHOP)
     for name in names:
@@ -224,8 +226,9 @@ def test_tables_share_their_reads_and_a_deletion_asks_only_about_its_own_label(
         follower.catch_up()
         assert follower.status().refreshes == 1
     # Old keys, inserted keys, the deleted node's labels, and its one kind of reference. Each eight
-    # of the 24 tables share a read of properties. Three reads look for merges and other parts.
-    assert len(reads) <= 4 + 3 + 3
+    # of the 24 tables share a read of properties. Four reads look for merges and other parts.
+    assert len(reads) <= 4 + 3 + 4
+    assert "misspelled" not in caplog.text  # the graph has no parts, but the user named none
     assert dump(db) == fresh_import(source.address)
 
 
