@@ -2,10 +2,12 @@
 
 import re
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
-from neo4j.time import Duration
+from neo4j.time import DateTime, Duration
 
 import rayft
 from rayft.actors.base import limits
@@ -31,7 +33,8 @@ def test_the_recipes_find_and_end_only_slow_queries(monkeypatch: pytest.MonkeyPa
         slow = threads.submit(db.query, SLOW)
         eventually(lambda: statuses(db, "neo4j") == ["Running"], "the query runs")
         assert db.query(ending).data() == []
-        monkeypatch.setattr(transactions, "Duration", lambda **age: Duration(minutes=2, **age))
+        older = SimpleNamespace(DateTime=DateTime, Duration=partial(Duration, minutes=2))
+        monkeypatch.setattr(transactions, "driver", older)
         assert any("sleep" in row["currentQuery"] for row in db.query(first.splitlines()[0]))
         db.query(ending)
         assert slow.exception().code == "Neo.ClientError.Transaction.Terminated"

@@ -143,7 +143,8 @@ def answer(page: Any, button: str, name: str | None = None) -> str:
     if name is not None:
         dialog.get_by_label("Name").fill(name)
     dialog.get_by_role("button", name=button, exact=True).click()
-    dialog.wait_for(state="detached")
+    # A closed dialog loses its role at once. It leaves the page later, when its action begins.
+    page.locator("dialog").wait_for(state="detached")
     return text
 
 

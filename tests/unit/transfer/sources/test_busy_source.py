@@ -138,11 +138,16 @@ def test_row_security_behind_a_query_needs_a_word(db, source, table, is_refused)
     db.import_files(address, mapping="m.yaml", leave_out=["q:hidden"] * is_refused)
 
 
-def test_a_mapping_that_reads_text_as_numbers_is_noted(db, source):
+def test_a_mapping_that_reads_text_as_numbers_drops_no_zeros(db, source):
     source.run(TABLES + "DROP VIEW c")
     db.import_files(source.address, save_mapping="m.yaml")
     source.run("ALTER TABLE b ALTER v TYPE text")
-    assert "'v' is text" in str(db.refresh_files(source.address, mapping="m.yaml"))
+    db.refresh_files(source.address, mapping="m.yaml")
+    stored = db.query("MATCH (b:B) RETURN b.v").data()
+    source.run("UPDATE b SET v = '007'")
+    with pytest.raises(rayft.FrameError, match="007"):
+        db.refresh_files(source.address, mapping="m.yaml")
+    assert db.query("MATCH (b:B) RETURN b.v").data() == stored
 
 
 @pytest.mark.parametrize("is_terminal", [False, True])
