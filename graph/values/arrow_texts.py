@@ -219,9 +219,14 @@ def from_strings(texts: list[str]) -> Array | None:
     if lengths.max(initial=0) > TEXT_BYTES_MAX or lengths.sum() > KERNEL_BYTES_MAX:
         return None
     try:
-        data = "".join(texts).encode()
+        return from_joined("".join(texts), lengths)
     except UnicodeEncodeError:
         return None
+
+
+def from_joined(text: str, lengths: IntArray) -> Array:
+    """Divide a text into an array of strings with these numbers of characters."""
+    data = text.encode()
     offsets = np.append(0, lengths.cumsum())
     if len(data) != offsets[-1]:  # all bytes but those of the form 10xxxxxx begin a character
         offsets = np.append(np.flatnonzero(np.frombuffer(data, np.int8) >= -64), len(data))[offsets]

@@ -274,7 +274,7 @@ class StringPredicateNode(BinaryNode):
             self.right.constant and type(subject) is ArrowTexts and is_for_kernels(subject)
         )
         if is_long and (
-            found := kernels.called(self.operator.lower(), context, [subject, pattern])
+            found := kernels.called(self.operator.lower(), context, [subject, pattern], node=self)
         ):
             return found
         if not is_coded(subject) or not self.right.constant:

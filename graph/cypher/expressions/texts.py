@@ -44,7 +44,7 @@ _PLACES_PER_ROW = 4_096
 _FIRST_ROWS = 4_096  # drawn: 0..16
 # A kernel takes whole dictionaries of up to this size, once it has seen so many rows for each code.
 _WHOLE_CODES_MAX = 1 << 18  # drawn: 0..64
-_ROWS_PER_CODE = 2  # drawn: 0..2
+_ROWS_PER_CODE = 4  # drawn: 0..2
 
 
 def is_coded(vector: Vector) -> TypeGuard[TextVector]:

@@ -2,25 +2,15 @@
 
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 import numpy.typing as npt
-from pyarrow import compute
 
 from rayft._lazy_modules import LazyModule
-from rayft.graph.cypher.expressions.texts import for_dictionaries
+from rayft.graph.cypher.functions.letters import Letters, letters_of
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.values.arrays import pieces
-from rayft.graph.values.arrow_texts import (
-    TEXT_BYTES_MAX,
-    byte_lengths,
-    in_case,
-    is_ascii,
-    text_array,
-    text_bytes,
-    to_numpy,
-)
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 if TYPE_CHECKING:
@@ -34,53 +24,19 @@ Array = npt.NDArray[Any]
 _COMPARED_MAX = 1 << 22  # drawn: 1..256
 # A step takes one position of many strings, which pays for this many letters.
 _LETTERS_PER_STEP_MIN = 40  # drawn: 0..2
-_IN_WORD = ~np.strings.isspace(np.arange(1 << 16, dtype=np.uint32).view("U1"))
-
-
-class _Texts(NamedTuple):
-    """Strings whose characters are single units of UTF-16, which APOC counts."""
-
-    strings: Vector
-    letters: Array  # those of all strings, and then enough zeros to read any string as the longest
-    starts: IntArray  # for each string, its position in ``letters``
-    places: IntArray  # for each row, the position of its string
-    lengths: IntArray  # for each row
-
-    @staticmethod
-    def of(column: Vector, is_lowered: bool) -> _Texts | None:
-        array = text_array(column)
-        array = array and in_case(array, str.lower) if is_lowered else array
-        # From the byte 0xF0 on, a character is two units.
-        if array is None or (data := text_bytes(array)).max(initial=0) > 0xEF:
-            return None
-        if (lengths := byte_lengths(array)).max() > TEXT_BYTES_MAX:
-            return None
-        if not is_ascii(array):
-            lengths = to_numpy(compute.utf8_length(array))
-            data = np.frombuffer(data.tobytes().decode().encode("utf-16-le"), "<u2")
-        letters = np.append(data, np.zeros(TEXT_BYTES_MAX + 1, data.dtype))
-        return _Texts(column, letters, lengths.cumsum() - lengths, np.arange(len(column)), lengths)
-
-    def take(self, rows: IntArray) -> _Texts:
-        return self._replace(places=self.places.take(rows), lengths=self.lengths.take(rows))
 
 
 def _of_pairs(measure: Any, kind: Kind, context: Context, node: object, *columns: Vector) -> Any:
-    """Apply a measure. A constant, and a string that the pairs of a join repeat, is read once."""
-    read = partial(_Texts.of, is_lowered=measure is dice)
     length = max(map(len, columns))
-    sides = []
-    for at, column in enumerate(columns):
-        kept = for_dictionaries((node, at), [column], read, context)
-        side = kept[0] if kept else read(column)
-        if side is None:
-            return None
-        sides.append(side if len(column) == length else side.take(np.zeros(length, np.int64)))
-    found = measure(context, *sides)
+    sides = [
+        letters_of(context, (node, at), column, length, as_words=measure is dice)
+        for at, column in enumerate(columns)
+    ]
+    found = measure(context, *sides) if all(sides) else None
     return None if found is None else Vector(kind, found)
 
 
-def levenshtein(context: Context, first: _Texts, second: _Texts) -> Array:
+def levenshtein(context: Context, first: Letters, second: Letters) -> Array:
     found = np.empty(len(first.lengths), np.int64)
     scorer = rapidfuzz.distance.Levenshtein.distance
     for rows in pieces(first.lengths * second.lengths // 16, _COMPARED_MAX):  # many in one step
@@ -90,16 +46,16 @@ def levenshtein(context: Context, first: _Texts, second: _Texts) -> Array:
     return found
 
 
-def similarity(context: Context, first: _Texts, second: _Texts) -> Array:
+def similarity(context: Context, first: Letters, second: Letters) -> Array:
     longer = np.maximum(np.maximum(first.lengths, second.lengths), 1)
     return np.divide(longer - levenshtein(context, first, second), longer)
 
 
-def fuzzy(context: Context, first: _Texts, second: _Texts) -> Array:
+def fuzzy(context: Context, first: Letters, second: Letters) -> Array:
     return np.less_equal(levenshtein(context, first, second), np.digitize(first.lengths, [3, 5]))
 
 
-def hamming(context: Context, first: _Texts, second: _Texts) -> Array | None:
+def hamming(context: Context, first: Letters, second: Letters) -> Array | None:
     is_even = (first.lengths == second.lengths).all()
     counts = _by_width(context, _differences, first, second) if is_even else None
     return None if counts is None else counts[0].astype(np.int64)
@@ -110,7 +66,7 @@ def _differences(ours: Array, exists: Array, theirs: Array, _: Array) -> list[Ar
 
 
 def _by_width(
-    context: Context, count: Callable[..., list[Array]], first: _Texts, second: _Texts
+    context: Context, count: Callable[..., list[Array]], first: Letters, second: Letters
 ) -> Array | None:
     """Apply ``count`` to the matrices of the pairs of each width. It marks up to three sets."""
     widths = np.maximum(first.lengths, second.lengths) | 1
@@ -129,7 +85,7 @@ def _by_width(
     return counts
 
 
-def dice(context: Context, first: _Texts, second: _Texts) -> Array | None:
+def dice(context: Context, first: Letters, second: Letters) -> Array | None:
     if (counts := _by_width(context, _shared_bigrams, first, second)) is None:
         return None
     return np.asarray(2 * counts[0] / np.maximum(counts[1] + counts[2], 1))
@@ -140,23 +96,24 @@ def _shared_bigrams(ours: Array, is_ours: Array, theirs: Array, is_theirs: Array
     bits = 8 * max(ours.itemsize, theirs.itemsize)
     ours, is_ours = _bigrams(ours, is_ours, bits)
     theirs, is_theirs = _bigrams(theirs, is_theirs, bits)
-    theirs *= is_theirs
-    is_shared = np.empty_like(is_ours)
-    kind = np.min_scalar_type(len(ours))
-    for at, bigram in enumerate(ours):  # the nth occurrence of a bigram needs n equal ones
-        earlier = (ours[:at] == bigram).view(np.uint8).sum(0, kind)
-        is_shared[at] = earlier < (theirs == bigram).view(np.uint8).sum(0, kind)
-    return [is_shared & is_ours, is_ours, is_theirs]
+    width = len(ours)
+    theirs = np.tile(theirs * is_theirs, (2, 1))
+    # The nth occurrence of a bigram needs n equal ones: more of theirs than earlier ones of ours.
+    spare = np.zeros(ours.shape, np.min_scalar_type(-width - 1))
+    for shift in range(1, width + 1):
+        spare += (ours == theirs[shift : shift + width]).view(np.int8)
+        spare[shift:] -= (ours[shift:] == ours[:-shift]).view(np.int8)
+    return [(spare > 0) & is_ours, is_ours, is_theirs]
 
 
 def _bigrams(letters: Array, exists: Array, bits: int) -> tuple[Array, Array]:
     """Number the bigrams, and mark those within words. The number 0 is that of two blanks."""
-    in_word = exists & _IN_WORD.take(letters)
+    in_word = exists & (letters != ord(" "))
     numbers = (letters ^ ord(" ")).astype(f"u{bits // 4}")
     return numbers[:-1] * (1 << bits) | numbers[1:], in_word[:-1] & in_word[1:]
 
 
-def jaro_winkler(context: Context, first: _Texts, second: _Texts) -> Array | None:
+def jaro_winkler(context: Context, first: Letters, second: Letters) -> Array | None:
     if (counts := _by_width(context, _matches, first, second)) is None:
         return None
     count, swapped, prefix = counts
@@ -166,13 +123,15 @@ def jaro_winkler(context: Context, first: _Texts, second: _Texts) -> Array | Non
     return np.where(count > 0, 1 - boosted, first.lengths + second.lengths > 0)
 
 
-def _matrices(texts: _Texts, rows: IntArray, width: int) -> tuple[Array, Array]:
+def _matrices(texts: Letters, rows: IntArray, width: int) -> tuple[Array, Array]:
     """The letters of some strings, one row for each position, and which of those cells exist."""
-    kind = texts.letters.dtype
-    count = len(texts.letters) - width + 1
-    spans = np.ndarray(count, f"V{width * kind.itemsize}", texts.letters, 0, kind.itemsize)
-    letters = spans[texts.starts[texts.places[rows]]].view(kind).reshape(-1, width).T.copy()
-    return letters, np.arange(width, dtype=np.int16)[:, None] < texts.lengths[rows].astype(np.int16)
+    kind = texts.units.dtype
+    count = len(texts.units) - width + 1
+    spans = np.ndarray(count, f"V{width * kind.itemsize}", texts.units, 0, kind.itemsize)
+    starts = texts.starts.take(texts.places.take(rows))
+    letters = spans[starts].view(kind).reshape(-1, width).T.copy()
+    lengths = texts.lengths.take(rows).astype(np.int16)
+    return letters, np.arange(width, dtype=np.int16)[:, None] < lengths
 
 
 def _matches(ours: Array, is_ours: Array, theirs: Array, is_theirs: Array) -> list[Array]:

@@ -2,7 +2,7 @@
 
 A function names its kernel by ``kernel=``. The kernel gets the context, the first argument as a
 column without nulls, and the other arguments as constants that are not null. One of ``OF_COLUMNS``
-also gets the calling node, and all arguments as vectors of strings, a constant as one row. A kernel
+also gets the calling node, and all arguments as vectors, a constant as one row. A kernel
 answers only for inputs on which it is known to equal the function's plain definition. For any other
 input, and for one that would raise an error, it returns None, and the plain definition decides.
 """
@@ -10,8 +10,6 @@ input, and for one that would raise an error, it returns None, and the plain def
 import hashlib
 from collections.abc import Callable, Sequence
 from functools import partial
-from itertools import cycle
-from operator import contains
 from typing import Any
 
 import numpy as np
@@ -19,9 +17,14 @@ import pyarrow as pa
 from pyarrow import compute
 
 from rayft.graph.cypher.expressions.basic import has_nulls
-from rayft.graph.cypher.functions import distance_kernels, list_kernels, temporal_kernels
+from rayft.graph.cypher.functions import (
+    distance_kernels,
+    list_kernels,
+    substring_kernels,
+    temporal_kernels,
+)
 from rayft.graph.cypher.functions.strings import BLANKS
-from rayft.graph.cypher.runtime.evaluation import Context, counted_lists, paced
+from rayft.graph.cypher.runtime.evaluation import Context, counted_lists
 from rayft.graph.cypher.runtime.value_arithmetic import float_text
 from rayft.graph.values import arrow_texts
 from rayft.graph.values.arrays import pieces
@@ -81,7 +84,10 @@ def called(
     context.deadline_check()
     if is_distance or any(len(each) > 1 for each in arguments[1:]):
         kinds = [each.kind for each in arguments]
-        if name not in OF_COLUMNS or kinds != [Kind.STRING] * (3 if name == "replace" else 2):
+        wanted = [Kind.STRING] * (3 if name == "replace" else 2)
+        if name in substring_kernels.CUTS:
+            wanted[1:] = [Kind.INT] * len(kinds[1:])
+        if name not in OF_COLUMNS or kinds != wanted:
             return None
         return where_present(arguments, partial(OF_COLUMNS[name], context, node))
     constants = [boxed(each.slice(0, 1))[0] for each in arguments[1:]]
@@ -109,21 +115,6 @@ def _of_texts(operation: Callable[..., Array | None], *types: type) -> Kernel:
         return _result(operation(texts, *constants), context)
 
     return kernel
-
-
-def _mapped(method: Any, kind: Kind, context: Context, node: object, *columns: Vector) -> Any:
-    """Apply a method of ``str`` to the rows of columns of strings, in a loop of C."""
-    texts = [column.data.tolist() for column in columns]
-    length = max(map(len, texts))
-    sides = [cycle(some) if len(some) == 1 else some for some in texts]
-    results = paced(map(method, *sides), context)
-    if kind is not Kind.STRING:
-        return Vector(kind, np.fromiter(results, bool if kind is Kind.BOOL else np.int64, length))
-    size = (max(map(len, texts[0])) + 1) * (max(map(len, texts[-1])) + 1)  # it may grow so much
-    if size > TEXT_BYTES_MAX:
-        return None
-    context.budget.expect(size * length)
-    return Vector(kind, np.fromiter(results, object, length))
 
 
 def _result(array: Array | None, context: Context) -> Vector | None:
@@ -331,6 +322,19 @@ def among_texts(members: list[str], column: Vector) -> Vector | None:
     return to_vector(compute.is_in(texts, wanted))
 
 
+def distinct_texts(column: Vector) -> Vector | None:
+    present = column.take(~column.null_mask())
+    return to_vector(compute.unique(texts)) if present and (texts := text_array(present)) else None
+
+
+def text_places(members: Vector, column: Vector) -> Vector | None:
+    """Find the position of each string among ``members``, or -1."""
+    if (texts := text_array(column)) is None:
+        return None
+    places = compute.index_in(texts, text_array(members))
+    return to_vector(compute.coalesce(places, from_numbers(np.array([-1], np.int32))[0]))
+
+
 def text_ranks(column: Vector) -> Vector | None:
     """Number strings in ascending order, from 1 on. Equal strings get the same number."""
     if len(column) > _RANKED_ROWS_MAX or (texts := text_array(column)) is None:
@@ -372,11 +376,8 @@ _OF_TEXTS: dict[str, Kernel] = {
 }
 OF_COLUMNS: dict[str, Kernel] = {
     **distance_kernels.KERNELS,
-    "starts_with": partial(_mapped, str.startswith, Kind.BOOL),
-    "ends_with": partial(_mapped, str.endswith, Kind.BOOL),
-    "contains": partial(_mapped, contains, Kind.BOOL),
-    "index_of": partial(_mapped, str.find, Kind.INT),
-    "replace": partial(_mapped, str.replace, Kind.STRING),
+    **substring_kernels.SEARCHES,
+    **substring_kernels.CUTS,
 }
 KERNELS: dict[str, Kernel] = {
     **_OF_TEXTS,

@@ -1,20 +1,23 @@
 """The hash join's table, which finds the matching rows for many keys at once.
 
 Each distinct key gets an integer code, and the rows are sorted by that code. NumPy computes the
-codes for a column of integers, dates, nodes or relationships. Other columns use a Python
-dictionary. With several columns, each pair of codes is numbered as an integer again.
+codes for a column of integers, dates, nodes or relationships, and Arrow for many strings. Other
+columns use a Python dictionary. With several columns, each pair of codes is numbered again.
 """
 
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from itertools import count, repeat
 from typing import Any
 
 import numpy as np
 
+from rayft.graph.cypher.functions.lazy_kernels import kernels
 from rayft.graph.cypher.runtime.grouping import Grouper, first_rows
 from rayft.graph.storage.base.distinct import numbered
 from rayft.graph.storage.base.layers import SLICE_KEYS
 from rayft.graph.values.arrays import spans, stable_order
+from rayft.graph.values.arrow_texts import KERNEL_ROWS_MIN, where_present
 from rayft.graph.values.nested.base import NESTED_ROWS_MIN
 from rayft.graph.values.nested.list_tables import segments
 from rayft.graph.values.references import NodeRef, RelationshipRef, boxed, objects, tighten
@@ -33,6 +36,8 @@ _INTEGER_KINDS = {Kind.INT: int, Kind.NODE: NodeRef, Kind.RELATIONSHIP: Relation
 _ARRAY_BYTES = 40
 _ENTRY_BYTES = 80
 _NO_CODE = -1
+# Arrow hashes the table's strings for each search, which pays up to this many for each key.
+_HASHED_PER_KEY = 8  # drawn: 0..8
 
 
 class _Codes:
@@ -40,10 +45,15 @@ class _Codes:
 
     def __init__(self) -> None:
         self._integers: Vector | None = None  # the distinct values, ascending
+        self._texts: Vector | None = None  # the distinct values
         self._objects: dict[Any, int] = {None: _NO_CODE}
 
     def assign(self, keys: Vector) -> IntArray:
         """Number the table's own values. Each code is less than the number of rows."""
+        if keys.kind is Kind.STRING and type(keys) is not Vector and len(keys) >= KERNEL_ROWS_MIN:
+            self._texts = kernels.distinct_texts(keys)
+        if self._texts:
+            return self.find(keys)
         if (integers := _integers(keys)) is None:
             return _mapped(self._objects.setdefault, _hashable(keys), count())
         rows = np.flatnonzero(~keys.null_mask())
@@ -54,6 +64,12 @@ class _Codes:
 
     def find(self, keys: Vector) -> IntArray:
         """Look up the codes of other values."""
+        if texts := self._texts:
+            pays = len(texts) <= _HASHED_PER_KEY * len(keys)
+            if pays and (found := where_present([keys], partial(kernels.text_places, texts))):
+                return np.where(found.null_mask(), _NO_CODE, found.data)
+            if len(self._objects) == 1:
+                _mapped(self._objects.setdefault, texts.to_list(), count())
         if (known := self._integers) is None:
             return _mapped(self._objects.get, _hashable(keys), repeat(_NO_CODE))
         if keys.kind is not known.kind or _integers(keys) is None:

@@ -13,7 +13,8 @@ from rayft.graph.cypher.expressions import element_ids
 from rayft.graph.cypher.expressions.comparison import SCALAR_COMPARISONS
 from rayft.graph.cypher.expressions.expressions import compile_expression
 from rayft.graph.cypher.expressions.lambdas import OncePerRow
-from rayft.graph.cypher.functions import numeric, strings
+from rayft.graph.cypher.functions import kernels, numeric, strings
+from rayft.graph.cypher.operators import join_table
 from rayft.graph.cypher.operators.join_table import JoinTable
 from rayft.graph.cypher.runtime.evaluation import ROW_COLUMN, Compiled, Scope
 from rayft.graph.cypher.runtime.value_arithmetic import SCALAR_OPERATORS
@@ -23,7 +24,8 @@ from rayft.graph.values.references import NodeRef, RelationshipRef, boxed
 from rayft.graph.values.semantics import equals
 from rayft.graph.values.temporal.vector import as_cells
 from rayft.graph.values.temporal.wide_dates import make_date
-from rayft.graph.values.vector import Chunk, Kind
+from rayft.graph.values.text_vector import TextList
+from rayft.graph.values.vector import Chunk, Kind, Vector
 from tests.unit.graph.cypher.expression_support import column, context, evaluate, expression, same
 
 pytestmark = pytest.mark.extended(needs="generated cases")
@@ -257,6 +259,34 @@ def joins_equal_rows(asking, held, asking_form, held_form):
     assert [pair for piece in pieces for pair in zip(*piece, strict=True)] == naive
     assert all(0 < len(rows) <= 3 for rows, _ in pieces)
     return len(naive)
+
+
+@pytest.mark.parametrize("hashed_per_key", [0, 1, 8])
+def test_a_join_by_strings_of_arrow(monkeypatch, hashed_per_key):
+    def coded(values):
+        plain = column(values)
+        return TextList().add(plain) if plain.kind is Kind.STRING else plain
+
+    searches = []
+    places = kernels.text_places
+    monkeypatch.setattr(kernels, "text_places", lambda *given: searches.append(1) or places(*given))
+    monkeypatch.setattr(join_table, "KERNEL_ROWS_MIN", 2)
+    monkeypatch.setattr(join_table, "_HASHED_PER_KEY", hashed_per_key)
+    rng = Random(1)
+    usual = ["", "a", "é", "a\0", "🙂", None]
+    pools = [usual, usual, [*usual, "\ud83c"], [*usual, "a" * 1001], [*usual, 1, ["a"]], [None]]
+    found = 0
+    for _ in range(200):
+        width = rng.randint(1, 2)
+        sides = [
+            [rng.choices(rng.choice(pools), k=count) for _ in range(width)]
+            for count in (rng.choice([1, 12]), 12)
+        ]
+        found += bool(joins_equal_rows(*sides, rng.choice([column, coded]), coded))
+    assert found > 50
+    assert bool(searches) == bool(hashed_per_key)
+    nulls = TextList().add(Vector.nulls(Kind.STRING, 3))
+    assert not list(JoinTable([nulls]).matches([nulls], 3))
 
 
 def test_a_join_by_dates_and_by_several_keys():

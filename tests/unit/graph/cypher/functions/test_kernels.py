@@ -14,7 +14,14 @@ import pytest
 from neo4j.time import Date, DateTime
 
 from rayft.graph.cypher.expressions import calls, comparison, texts
-from rayft.graph.cypher.functions import aggregates, distance_kernels, kernels, list_kernels
+from rayft.graph.cypher.functions import (
+    aggregates,
+    distance_kernels,
+    kernels,
+    list_kernels,
+    substring_kernels,
+)
+from rayft.graph.cypher.functions.letters import Letters
 from rayft.graph.cypher.functions.registry import find_function, known_names
 from rayft.graph.cypher.operators import sort, sort_keys
 from rayft.graph.cypher.runtime import evaluation
@@ -432,10 +439,8 @@ def pair_graph(name):
 )
 def test_a_distance_reads_the_strings_of_pairs_once(function, answered, monkeypatch):
     read = []
-    of = distance_kernels._Texts.of
-    monkeypatch.setattr(
-        distance_kernels._Texts, "of", lambda some, **how: read.append(1) or of(some, **how)
-    )
+    of = Letters.of
+    monkeypatch.setattr(Letters, "of", lambda some, **how: read.append(1) or of(some, **how))
     monkeypatch.setattr(texts, "_ROWS_PER_CODE", 0)
     for name in ["even"] if function.kernel == "hamming" else ["even", *TEXTS[:4]]:
         for arguments in ("n.a, m.b", "toUpper(n.b), toLower(trim(m.a))", "n.a, left(m.a, 2)"):
@@ -446,6 +451,51 @@ def test_a_distance_reads_the_strings_of_pairs_once(function, answered, monkeypa
             assert pair_graph(name).fork(ROWS).run(statement) == wanted, (name, arguments)
             if name in ("even", "ascii"):  # each side is read once for four chunks
                 assert (len(read), answered[function.kernel, 2]) == (2, 4), arguments
+
+
+@pytest.mark.parametrize(
+    ("kernel", "result"),
+    [
+        ("starts_with", "{a} STARTS WITH {b}"),
+        ("ends_with", "{a} ENDS WITH {b}"),
+        ("contains", "{a} CONTAINS {b}"),
+        ("index_of", "string.indexOf({a}, {b})"),
+        ("replace", "replace({a}, {b}, '--')"),
+        ("replace", "replace({a}, {b}, m.a)"),
+        ("left", "left({a}, size({b}))"),
+        ("right", "right({a}, size({b}))"),
+        ("substring", "substring({a}, size({b}))"),
+        ("substring", "substring({a}, 1, size({b}))"),
+    ],
+)
+def test_the_parts_of_pairs_equal_the_plain_way(kernel, result, answered, monkeypatch):
+    signed = []
+    signatures = substring_kernels._signatures
+    monkeypatch.setattr(
+        substring_kernels, "_signatures", lambda some: signed.append(1) or signatures(some)
+    )
+    monkeypatch.setattr(texts, "_ROWS_PER_CODE", 0)
+    sides = [("n.a", "m.b"), ("n.b", "n.b"), ("n.a", "right(n.a, 2)"), ("n.a", "left(m.a, 2)")]
+    for name in ["even", *TEXTS[:5]]:
+        for a, b in sides:
+            statement = f"MATCH (n:N) {PAIRS}RETURN {result.format(a=a, b=b)}"
+            wanted = pair_graph(name).fork(3).run(statement)
+            signed.clear()
+            answered.clear()
+            assert pair_graph(name).fork(ROWS).run(statement) == wanted, (name, a, b)
+            if name in ("ascii", "wide"):
+                assert answered[kernel, 2] + answered[kernel, 3] == 4, (name, a, b)
+                assert len(signed) == (kernel in substring_kernels.SEARCHES), (name, a, b)
+
+
+@pytest.mark.parametrize("length", [126, 127, 128, 129, 130, 256, 257])
+def test_dice_counts_many_equal_bigrams(length, answered):
+    pairs = [["a" * length, "a" * other] for other in (0, 2, 100, length)]
+    pairs += [pair[::-1] for pair in pairs]
+    statement = "UNWIND $pairs AS p RETURN apoc.text.sorensenDiceSimilarity(p[0], p[1])"
+    found = Graph().fork(ROWS).run(statement, pairs=pairs)
+    assert [value for (value,) in found] == [sorensen_dice(*pair, "en") for pair in pairs]
+    assert answered["dice", 2]
 
 
 def test_stored_texts_and_lists_are_not_decoded(monkeypatch):

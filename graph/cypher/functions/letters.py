@@ -1,0 +1,64 @@
+"""Strings as arrays of letters, for the kernels that take columns in all their arguments."""
+
+from functools import partial
+from typing import Any, NamedTuple
+
+import numpy as np
+import numpy.typing as npt
+from pyarrow import compute
+
+from rayft.graph.cypher.expressions.texts import for_dictionaries
+from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.values.arrow_texts import (
+    TEXT_BYTES_MAX,
+    byte_lengths,
+    in_case,
+    is_ascii,
+    text_array,
+    text_bytes,
+    to_numpy,
+)
+from rayft.graph.values.vector import IntArray, Vector
+
+_IS_BLANK = np.strings.isspace(np.arange(1 << 16, dtype=np.uint32).view("U1"))
+
+
+class Letters(NamedTuple):
+    """Strings whose characters are single units of UTF-16, which APOC counts."""
+
+    strings: Vector
+    units: npt.NDArray[Any]  # those of all strings, and zeros to read any string as the longest
+    starts: IntArray  # for each string, its position in ``units``
+    places: IntArray  # for each row, the position of its string
+    lengths: IntArray  # for each row
+
+    @staticmethod
+    def of(column: Vector, as_words: bool) -> Letters | None:
+        """With ``as_words``, the units are in lower case, and all blanks are spaces."""
+        array = text_array(column)
+        array = array and in_case(array, str.lower) if as_words else array
+        # From the byte 0xF0 on, a character is two units.
+        if array is None or (data := text_bytes(array)).max(initial=0) > 0xEF:
+            return None
+        if (lengths := byte_lengths(array)).max() > TEXT_BYTES_MAX:
+            return None
+        if not is_ascii(array):
+            lengths = to_numpy(compute.utf8_length(array))
+            data = np.frombuffer(data.tobytes().decode().encode("utf-16-le"), "<u2")
+        units = np.append(data, np.zeros(TEXT_BYTES_MAX + 1, data.dtype))
+        if as_words:
+            units[_IS_BLANK.take(units)] = ord(" ")
+        return Letters(column, units, lengths.cumsum() - lengths, np.arange(len(column)), lengths)
+
+    def take(self, rows: IntArray) -> Letters:
+        return self._replace(places=self.places.take(rows), lengths=self.lengths.take(rows))
+
+
+def letters_of(
+    context: Context, key: object, column: Vector, length: int, *, as_words: bool = False
+) -> Letters | None:
+    """Read ``length`` rows. A constant, and a string that a join's pairs repeat, is read once."""
+    read = partial(Letters.of, as_words=as_words)
+    kept = for_dictionaries((key, Letters), [column], read, context)
+    found = kept[0] if kept else read(column)
+    return found if found is None or len(column) == length else found.take(np.zeros(length, int))

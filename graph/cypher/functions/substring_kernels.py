@@ -1,0 +1,89 @@
+"""Kernels that search or cut strings if the part, or its place, is a column (``kernels.py``)."""
+
+from collections.abc import Callable
+from functools import partial
+from itertools import cycle
+from operator import contains
+from typing import Any
+
+import numpy as np
+
+from rayft.graph.cypher.expressions.texts import for_dictionaries
+from rayft.graph.cypher.functions.letters import letters_of
+from rayft.graph.cypher.runtime.evaluation import Context, paced
+from rayft.graph.storage.base.byte_strings import ByteStrings
+from rayft.graph.values.arrays import spans
+from rayft.graph.values.arrow_texts import (
+    TEXT_BYTES_MAX,
+    from_joined,
+    text_array,
+    text_buffers,
+    to_vector,
+)
+from rayft.graph.values.vector import Kind, Vector
+
+# The kernels here need eight bytes for each letter, and take at most so many letters at once.
+_LETTERS_MAX = 4 << 20  # drawn: 4_000..16
+
+
+def _signatures(column: Vector) -> Vector | None:
+    """Set one of 64 bits for each two adjacent bytes. A string has all bits of its parts."""
+    if (array := text_array(column)) is None or array.nbytes > _LETTERS_MAX:
+        return None
+    texts = ByteStrings(*text_buffers(array)).terminated()
+    data = texts.data
+    following = np.roll(data, -1)
+    bits = np.left_shift(np.minimum(data, following) > 0, (data * 37 + following) % 64, dtype=int)
+    return Vector(Kind.INT, np.bitwise_or.reduceat(bits, texts.offsets[:-1]))
+
+
+def _searched(method: Any, missed: Any, context: Context, node: object, *columns: Vector) -> Any:
+    """Apply a method of ``str`` that looks for its second argument in the first, in a loop of C.
+
+    If that does not occur, its result is ``missed``, or the first argument itself for None.
+    """
+    rows: Any = slice(None)
+    length = max(map(len, columns))
+    if signatures := for_dictionaries((node, _signatures), columns[:2], _signatures, context):
+        rows = np.flatnonzero((signatures[1].data & ~signatures[0].data) == 0)
+    texts = [(each.take(rows) if len(each) > 1 else each).data.tolist() for each in columns]
+    if missed is None:
+        first, last = (max(map(len, some), default=0) + 1 for some in (texts[0], texts[-1]))
+        if first * last > TEXT_BYTES_MAX:  # a string may grow so much
+            return None
+        context.budget.expect(first * last * length)
+    found = np.full(length, columns[0].data if missed is None else missed)
+    sides = [cycle(some) if len(some) == 1 else some for some in texts]
+    results = paced(map(method, *sides), context)
+    found[rows] = np.fromiter(results, found.dtype, len(found[rows]))
+    return Vector({"b": Kind.BOOL, "i": Kind.INT, "O": Kind.STRING}[found.dtype.kind], found)
+
+
+def _cut(bounds: Any, context: Context, node: object, column: Vector, *counts: Vector) -> Any:
+    """Cut out parts. ``bounds`` turns the lengths and the ``counts`` into their starts and ends."""
+    if any(each.data.min() < 0 for each in counts):
+        return None
+    if (texts := letters_of(context, node, column, max(map(len, counts)))) is None:
+        return None
+    numbers = (np.minimum(each.data, TEXT_BYTES_MAX) for each in counts)
+    starts, ends = (np.clip(each, 0, texts.lengths) for each in bounds(texts.lengths, *numbers))
+    if (sizes := ends - starts).sum() > _LETTERS_MAX:
+        return None
+    units = texts.units.take(spans(texts.starts.take(texts.places) + starts, sizes))
+    context.budget.expect(2 * units.nbytes)
+    text = units.tobytes().decode("ascii" if units.itemsize == 1 else "utf-16-le")
+    return to_vector(from_joined(text, sizes))
+
+
+SEARCHES: dict[str, Callable[..., Vector | None]] = {
+    "starts_with": partial(_searched, str.startswith, False),
+    "ends_with": partial(_searched, str.endswith, False),
+    "contains": partial(_searched, contains, False),
+    "index_of": partial(_searched, str.find, -1),
+    "replace": partial(_searched, str.replace, None),
+}
+CUTS: dict[str, Callable[..., Vector | None]] = {
+    "left": partial(_cut, lambda _, count: (0, count)),
+    "right": partial(_cut, lambda ends, count: (ends - count, ends)),
+    "substring": partial(_cut, lambda _, start, count=TEXT_BYTES_MAX: (start, start + count)),
+}
