@@ -290,15 +290,17 @@ def import_files(files: tuple[Any, ...], address: str, database: str | None, **f
         plan = job.plan(() if source else files)
         report = ImportReport()
         is_complete = True
+        writes = True
         if source:
             report, is_complete = copy_database(target, source, options, output)
         elif plan and options.refresh:
             summary = job.refresh(plan)
             output.say(str(summary))
             is_complete = not summary.problems
+            writes = any((summary.added, summary.changed, summary.removed, summary.kept))
         elif plan:
             report = job.run(plan)
-        if target and target.before != (after := target.after) and keeps_past(target):
+        if writes and target and target.before != (after := target.after) and keeps_past(target):
             span = f"BETWEEN '{target.before}' AND '{after}'"
             output.note(f"REVERT DATABASE takes this {operation} back: {span}")
     if not is_complete or report.exceeds(job.bad_tolerance):

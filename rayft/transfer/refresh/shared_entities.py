@@ -45,7 +45,7 @@ class SharedEntities:
         self.listings: dict[int, list[Listing]] = {}
         # The labels of the rows of each merged node, and the names of their keys, before the load.
         self.keyed: dict[int, tuple[set[str], set[str]]] = {}
-        self.unclaimed = 0  # the rows that have joined a listing without a part
+        self.unclaimed = 0  # the rows that have joined a listing, where only one has a part
         self.strays = 0  # the rows whose key their merged node has not kept
 
     def read(self, ids: IntArray) -> None:
@@ -93,7 +93,7 @@ class SharedEntities:
     def _own(self, listings: list[Listing], same: Sequence[Listing]) -> Listing:
         own = [one for one in same if one.part in self._parts]
         if not own:
-            self.unclaimed += any(not one.part for one in same)
+            self.unclaimed += any(bool(one.part) != bool(self.database.part) for one in same)
             own = [Listing(keys=dict(same[0].keys))]
             listings.insert(listings.index(same[0]), own[0])
         listings[:] = [one for one in listings if one not in own[1:] or one.keys != own[0].keys]

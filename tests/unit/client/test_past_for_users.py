@@ -197,6 +197,14 @@ def test_a_handle_sends_its_metadata_with_every_kind_of_write(db):
             db.with_metadata(wrong)
 
 
+def test_only_a_refresh_with_changes_names_its_revert(cluster, db, tmp_path, capsys):
+    refresh = [str(tmp_path / "people.csv"), "-a", cluster.address(), "--refresh"]
+    for name, has_changes in (("Ada", True), ("Ada", False), ("Bo", True)):
+        (tmp_path / "people.csv").write_text(f"id,name\n1,{name}\n")
+        assert import_files([*refresh, "--id", "id"]) == 0
+        assert ("takes this refresh back" in capsys.readouterr().err) == has_changes
+
+
 def test_an_import_names_itself_and_counts_as_one_client(cluster, db, tmp_path, capsys):
     (tmp_path / "people.csv").write_text("id,name\n1,Ada\n")
     assert import_files([str(tmp_path / "people.csv"), "-a", cluster.address()]) == 0

@@ -108,6 +108,16 @@ def test_a_new_part_asks_about_earlier_loads(
     assert ids(db) == left
 
 
+def test_a_refresh_that_forgets_its_part_asks(db: rayft.Database) -> None:
+    db.import_nodes(people(1, 2), "Person", key="id", part="a")
+    with pytest.raises(rayft.FrameError, match=r"(?s)2 rows for :Person find what named.*again"):
+        refresh(db, people(1, 2))
+    assert refresh(db, people(1), part="a").removed == 1
+    refresh(db, people(1, 3), unclaimed="leave")
+    assert refresh(db, people(1, 3)).unchanged == 2
+    assert (refresh(db, [], part="a").kept, ids(db)) == (1, [1, 3])
+
+
 def test_a_part_asks_before_it_detaches_what_no_part_has_loaded(db: rayft.Database) -> None:
     db.import_nodes(people(1, 2), "Person", key="id", part="a")
     db.import_relationships(PAYMENT, "PAID", **PAID)
