@@ -16,7 +16,7 @@ import numpy as np
 
 from rayft.graph.cypher.runtime.evaluation import LARGE_VALUE, Compiled, Context
 from rayft.graph.storage.cells.heap_texts import HeapTexts, TextSearch
-from rayft.graph.values.arrow_texts import KERNEL_BYTES_MAX, text_array, to_vector
+from rayft.graph.values.arrow_texts import text_array, to_vector
 from rayft.graph.values.temporal.vector import TemporalVector
 from rayft.graph.values.text_vector import (
     CODED_ROWS_MIN,
@@ -36,14 +36,14 @@ _KEPT_CHARS_MAX = 1 << 20  # drawn: 0..64
 # ``_KEPT_BYTES`` is the typical size of one operation's cache. ``_HELD_BYTES_MAX`` limits all
 # caches and code tables of a run. A code table is an array with one entry for each dictionary code.
 _KEPT_BYTES, _HELD_BYTES_MAX = 2 << 20, 128 << 20
-_CODE_BYTES = 128  # the typical size of one result
+_CODE_BYTES = 64  # the typical size of one result
 # The maximum number of entries in a code table, per row of the chunk.
 _PLACES_PER_ROW = 4_096
 # An operation builds no code table until it has seen this many rows, unless the rows far
 # outnumber the column's distinct strings.
 _FIRST_ROWS = 4_096  # drawn: 0..16
 # A kernel takes whole dictionaries of up to this size, once it has seen so many rows for each code.
-_WHOLE_CODES_MAX = 1 << 18  # drawn: 0..64
+_WHOLE_CODES_MAX = 1 << 20  # drawn: 0..64
 _ROWS_PER_CODE = 4  # drawn: 0..2
 
 
@@ -166,7 +166,7 @@ def for_dictionaries[Table](
 
 def _all_texts(sizes: dict[Dictionary, int]) -> Vector | None:
     """The strings of dictionaries; None if they are large, or if a heap has other values, too."""
-    if any(isinstance(one, HeapTexts) and one.heap.size_bytes > KERNEL_BYTES_MAX for one in sizes):
+    if any(isinstance(one, HeapTexts) and one.heap.size_bytes > _HELD_BYTES_MAX for one in sizes):
         return None
     with suppress(TypeError):
         arrays = [text_array(TextVector(np.arange(size) + 1, one)) for one, size in sizes.items()]

@@ -57,8 +57,6 @@ _MATCHED_BYTES = 256 * 1024  # drawn: 1..64
 # These positions are beyond the end of every string, and Arrow's arithmetic on them is safe.
 _POSITION_MAX = 2**20
 _DIGITS_MAX = 60
-# Sorting this many strings takes about 50 ms, in which the deadline is not checked.
-_RANKED_ROWS_MAX = 1 << 17  # drawn: 64..4
 _COMPARISONS = {
     "=": "equal",
     "<>": "not_equal",
@@ -337,7 +335,7 @@ def text_places(members: Vector, column: Vector) -> Vector | None:
 
 def text_ranks(column: Vector) -> Vector | None:
     """Number strings in ascending order, from 1 on. Equal strings get the same number."""
-    if len(column) > _RANKED_ROWS_MAX or (texts := text_array(column)) is None:
+    if (texts := text_array(column)) is None:
         return None
     return to_vector(compute.rank(texts, tiebreaker="dense").cast(pa.int64()))
 

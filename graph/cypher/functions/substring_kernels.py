@@ -12,9 +12,10 @@ from rayft.graph.cypher.expressions.texts import for_dictionaries
 from rayft.graph.cypher.functions.letters import letters_of
 from rayft.graph.cypher.runtime.evaluation import Context, paced
 from rayft.graph.storage.base.byte_strings import ByteStrings
-from rayft.graph.values.arrays import spans
+from rayft.graph.values.arrays import pieces, spans
 from rayft.graph.values.arrow_texts import (
     TEXT_BYTES_MAX,
+    byte_lengths,
     from_joined,
     text_array,
     text_buffers,
@@ -23,18 +24,21 @@ from rayft.graph.values.arrow_texts import (
 from rayft.graph.values.vector import Kind, Vector
 
 # The kernels here need eight bytes for each letter, and take at most so many letters at once.
-_LETTERS_MAX = 4 << 20  # drawn: 4_000..16
+_LETTERS_MAX = 1 << 20  # drawn: 4_000..16
 
 
 def _signatures(column: Vector) -> Vector | None:
     """Set one of 64 bits for each two adjacent bytes. A string has all bits of its parts."""
-    if (array := text_array(column)) is None or array.nbytes > _LETTERS_MAX:
+    if (array := text_array(column)) is None:
         return None
-    texts = ByteStrings(*text_buffers(array)).terminated()
-    data = texts.data
-    following = np.roll(data, -1)
-    bits = np.left_shift(np.minimum(data, following) > 0, (data * 37 + following) % 64, dtype=int)
-    return Vector(Kind.INT, np.bitwise_or.reduceat(bits, texts.offsets[:-1]))
+    found = np.empty(len(array), np.int64)
+    for rows in pieces(byte_lengths(array), _LETTERS_MAX):
+        texts = ByteStrings(*text_buffers(array[rows])).terminated()
+        following = np.roll(texts.data, -1)
+        is_pair = np.minimum(texts.data, following) > 0
+        bits = np.left_shift(is_pair, (texts.data * 37 + following) % 64, dtype=np.int64)
+        found[rows] = np.bitwise_or.reduceat(bits, texts.offsets[:-1])
+    return Vector(Kind.INT, found)
 
 
 def _searched(method: Any, missed: Any, context: Context, node: object, *columns: Vector) -> Any:

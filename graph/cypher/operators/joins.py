@@ -27,6 +27,7 @@ from rayft.graph.cypher.operators.spilling.sorter import Sorter, lent
 from rayft.graph.cypher.plan import Timing
 from rayft.graph.cypher.runtime.evaluation import Compiled, Context, scatter
 from rayft.graph.storage.overlay import Overlay
+from rayft.graph.values.references import concat_values
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
 # The estimated bytes per row of a ``JoinTable``: halfway between integer keys and other keys.
@@ -181,7 +182,9 @@ class HashJoinOperator(UnaryOperator):
         keys = self._keys(self.right_keys, execution, failed)
         held = _hold(self.right, execution, keys)
         if held.rows is not None and held.table is None:
-            values = [key.evaluate(held.rows, execution.context) for key in keys]
+            parts = [*slices(held.rows, execution.chunk_rows)]  # kernels take only so many rows
+            context = execution.context
+            values = [concat_values([key.evaluate(one, context) for one in parts]) for key in keys]
             execution.budget.charge(size_bytes := JoinTable.size_bytes(values))
             held.size_bytes += size_bytes
             held.table = JoinTable(values)

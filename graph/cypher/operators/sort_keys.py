@@ -31,6 +31,8 @@ SortItems = tuple[tuple[str, bool], ...]
 Keys = list[npt.NDArray[Any]]
 # The maximum number of key vectors for sorting lists position by position.
 _LIST_KEYS_MAX = 32  # drawn: 0..8
+# Sorting this many strings takes about 50 ms, in which the deadline is not checked.
+_RANKED_ROWS_MAX = 1 << 17  # drawn: 64..4
 # The memory of one list or map element within a sort key, where it is a pair in a tuple.
 _KEY_BYTES = 64
 # Sort memory per row: for each NumPy key, and for ranking strings or other objects first.
@@ -92,7 +94,8 @@ def _keys(vector: Vector, descending: bool, budget: Budget) -> Keys:
 
 def _text_keys(vector: Vector, descending: bool) -> Keys:
     """Sort keys for many strings that are not objects; empty for other values."""
-    ranks = where_present([vector], kernels.text_ranks) if is_for_kernels(vector) else None
+    is_suited = is_for_kernels(vector) and len(vector) <= _RANKED_ROWS_MAX
+    ranks = where_present([vector], kernels.text_ranks) if is_suited else None
     if ranks is None:
         return []
     key = np.where(ranks.null_mask(), len(ranks) + 1, ranks.data)

@@ -23,6 +23,7 @@ from rayft.graph.cypher.functions import (
 )
 from rayft.graph.cypher.functions.letters import Letters
 from rayft.graph.cypher.functions.registry import find_function, known_names
+from rayft.graph.cypher.functions.substring_kernels import CUTS
 from rayft.graph.cypher.operators import sort, sort_keys
 from rayft.graph.cypher.runtime import evaluation
 from rayft.graph.errors import GraphError
@@ -475,6 +476,8 @@ def test_the_parts_of_pairs_equal_the_plain_way(kernel, result, answered, monkey
         substring_kernels, "_signatures", lambda some: signed.append(1) or signatures(some)
     )
     monkeypatch.setattr(texts, "_ROWS_PER_CODE", 0)
+    # The signatures of one dictionary need several pieces.
+    monkeypatch.setattr(substring_kernels, "_LETTERS_MAX", 400 if kernel in CUTS else 20)
     sides = [("n.a", "m.b"), ("n.b", "n.b"), ("n.a", "right(n.a, 2)"), ("n.a", "left(m.a, 2)")]
     for name in ["even", *TEXTS[:5]]:
         for a, b in sides:
@@ -485,7 +488,18 @@ def test_the_parts_of_pairs_equal_the_plain_way(kernel, result, answered, monkey
             assert pair_graph(name).fork(ROWS).run(statement) == wanted, (name, a, b)
             if name in ("ascii", "wide"):
                 assert answered[kernel, 2] + answered[kernel, 3] == 4, (name, a, b)
-                assert len(signed) == (kernel in substring_kernels.SEARCHES), (name, a, b)
+                assert len(signed) == (kernel not in CUTS), (name, a, b)
+
+
+def test_a_join_gives_a_kernel_its_held_rows_chunk_by_chunk(monkeypatch):
+    lengths = []
+    split = kernels.KERNELS["split"]
+    monkeypatch.setitem(
+        kernels.KERNELS, "split", lambda *given: lengths.append(len(given[1])) or split(*given)
+    )
+    statement = "MATCH (n:N), (m:N) WHERE split(n.a, 'o')[0] = split(m.a, 'o')[0] RETURN count(*)"
+    assert pair_graph("ascii").fork(10).run(statement) == pair_graph("ascii").fork(3).run(statement)
+    assert max(lengths) == 10
 
 
 @pytest.mark.parametrize("length", [126, 127, 128, 129, 130, 256, 257])
