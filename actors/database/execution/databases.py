@@ -257,16 +257,14 @@ class Databases:
 
     def close_branches(
         self, now: float, in_use: Collection[ServerDatabase], idle_seconds: float
-    ) -> int:
-        """Close the branches and bases that were idle for ``idle_seconds``; return how many."""
-        closed = 0
+    ) -> None:
+        """Close the branches and bases that were idle for ``idle_seconds``."""
         for database in [one for one in self.open if one.record.is_branch]:
             # Unsaved writes count as use, since a follower sees no requests for them.
             if database.record.number in self.unsaved:
                 database.used_at = now
             elif now - database.used_at >= idle_seconds and database not in in_use:
-                closed += database.close()
-        return closed
+                database.close()
 
     def to_compare(self, count: int) -> list[int]:
         """The numbers of the databases for the next comparison of digests.

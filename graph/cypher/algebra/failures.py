@@ -43,14 +43,10 @@ def predicate_can_fail(test: s.Expression | None, types: Types, *, by_row: bool 
 
 
 def match_can_fail(
-    patterns: tuple[s.PathPattern, ...],
-    where: s.Expression | None,
-    types: Types,
-    *,
-    by_row: bool = False,
+    patterns: tuple[s.PathPattern, ...], where: s.Expression | None, types: Types
 ) -> bool:
-    """Whether matching ``patterns`` and filtering by ``where`` may raise an error."""
-    return not _Totality(types, by_row).of_match(patterns, where)
+    """Whether matching ``patterns`` and filtering by ``where`` may raise an error, ``by_row``."""
+    return not _Totality(types, by_row=True).of_match(patterns, where)
 
 
 class _Totality(NamedTuple):

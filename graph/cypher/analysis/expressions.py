@@ -139,13 +139,12 @@ class ExpressionAnalysis(Base):
         if not is_one_of(kind, _PREDICATES):
             self.wrong_operand(expression, kind, "Boolean for WHERE")
 
-    def without_aggregates(self, expression: Expression, scope: Scope) -> str:
-        """Check an expression in which aggregates are forbidden, and return its kind."""
+    def without_aggregates(self, expression: Expression, scope: Scope) -> None:
+        """Check an expression in which aggregates are forbidden."""
         before = self.aggregation
         self.aggregation = AggregateContext.MISPLACED
-        kind = self.kind_of(expression, scope)
+        self.kind_of(expression, scope)
         self.aggregation = before
-        return kind
 
     # ------------------------------------------------------------------ leaves
 

@@ -37,7 +37,7 @@ def unrolled(path: s.PathPattern) -> s.PathPattern:
         once = repetition(step)[0]
         if times > _HOPS_MAX or not once.nodes[0] == once.nodes[-1] == _ANY_NODE:
             continue
-        if free_variables(once) or match_can_fail((once,), None, {}, by_row=True):
+        if free_variables(once) or match_can_fail((once,), None, {}):
             continue
         nodes = (*path.nodes[: at + 1], *(once.nodes[1:] * times)[:-1], *path.nodes[at + 1 :])
         before, after = path.relationships[:at], path.relationships[at + 1 :]

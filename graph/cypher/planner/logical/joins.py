@@ -69,7 +69,7 @@ def _is_total_per_row(operator: LogicalOperator, types: Types) -> bool:
     """Whether an operator handles each row by itself, and no row can make it fail."""
     match operator:
         case PatternJoin():
-            return not match_can_fail(operator.patterns, operator.match.where, types, by_row=True)
+            return not match_can_fail(operator.patterns, operator.match.where, types)
         case Projecting(items):
             return not any(can_fail(value, types, by_row=True) for _, value in items)
         case Selection(predicates):
@@ -122,7 +122,7 @@ def _unified(join: PatternJoin, types: Types) -> tuple[PatternJoin, Projecting] 
         if len(ends) != 2 or any(types.get(name) != NODE for name in ends):
             continue
         kept, new = sorted(ends, key=join.binds.__contains__)
-        if new in join.binds and not match_can_fail(join.patterns, None, types, by_row=True):
+        if new in join.binds and not match_can_fail(join.patterns, None, types):
             others = tuple(each for each in join.predicates if each is not test)
             rest = replace(join, predicates=others, binds=join.binds - {new})
             if found := inlined(rest, {new: s.Variable(kept)}):

@@ -245,7 +245,7 @@ def _into_join(
         # Inside a pattern with relationships, a subquery might run for far more rows.
         if path.relationships and has_pattern(test):
             return []
-    if join.optional and match_can_fail(join.patterns, join.match.where, types, by_row=True):
+    if join.optional and match_can_fail(join.patterns, join.match.where, types):
         return []
     match test:
         case s.IsNull(s.Variable(name), negated) if (
@@ -306,7 +306,7 @@ def _with_ends_narrowed(
         is_fixed = path.singles and not any(step.hops for step in path.singles)
         if not is_fixed or not names & unknown or names & inside or not names <= own_types.keys():
             continue
-        if not match_can_fail((path,), None, own_types, by_row=True):
+        if not match_can_fail((path,), None, own_types):
             own = [t for t in join.predicates if free_variables(t) <= names and is_simple(t)]
             where = all_of(s.Unary("TRY", t) if predicate_can_fail(t, types) else t for t in own)
             tests += (_existence((replace(path, variable=None),), where, join.binds),)
