@@ -137,15 +137,21 @@ def _create_nodes(root: IndexReads, op: CreateNodes, counters: Counters) -> None
         index_created(root, index, op)
 
 
-def _set_node_property(root: IndexReads, op: SetNodeProperty, counters: Counters) -> None:
+def _set_property(
+    root: IndexReads, op: SetNodeProperty | SetRelationshipProperty, counters: Counters
+) -> None:
     ids, vector, key_id = op.ids, op.values, root.key_names.ids[op.key]
-    if counters.nodes_deleted:
-        ids, vector = _alive_only(ids, vector, root.nodes_alive(ids))
+    of_nodes = isinstance(op, SetNodeProperty)
+    if counters.nodes_deleted if of_nodes else counters.relationships_deleted:
+        are_alive = root.nodes_alive(ids) if of_nodes else root.relationships_alive(ids)
+        ids, vector = _alive_only(ids, vector, are_alive)
     if not len(ids):
         return
-    ids, vector = _last_values(ids, vector, root.node_columns, key_id, counters)
-    before = entries_before(root, root.schema.concerned(op.key, NODE, root.names_of, ids), ids)
-    columns = root.own_node_columns()
+    stored = root.node_columns if of_nodes else root.relationship_columns
+    ids, vector = _last_values(ids, vector, stored, key_id, counters)
+    entity = NODE if of_nodes else RELATIONSHIP
+    before = entries_before(root, root.schema.concerned(op.key, entity, root.names_of, ids), ids)
+    columns = root.own_node_columns() if of_nodes else root.own_relationship_columns()
     counters.properties_set += _write_column(columns, key_id, ids, vector)
     update_entries(root, before)
 
@@ -265,23 +271,6 @@ def _create_relationships(root: IndexReads, op: CreateRelationships, counters: C
         index_created(root, index, op)
 
 
-def _set_relationship_property(
-    root: IndexReads, op: SetRelationshipProperty, counters: Counters
-) -> None:
-    ids, vector, key_id = op.ids, op.values, root.key_names.ids[op.key]
-    if counters.relationships_deleted:
-        ids, vector = _alive_only(ids, vector, root.relationships_alive(ids))
-    if not len(ids):
-        return
-    ids, vector = _last_values(ids, vector, root.relationship_columns, key_id, counters)
-    before = entries_before(
-        root, root.schema.concerned(op.key, RELATIONSHIP, root.names_of, ids), ids
-    )
-    columns = root.own_relationship_columns()
-    counters.properties_set += _write_column(columns, key_id, ids, vector)
-    update_entries(root, before)
-
-
 def _alive_only(ids: IntArray, vector: Vector, alive: BoolArray) -> tuple[IntArray, Vector]:
     """Drop rows of entities that the same write set has deleted."""
     return (ids, vector) if alive.all() else (ids[alive], vector.take(alive))
@@ -309,8 +298,8 @@ _APPLIERS: dict[type, Callable[[IndexReads, Any, Counters], None]] = {
     CreateNodes: _create_nodes,
     CreateRelationships: _create_relationships,
     JoinedRelationships: _create_relationships,
-    SetNodeProperty: _set_node_property,
-    SetRelationshipProperty: _set_relationship_property,
+    SetNodeProperty: _set_property,
+    SetRelationshipProperty: _set_property,
     AddLabel: _add_label,
     RemoveLabel: _remove_label,
     DeleteNodes: _delete_nodes,
