@@ -5,7 +5,7 @@ refuses all requests of clients. It cannot write snapshots of its own either, so
 the leader, piece by piece, beside Raft's messages (``peer_messages.py``).
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any
 
 from rayft.actors.base.errors import DirectoryRefused
@@ -45,6 +45,11 @@ class LogOnlyMachine(StateMachine):
     """The base of state machines without a graph, which refuse all clients' requests."""
 
     has_graph = False
+
+    def apply(self, entries: Sequence[Entry]) -> None:
+        for entry in entries:
+            self.replica.apply(entry)
+        self.host.post_applied(entries[-1].index)
 
     def role_changed(self, state: SoftState) -> None:
         self.replica.soft_state = state

@@ -173,9 +173,7 @@ class QuarantinedMachine(LogOnlyMachine):
         return f"diverged: {self._case.found}; fetching an image, {fetched} bytes so far"
 
     def apply(self, entries: Sequence[Entry]) -> None:
-        for entry in entries:
-            self.replica.apply(entry)
-        self.host.post_applied(entries[-1].index)
+        super().apply(entries)
         self._maybe_close()
 
     def restored(self) -> None:

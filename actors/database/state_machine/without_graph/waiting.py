@@ -6,15 +6,12 @@ apply the entry, a corrected version or ``rayft recover`` can still open those o
 no end: a server that runs can tell ``rayft status`` about the entry.
 """
 
-from collections.abc import Sequence
-
 from rayft.actors.base.errors import Restart
 from rayft.actors.base.logs import log
 from rayft.actors.database.rpc.peer_messages import ImageChunk, ImageWanted, Note, SendNote
 from rayft.actors.database.state_machine.divergence import Divergence
 from rayft.actors.database.state_machine.failed_entry import repeated_failure_text
 from rayft.actors.database.state_machine.without_graph.log_only import RETRY_SECONDS, LogOnlyMachine
-from rayft.actors.raft.messages import Entry
 
 
 class WaitingMachine(LogOnlyMachine):
@@ -29,11 +26,6 @@ class WaitingMachine(LogOnlyMachine):
     @property
     def health(self) -> str:
         return repeated_failure_text(self._failure, self.host.failed_index)
-
-    def apply(self, entries: Sequence[Entry]) -> None:
-        for entry in entries:
-            self.replica.apply(entry)
-        self.host.post_applied(entries[-1].index)
 
     def restored(self) -> None:
         raise Restart("the server has received a newer state")

@@ -76,9 +76,7 @@ class WitnessMachine(LogOnlyMachine):
         self._report_room(with_memory=False)  # a new leader has no reports yet
 
     def apply(self, entries: Sequence[Entry]) -> None:
-        for entry in entries:
-            self.replica.apply(entry)
-        self.host.post_applied(entries[-1].index)
+        super().apply(entries)
         self._note_cluster()
         self._maybe_adopt()
 
