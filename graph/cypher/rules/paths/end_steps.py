@@ -7,7 +7,6 @@ the expansion outputs the length instead of the list of relationships.
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from functools import partial
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
@@ -15,8 +14,7 @@ from rayft.graph.cypher.algebra.columns import bound_by
 from rayft.graph.cypher.algebra.effects import is_row_wise
 from rayft.graph.cypher.algebra.types import call
 from rayft.graph.cypher.rules.paths.readers import Exit, needed_below
-from rayft.graph.cypher.rules.paths.uses import with_expressions
-from rayft.graph.cypher.syntax.trees import substitute
+from rayft.graph.cypher.rules.paths.uses import with_values
 
 
 def with_end_step(
@@ -37,9 +35,9 @@ def with_end_step(
     length = call("size", s.Variable(str(step.relationship)))
     for is_first in (True, False):
         values = _spellings(step, own, s.Variable(link), s.Variable(middle), is_first=is_first)
-        needed = needed_below(_substituted(own, values | {length: s.Literal(0)}))
+        needed = needed_below(with_values(own, values | {length: s.Literal(0)}))
         if step.relationship not in needed and needed & {link, middle}:
-            changed = _substituted(own, values | {length: s.Binary("+", length, s.Literal(1))})
+            changed = with_values(own, values | {length: s.Binary("+", length, s.Literal(1))})
             return [*_split(step, link, middle, is_near=is_first != step.reverse), *changed, *rest]
     return None
 
@@ -55,15 +53,11 @@ def with_length_column(
     if not all(is_row_wise(each) and step.relationship not in bound_by(each) for each in own):
         return step, readers
     name = fresh(f"{p.HIDDEN}length")
-    own = _substituted(own, {call("size", s.Variable(str(step.relationship))): s.Variable(name)})
+    own = with_values(own, {call("size", s.Variable(str(step.relationship))): s.Variable(name)})
     needed = needed_below(own, frozenset(dict(last.items)))
     if step.relationship in needed or name not in needed:
         return step, readers
     return replace(step, length=name), [*own, *rest]
-
-
-def _substituted(steps: Sequence[p.Plan], values: dict[s.Expression, s.Expression]) -> list[p.Plan]:
-    return [with_expressions(step, partial(substitute, mapping=values)) for step in steps]
 
 
 def _spellings(

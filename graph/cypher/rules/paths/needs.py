@@ -14,7 +14,6 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
-from functools import partial
 from itertools import dropwhile
 
 from rayft.graph.cypher import plan as p
@@ -30,9 +29,8 @@ from rayft.graph.cypher.rules.paths.uses import (
     MEASURE,
     PathUses,
     carrying,
-    with_expressions,
+    with_values,
 )
-from rayft.graph.cypher.syntax.trees import substitute
 from rayft.graph.cypher.syntax.variables import Names, free_variables
 from rayft.graph.values.vector import Kind
 
@@ -87,10 +85,7 @@ def needs_of(uses: PathUses) -> PathNeeds | None:
         s.Variable(name): s.Variable(columns[fold, wanted[name]])
         for name, fold in uses.folds.items()
     }
-    readers = [
-        with_expressions(step, partial(substitute, mapping=shared))
-        for step in (uses.guarded if is_guarded else uses.bare)
-    ]
+    readers = with_values(uses.guarded if is_guarded else uses.bare, shared)
     if counts and isinstance(last := readers[-1], p.Aggregation):
         summed = {by for name in wanted if wanted[name] in _SUMS for _, by in requests[name]}
         items = tuple(_weighted(item, uses.count, item.name in summed) for item in last.aggregates)

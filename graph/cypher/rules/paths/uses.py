@@ -214,6 +214,11 @@ def _is_float(fold: p.PathFold | None) -> bool:
     return any(isinstance(e, s.Literal) and type(e.value) is float for e in fold.at_source)
 
 
+def with_values(steps: Sequence[p.Plan], values: dict[s.Expression, s.Expression]) -> list[p.Plan]:
+    """Replace these expressions by their values in each step."""
+    return [with_expressions(step, partial(substitute, mapping=values)) for step in steps]
+
+
 def with_expressions(step: p.Plan, change: Callable[[s.Expression], s.Expression]) -> p.Plan:
     """Apply ``change`` to each expression of a filter, projection, UNWIND or aggregation."""
 
