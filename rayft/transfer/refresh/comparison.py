@@ -41,6 +41,8 @@ from rayft.transfer.refresh.stored import StoredEntities, check_readable, joined
 from rayft.transfer.refresh.unclaimed import Sparing
 from rayft.transfer.table_import import Key, check_kept_keys, sources_of
 
+_OF_NAMED_PARTS = "named parts have loaded. Only a named part can take them, so name this input's"
+
 
 class TableComparison:
     """One comparison of tables with the graph."""
@@ -85,11 +87,10 @@ class TableComparison:
                 self._sparing.spare_other_shapes(label, self._nodes.stored(label), columns)
                 self._sparing.spare_nodes(label)
             self._sparing.detach_left(self._nodes.shared.left, self._relationships.settle())
-        whose = "no part has" if self._database.part else "named parts have"
-        doubts = self._difference.doubts
+        whose = "no part has loaded" if self._database.part else _OF_NAMED_PARTS
         for matcher in (self._nodes, self._relationships):
-            for name, count in () if self._answer else (+matcher.doubtful).items():
-                doubts.append(f"{count:,} rows for :{name} find what {whose} loaded")
+            for name, count in () if matcher.is_answered else (+matcher.doubtful).items():
+                self._difference.doubts.append(f"{count:,} rows for :{name} find what {whose}")
             self._difference.listed[matcher is self._nodes] = matcher.shared.assumed
             self._difference.confirmations += matcher.confirmations()
         if self._following is None:

@@ -61,10 +61,6 @@ class Holdings(NamedTuple):
     # Those that a row without a key may repeat, because the row or the entity has no part.
     unclaimed: StoredEntities
 
-    @property
-    def is_new_part(self) -> bool:
-        return not (len(self.own.ids) or self.is_listed.any())
-
 
 class Matcher:
     """Matches batches to stored entities, and collects new and changed rows in ``changes``.
@@ -88,8 +84,9 @@ class Matcher:
         self._holdings: dict[str, Holdings] = {}
         self.shared = SharedChanges(database, of_nodes=of_nodes, answer=self._answer)
         self._existing = Existing(database, self.shared)
-        # By label or type: the rows of a new part that find what another load may have brought.
+        # By label or type: the rows that find what the same source may have brought before.
         self.doubtful: Counter[str] = Counter()
+        self.is_answered = self._answer == "leave" or bool(self._answer and database.part)
         self._implied = implied
         self._adopts_nodes = options.keep_nodes
         self._database = database
@@ -186,8 +183,13 @@ class Matcher:
     def _share(self, rows: RefreshRows, numbers: IntArray, key: Sequence[str]) -> None:
         before = self.shared.unclaimed
         self.shared.add_rows(rows, numbers, key)
-        if self.holdings(rows.names[0]).is_new_part:
+        if self._may_be_renamed(rows.names[0]):
             self.doubtful[rows.names[0]] += self.shared.unclaimed - before
+
+    def _may_be_renamed(self, name: str) -> bool:
+        """Whether the source may have another part's name: its own is new, or was forgotten."""
+        held = self.holdings(name)
+        return not (self._database.part and (len(held.own.ids) or held.is_listed.any()))
 
     def _pair_with_others(self, rows: RefreshRows, shape: _MatchShape) -> None:
         """Match the rows that their own part has no entity for."""
@@ -199,7 +201,8 @@ class Matcher:
             for is_wanted in (held.is_listed, ~held.is_listed)[: 1 + shape.is_keyed]:
                 others.claimed[self._pair(rows, shape, others, others.claimed | ~is_wanted)] = True
         takes = self._answer == "take" and self._database.part
-        if not shape.is_keyed and (takes or (held.is_new_part and not self._answer)):
+        asks = not self.is_answered and self._may_be_renamed(shape.names[0])
+        if not shape.is_keyed and (takes or asks):
             some = rows.take(numbers := rows.added)
             equal = held.unclaimed.claim_equal(some.ends, some.properties, len(numbers))
             self.doubtful[shape.names[0]] += int(np.count_nonzero(equal >= 0))

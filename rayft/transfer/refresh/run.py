@@ -163,7 +163,6 @@ def _problems(difference: Difference, options: RefreshOptions) -> Iterator[str]:
         yield f"If they are this input's own, add {flag.format('take')}."
         yield f"If another source gives them, add {flag.format('leave')}."
         yield f"Loads that name their source with {part} need no answer about each other's facts."
-        yield f"If this input was loaded with {part} before, name that part again."
     yield from too_many_removed(difference, options)
 
 

@@ -108,10 +108,15 @@ def test_a_new_part_asks_about_earlier_loads(
     assert ids(db) == left
 
 
-def test_a_refresh_that_forgets_its_part_asks(db: rayft.Database) -> None:
+@pytest.mark.parametrize("answer", ["", "take"])
+def test_a_refresh_that_forgets_its_part_asks(db: rayft.Database, answer: Any) -> None:
     db.import_nodes(people(1, 2), "Person", key="id", part="a")
-    with pytest.raises(rayft.FrameError, match=r"(?s)2 rows for :Person find what named.*again"):
-        refresh(db, people(1, 2))
+    db.import_relationships(PAYMENT, "PAID", part="a", **PAID)
+    db.query("CREATE (n:Person {id: 3})-[:PAID]->(n)")
+    with pytest.raises(rayft.FrameError, match=r"2 rows for :Person find what named.*name this"):
+        refresh(db, people(1, 2, 3), unclaimed=answer)
+    with pytest.raises(rayft.FrameError, match="1 rows for :PAID find what named parts"):
+        db.refresh_relationships(PAYMENT, "PAID", max_removed=1, unclaimed=answer, **PAID)
     assert refresh(db, people(1), part="a").removed == 1
     refresh(db, people(1, 3), unclaimed="leave")
     assert refresh(db, people(1, 3)).unchanged == 2
