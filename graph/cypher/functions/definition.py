@@ -25,7 +25,7 @@ from rayft.graph.cypher.functions.signatures import Declaration, TypeRules
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.errors import CypherArgumentError, CypherTypeError
 from rayft.graph.values import semantics
-from rayft.graph.values.vector import Vector
+from rayft.graph.values.vector import Kind, Vector
 
 Implementation = Callable[..., Any]
 # (context, arguments, length) -> result or None where the fast path does not apply. An argument may
@@ -168,6 +168,19 @@ def _admitted(implementation: Implementation, demand: Demand) -> Implementation:
         return implementation(*arguments)
 
     return call
+
+
+def of_column(
+    form: Callable[[Context, Vector], Vector | None], *kinds: Kind
+) -> VectorImplementation:
+    """Use ``form`` if the only argument has a value for each row, and is of one of ``kinds``."""
+
+    def vector(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
+        column = arguments[0]
+        applies = column.kind in kinds and len(column) == length and len(arguments) == 1
+        return form(context, column) if applies else None
+
+    return vector
 
 
 def wrong_type(

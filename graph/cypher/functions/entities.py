@@ -1,6 +1,7 @@
 """Functions of nodes, relationships and paths: id, labels, type, properties, nodes, length ..."""
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from itertools import chain
 from typing import Any
 
@@ -8,15 +9,11 @@ import numpy as np
 
 from rayft.graph.cypher.expressions.basic import check_alive, type_names
 from rayft.graph.cypher.expressions.collections import properties_of, property_columns
-from rayft.graph.cypher.functions.definition import (
-    Family,
-    VectorImplementation,
-    wrong_type,
-)
+from rayft.graph.cypher.functions.definition import Family, of_column, wrong_type
 from rayft.graph.cypher.functions.list_columns import path_field
 from rayft.graph.cypher.functions.scalar import size, sizes
 from rayft.graph.cypher.functions.signatures import TypeRules
-from rayft.graph.cypher.runtime.evaluation import Context, counted_lists
+from rayft.graph.cypher.runtime.evaluation import Context, counted_lists, with_nulls
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.arrays import stable_order
 from rayft.graph.values.element_ids import node_element_id, relationship_element_id
@@ -39,11 +36,8 @@ FAMILY = Family("Scalar")
 _ENTITIES = (Kind.NODE, Kind.RELATIONSHIP)
 
 
-def _ids(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
-    vector = arguments[0]
-    if vector.kind in _ENTITIES and len(vector) == length:
-        return Vector(Kind.INT, vector.data, vector.valid)
-    return None
+def _ids(context: Context, vector: Vector) -> Vector:
+    return Vector(Kind.INT, vector.data, vector.valid)
 
 
 @FAMILY.add(
@@ -51,7 +45,7 @@ def _ids(context: Context, arguments: Sequence[Vector], length: int) -> Vector |
     "The id of a node or relationship.",
     replaced_by="elementId",
     rules=TypeRules(total=("node", "relationship"), is_accessor=True),
-    vector=_ids,
+    vector=of_column(_ids, *_ENTITIES),
 )
 def entity_id(value: Any) -> int:
     if isinstance(value, (NodeRef, RelationshipRef, Node, Relationship)):
@@ -59,16 +53,11 @@ def entity_id(value: Any) -> int:
     raise wrong_type("id", "a Node or Relationship", value)
 
 
-def _element_ids(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
-    vector = arguments[0]
-    if vector.kind not in _ENTITIES or len(vector) != length:
-        return None
+def _element_ids(context: Context, vector: Vector) -> Vector:
     database = context.root.database
     name = node_element_id if vector.kind is Kind.NODE else relationship_element_id
-    ids: list[str | None] = [name(database, number) for number in vector.data.tolist()]
-    if vector.valid is not None:
-        ids = [id if ok else None for id, ok in zip(ids, vector.valid.tolist(), strict=True)]
-    return Vector.objects(ids, Kind.STRING)
+    ids = [name(database, number) for number in vector.data.tolist()]
+    return with_nulls(Vector.objects(ids, Kind.STRING), vector.valid)
 
 
 @FAMILY.add(
@@ -77,7 +66,7 @@ def _element_ids(context: Context, arguments: Sequence[Vector], length: int) -> 
     rules=TypeRules(total=("node", "relationship"), is_accessor=True),
     needs_context=True,
     reads=None,
-    vector=_element_ids,
+    vector=of_column(_element_ids, *_ENTITIES),
 )
 def element_id(context: Context, value: Any) -> str:
     if isinstance(value, NodeRef | Node):
@@ -87,20 +76,19 @@ def element_id(context: Context, value: Any) -> str:
     raise wrong_type("elementId", "a Node or Relationship", value)
 
 
-def _labels(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
+def _labels(context: Context, vector: Vector) -> Vector | None:
     """The vectorized ``labels()``, in which nodes with the same labels share one list."""
-    vector = arguments[0]
-    if vector.kind is not Kind.NODE or vector.valid is not None or len(vector) != length:
+    if vector.valid is not None:
         return None
     numbers, sets = context.root.label_sets(vector.data)
     if context.check_deleted and () in sets:
         return None
-    if length < NESTED_ROWS_MIN:
+    if len(vector) < NESTED_ROWS_MIN:
         return Vector.objects([list(names) for names in sets]).take(numbers)
     counts = np.fromiter(map(len, sets), np.int64, len(sets))
     names = list(chain.from_iterable(sets))
     # Dictionary encoding pays only if many nodes share their labels.
-    elements = _coded(names) if 2 * len(sets) <= length else Vector.objects(names, Kind.STRING)
+    elements = _coded(names) if 2 * len(sets) <= len(vector) else Vector.objects(names, Kind.STRING)
     return ListVector(numbers, FlatLists(counts, elements))
 
 
@@ -114,7 +102,7 @@ def _coded(names: Sequence[str]) -> Vector:
     category="List",
     rules=TypeRules(total=("node",), is_accessor=True),
     needs_context=True,
-    vector=_labels,
+    vector=of_column(_labels, Kind.NODE),
     reads="label",
 )
 def labels(context: Context, value: Any) -> list[str]:
@@ -128,23 +116,17 @@ def labels(context: Context, value: Any) -> list[str]:
     return found
 
 
-def _types(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
-    vector = arguments[0]
-    if vector.kind is not Kind.RELATIONSHIP or len(vector) != length:
-        return None
+def _types(context: Context, vector: Vector) -> Vector:
     root = context.root
     types = root.relationship_types(vector.data)
     if vector.valid is None and (not len(types) or types.min() >= 0):
         known = root.type_names.names
         if len(known) > len(types):
             return Vector.objects([known[number] for number in types.tolist()], Kind.STRING)
-        if length >= CODED_ROWS_MIN:
+        if len(vector) >= CODED_ROWS_MIN:
             return _coded(tuple(known)).take(types)
         return Vector.objects(tuple(known), Kind.STRING).take(types)
-    names = type_names(vector.data, context)
-    if vector.valid is not None:
-        names = [n if ok else None for n, ok in zip(names, vector.valid.tolist(), strict=True)]
-    return Vector.objects(names, Kind.STRING)
+    return with_nulls(Vector.objects(type_names(vector.data, context), Kind.STRING), vector.valid)
 
 
 @FAMILY.add(
@@ -153,7 +135,7 @@ def _types(context: Context, arguments: Sequence[Vector], length: int) -> Vector
     rules=TypeRules(total=("relationship",), is_accessor=True),
     needs_context=True,
     reads=None,
-    vector=_types,
+    vector=of_column(_types, Kind.RELATIONSHIP),
 )
 def relationship_type(context: Context, value: Any) -> str | None:
     if isinstance(value, Relationship):  # a virtual relationship
@@ -164,15 +146,10 @@ def relationship_type(context: Context, value: Any) -> str | None:
     return type_names(np.array([value.id], np.int64), context)[0] if entry is None else entry[0]
 
 
-def _are_many_entities(vector: Vector, length: int) -> bool:
-    is_entities = vector.kind in (Kind.NODE, Kind.RELATIONSHIP) and vector.valid is None
-    return is_entities and len(vector) == length >= _KEYS_ROWS_MIN
-
-
-def _properties(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
+def _properties(context: Context, vector: Vector) -> Vector | None:
     """The vectorized ``properties()``. It makes at most one object for each entity."""
-    vector, root = arguments[0], context.root
-    if not _are_many_entities(vector, length):
+    root = context.root
+    if vector.valid is not None or len(vector) < _KEYS_ROWS_MIN:
         return None
     if (columns := property_columns(vector, context)) is not None:
         return MapVector(list(columns.values()), tuple(columns))
@@ -191,17 +168,16 @@ def _properties(context: Context, arguments: Sequence[Vector], length: int) -> V
     "The properties of a node or relationship as a map.",
     rules=TypeRules(total=("node", "relationship"), is_accessor=True),
     needs_context=True,
-    vector=_properties,
+    vector=of_column(_properties, *_ENTITIES),
     reads="key",
 )
 def properties(context: Context, value: Any) -> dict[str, Any] | None:
     return properties_of(value, context)
 
 
-def _keys(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
+def _keys(context: Context, vector: Vector) -> Vector | None:
     """The vectorized ``keys()``. It reads no property values, and builds one list per entity."""
-    vector = arguments[0]
-    if not _are_many_entities(vector, length):
+    if vector.valid is not None or len(vector) < _KEYS_ROWS_MIN:
         return None
     ids, places = distinct_codes(vector.data)
     held = dict(context.root.keys_held(ids, of_nodes=vector.kind is Kind.NODE))
@@ -222,7 +198,7 @@ def _keys(context: Context, arguments: Sequence[Vector], length: int) -> Vector 
     category="List",
     rules=TypeRules(total=("node", "relationship"), is_accessor=True),
     needs_context=True,
-    vector=_keys,
+    vector=of_column(_keys, *_ENTITIES),
     reads="key",
 )
 def keys(context: Context, value: Any) -> list[str]:
@@ -240,14 +216,10 @@ def values(context: Context, value: Any) -> list[Any]:
     return list((properties_of(value, context) or {}).values())
 
 
-def _degrees(direction: str) -> VectorImplementation:
-    def vector(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
-        nodes = arguments[0]
-        if nodes.kind is not Kind.NODE or len(nodes) != length or nodes.valid is not None:
-            return None
-        return Vector(Kind.INT, context.root.degree(nodes.data, direction))
-
-    return vector
+def _degrees(direction: str, context: Context, nodes: Vector) -> Vector | None:
+    if nodes.valid is not None:
+        return None
+    return Vector(Kind.INT, context.root.degree(nodes.data, direction))
 
 
 def _degree(name: str, direction: str) -> Callable[[Context, Any], int]:
@@ -268,15 +240,12 @@ for _name, _direction, _text in (
         f"{_name}(node :: NODE) :: INTEGER",
         _text,
         needs_context=True,
-        vector=_degrees(_direction),
+        vector=of_column(partial(_degrees, _direction), Kind.NODE),
         reads="type",
     )(_degree(_name, _direction))
 
 
-def _end(arguments: Sequence[Vector], length: int, context: Context, end: int) -> Vector | None:
-    vector = arguments[0]
-    if vector.kind is not Kind.RELATIONSHIP or len(vector) != length:
-        return None
+def _end(end: int, context: Context, vector: Vector) -> Vector:
     return Vector(Kind.NODE, _ends(context, vector.data, end), vector.valid)
 
 
@@ -312,7 +281,7 @@ def _end_of(context: Context, value: Any, end: int, name: str) -> NodeRef | Node
     rules=TypeRules(is_accessor=True),
     needs_context=True,
     reads=None,
-    vector=lambda context, args, n: _end(args, n, context, 0),
+    vector=of_column(partial(_end, 0), Kind.RELATIONSHIP),
 )
 def start_node(context: Context, value: Any) -> NodeRef | Node:
     return _end_of(context, value, 0, "startNode")
@@ -324,7 +293,7 @@ def start_node(context: Context, value: Any) -> NodeRef | Node:
     rules=TypeRules(is_accessor=True),
     needs_context=True,
     reads=None,
-    vector=lambda context, args, n: _end(args, n, context, 1),
+    vector=of_column(partial(_end, 1), Kind.RELATIONSHIP),
 )
 def end_node(context: Context, value: Any) -> NodeRef | Node:
     return _end_of(context, value, 1, "endNode")

@@ -4,11 +4,10 @@ They implement ``s"..."``, map comprehensions, ``IS BEFORE``, and the extended `
 Cypher 25.
 """
 
-from collections.abc import Sequence
 from typing import Any
 
 from rayft.graph.cypher.functions.aggregates_numeric import too_many_paths
-from rayft.graph.cypher.functions.definition import Family, expect_list, wrong_type
+from rayft.graph.cypher.functions.definition import Family, expect_list, of_column, wrong_type
 from rayft.graph.cypher.functions.entities import labels, relationship_type, start_node
 from rayft.graph.cypher.functions.scalar import to_string
 from rayft.graph.cypher.runtime.evaluation import Context
@@ -46,13 +45,13 @@ def names_among(values: list[Any]) -> list[str]:
     return [name for value in values for name in as_list(value) if type(name) is str and name]
 
 
-def _path_counts(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
-    (counts,) = arguments
-    is_plain = counts.kind is Kind.INT and counts.valid is None and len(counts) == length
-    return counts if is_plain and (counts.data > 0).all() else None
+def _path_counts(context: Context, counts: Vector) -> Vector | None:
+    return counts if counts.valid is None and (counts.data > 0).all() else None
 
 
-@FAMILY.add("@path_count(count :: ANY) :: ANY", nulls=True, vector=_path_counts)
+@FAMILY.add(
+    "@path_count(count :: ANY) :: ANY", nulls=True, vector=of_column(_path_counts, Kind.INT)
+)
 def path_count(count: int | None) -> int:
     """Return the multiplicity of a ``PathSummary`` row. Only the planner generates this call.
 

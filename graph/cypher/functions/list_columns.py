@@ -29,18 +29,10 @@ _SPLIT_CHARS_MAX = 1 << 21  # drawn: 1..64
 _PART_BYTES = 64
 
 
-def _lists(arguments: Sequence[Vector], length: int) -> ListVector | None:
-    return typed_lists(arguments[0]) if len(arguments[0]) == length else None
-
-
-def element_at(position: int) -> VectorImplementation:
+def element_at(position: int, context: Context, column: Vector) -> Vector | None:
     """The vectorized ``head`` (position 0) or ``last`` (position -1)."""
-
-    def vector(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
-        lists = _lists(arguments, length)
-        return None if lists is None else lists.at(position)
-
-    return vector
+    lists = typed_lists(column)
+    return None if lists is None else lists.at(position)
 
 
 def path_field(place: int) -> VectorImplementation:
@@ -53,13 +45,13 @@ def path_field(place: int) -> VectorImplementation:
     return vector
 
 
-def tails(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
-    lists = _lists(arguments, length)
+def tails(context: Context, column: Vector) -> Vector | None:
+    lists = typed_lists(column)
     return None if lists is None else counted_lists(sliced(lists, 1, lists.sizes), context)
 
 
-def reversed_lists(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
-    lists = _lists(arguments, length)
+def reversed_lists(context: Context, column: Vector) -> Vector | None:
+    lists = typed_lists(column)
     if lists is None or lists.sizes.sum() > COPIED_ELEMENTS_MAX:
         return None
     elements = lists.elements().take(-spans(1 - lists.sizes.cumsum(), lists.sizes))

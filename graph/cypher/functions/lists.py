@@ -1,5 +1,6 @@
 """List functions. ``reverse`` is in ``strings.py``, and list conversions are in ``scalar.py``."""
 
+from functools import partial
 from itertools import chain
 from typing import Any
 
@@ -10,6 +11,7 @@ from rayft.graph.cypher.functions.definition import (
     expect_int,
     expect_list,
     expect_whole,
+    of_column,
 )
 from rayft.graph.cypher.functions.demands import ELEMENT_BYTES, demands, walks
 from rayft.graph.cypher.functions.list_columns import element_at, ranges, tails
@@ -22,6 +24,7 @@ from rayft.graph.storage.base.sorting import sorted_in_pieces
 from rayft.graph.values.references import Work
 from rayft.graph.values.semantics import equals, group_key, order_key_for, type_name
 from rayft.graph.values.sizes import check_size
+from rayft.graph.values.vector import Kind
 
 FAMILY = Family("List")
 
@@ -33,7 +36,7 @@ _BYTES_PER_ELEMENT = 40  # a pointer and an int object
     "The first element of a list; null if it is empty.",
     category="Scalar",
     rules=TypeRules(result="element", total=("list",), is_accessor=True),
-    vector=element_at(0),
+    vector=of_column(partial(element_at, 0), Kind.OBJECT),
 )
 def head(value: Any) -> Any:
     items = expect_list("head", value)
@@ -45,7 +48,7 @@ def head(value: Any) -> Any:
     "The last element of a list; null if it is empty.",
     category="Scalar",
     rules=TypeRules(result="element", total=("list",), is_accessor=True),
-    vector=element_at(-1),
+    vector=of_column(partial(element_at, -1), Kind.OBJECT),
 )
 def last(value: Any) -> Any:
     items = expect_list("last", value)
@@ -56,7 +59,7 @@ def last(value: Any) -> Any:
     "tail(input :: LIST<ANY>) :: LIST<ANY>",
     "All elements of a list but the first.",
     rules=TypeRules(result="first", total=("list",), is_accessor=True),
-    vector=tails,
+    vector=of_column(tails, Kind.OBJECT),
 )
 def tail(value: Any) -> list[Any]:
     return list(expect_list("tail", value)[1:])

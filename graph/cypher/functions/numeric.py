@@ -21,6 +21,7 @@ from rayft.graph.cypher.functions.definition import (
     expect_number,
     expect_string,
     expect_whole,
+    of_column,
 )
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.value_arithmetic import check_int
@@ -34,17 +35,16 @@ INT_MIN = -(2**63)
 FloatArray = npt.NDArray[np.float64]
 
 
-def _abs_vector(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
-    vector = arguments[0]
-    if len(vector) != length or vector.kind not in (Kind.INT, Kind.FLOAT):
-        return None
+def _abs_vector(context: Context, vector: Vector) -> Vector | None:
     if vector.kind is Kind.INT and (vector.data == INT_MIN).any():
         return None
     return Vector(vector.kind, np.abs(vector.data), vector.valid)
 
 
 @FAMILY.add(
-    "abs(input :: INTEGER | FLOAT) :: INTEGER | FLOAT", "The absolute value.", vector=_abs_vector
+    "abs(input :: INTEGER | FLOAT) :: INTEGER | FLOAT",
+    "The absolute value.",
+    vector=of_column(_abs_vector, Kind.INT, Kind.FLOAT),
 )
 def absolute(value: Any) -> float:
     number = abs(expect_number("abs", value))
@@ -54,31 +54,25 @@ def absolute(value: Any) -> float:
 def _exact(function: Callable[[FloatArray], npt.NDArray[Any]], kind: Kind) -> VectorImplementation:
     """Vectorize a function for which NumPy and the C library give identical results."""
 
-    def vector(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
-        column = arguments[0]
-        if len(column) != length or column.kind not in (Kind.INT, Kind.FLOAT):
-            return None
+    def vector(context: Context, column: Vector) -> Vector | None:
         with np.errstate(all="ignore"):
             return Vector(kind, function(column.data.astype(np.float64)), column.valid)
 
-    return vector
+    return of_column(vector, Kind.INT, Kind.FLOAT)
 
 
 def _each(function: Callable[[float], float]) -> VectorImplementation:
     """Vectorize a C library function. The result is None if the function rejects any input."""
 
-    def vector(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
-        column = arguments[0]
-        if len(column) != length or column.kind not in (Kind.INT, Kind.FLOAT):
-            return None
+    def vector(context: Context, column: Vector) -> Vector | None:
         numbers = np.where(column.null_mask(), 1.0, column.data).tolist()
         try:
-            results = np.fromiter(map(function, numbers), np.float64, length)
+            results = np.fromiter(map(function, numbers), np.float64, len(numbers))
         except ValueError, OverflowError:
             return None
         return Vector(Kind.FLOAT, results, column.valid)
 
-    return vector
+    return of_column(vector, Kind.INT, Kind.FLOAT)
 
 
 def _signs(data: FloatArray) -> npt.NDArray[Any]:
@@ -144,7 +138,7 @@ def _round_vector(context: Context, arguments: Sequence[Vector], length: int) ->
     bound = 10.0 ** (_DIGITS_KEPT - 1 - digits)
     if column.kind is not Kind.FLOAT or not (np.abs(column.data) < bound).all():
         return None
-    return _exact(partial(_rounded_to, 10.0**digits), Kind.FLOAT)(context, arguments, length)
+    return _exact(partial(_rounded_to, 10.0**digits), Kind.FLOAT)(context, [column], length)
 
 
 def _rounded_to(scale: float, numbers: FloatArray) -> Any:

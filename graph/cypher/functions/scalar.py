@@ -19,6 +19,7 @@ from rayft.graph.cypher.functions.definition import (
     expect_int,
     expect_list,
     expect_string,
+    of_column,
     wrong_type,
 )
 from rayft.graph.cypher.functions.demands import ELEMENT_BYTES, demands, prints
@@ -67,10 +68,7 @@ _PRINTABLE = f"STRING | BOOLEAN | INTEGER | FLOAT | POINT | DURATION | {INSTANT}
 # ----------------------------------------------------------------------------- conversion
 
 
-def _to_integers(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
-    column = arguments[0]
-    if len(column) != length or column.kind not in (Kind.INT, Kind.FLOAT):
-        return None
+def _to_integers(context: Context, column: Vector) -> Vector | None:
     if column.kind is Kind.INT:
         return column
     # NaN, infinities and values out of range are handled row by row.
@@ -79,10 +77,7 @@ def _to_integers(context: Context, arguments: Sequence[Vector], length: int) -> 
     return Vector(Kind.INT, column.data.astype(np.int64), column.valid)
 
 
-def _to_floats(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
-    column = arguments[0]
-    if len(column) != length or column.kind not in (Kind.INT, Kind.FLOAT):
-        return None
+def _to_floats(context: Context, column: Vector) -> Vector:
     return Vector(Kind.FLOAT, column.data.astype(np.float64), column.valid)
 
 
@@ -90,7 +85,7 @@ def _to_floats(context: Context, arguments: Sequence[Vector], length: int) -> Ve
     "toInteger(input :: STRING | BOOLEAN | INTEGER | FLOAT) :: INTEGER",
     "Converts a value to an integer by truncation; null for a string that is not a number.",
     older_names=["toInt"],
-    vector=_to_integers,
+    vector=of_column(_to_integers, Kind.INT, Kind.FLOAT),
     kernel="to_integer",
 )
 def to_integer(value: Any) -> int | None:
@@ -145,7 +140,7 @@ def _too_large(text: str) -> CypherTypeError:
 @FAMILY.add(
     "toFloat(input :: STRING | INTEGER | FLOAT) :: FLOAT",
     "Converts a value to a float; null for a string that is not a number.",
-    vector=_to_floats,
+    vector=of_column(_to_floats, Kind.INT, Kind.FLOAT),
     kernel="to_float",
 )
 def to_float(value: Any) -> float | None:
@@ -182,9 +177,8 @@ def to_boolean(value: Any) -> bool | None:
     raise wrong_type("toBoolean", "a Boolean, Integer or String", value)
 
 
-def _to_strings(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
-    column = arguments[0]
-    texts = plain_texts(column) if len(column) == length and column.kind is Kind.INT else None
+def _to_strings(context: Context, column: Vector) -> Vector | None:
+    texts = plain_texts(column)
     return None if texts is None else objects(texts, Kind.STRING)
 
 
@@ -193,7 +187,7 @@ def _to_strings(context: Context, arguments: Sequence[Vector], length: int) -> V
     "A number, boolean, point or temporal value as text.",
     category="String",
     rules=TypeRules(accepts={"input": _PRINTABLE}),
-    vector=_to_strings,
+    vector=of_column(_to_strings, Kind.INT),
     kernel="to_string",
 )
 def to_string(value: Any) -> str:

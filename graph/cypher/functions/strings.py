@@ -14,6 +14,7 @@ from rayft.graph.cypher.functions.definition import (
     expect_list,
     expect_string,
     expect_whole,
+    of_column,
     wrong_type,
 )
 from rayft.graph.cypher.functions.list_columns import reversed_lists, splits
@@ -36,14 +37,11 @@ FAMILY = Family("String")
 def _each(convert: Callable[[str], Any]) -> VectorImplementation:
     """Vectorize a function of one string over a STRING vector."""
 
-    def vector(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
-        column = arguments[0]
-        if column.kind is not Kind.STRING or len(column) != length or len(arguments) != 1:
-            return None
+    def vector(context: Context, column: Vector) -> Vector:
         values = (None if v is None else convert(v) for v in column.data.tolist())
         return tighten(counted(values, context))
 
-    return vector
+    return of_column(vector, Kind.STRING)
 
 
 @FAMILY.add(
@@ -219,7 +217,7 @@ def regex_replace(context: Context, value: Any, pattern: Any, replacement: Any) 
     "reverse(input :: STRING | LIST<ANY>) :: STRING | LIST<ANY>",
     "The characters of a string, or the elements of a list, in reverse order.",
     rules=TypeRules(result="first", is_accessor=True),
-    vector=reversed_lists,
+    vector=of_column(reversed_lists, Kind.OBJECT),
     kernel="reverse",
 )
 def reverse(value: Any) -> Any:
