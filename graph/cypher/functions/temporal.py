@@ -155,8 +155,6 @@ def _date(context: Context, value: Any) -> driver.Date:
     if isinstance(value, str):
         return temporal_parse.parse_date(value)
     if isinstance(value, dict):
-        if value.keys() == _ZONE_FIELD:
-            return _now(context, temporal_parse.zone_of(value["timezone"])).date()
         _check_fields("date", value, DATE_FIELDS, frozenset({"date"}))
         base = value.get("date")
         return date_from_fields(value, None if base is None else _date_of(base, "date"))
@@ -167,8 +165,6 @@ def _local_time(context: Context, value: Any) -> driver.Time:
     if isinstance(value, str):
         return temporal_parse.parse_local_time(value)
     if isinstance(value, dict):
-        if value.keys() == _ZONE_FIELD:
-            return _now(context, temporal_parse.zone_of(value["timezone"])).time()
         _check_fields("localtime", value, CLOCK_FIELDS, frozenset({"time"}))
         return time_from_fields(value, _clock_base(value, "localtime"), None)
     return _clock_of(value, "localtime")
@@ -185,9 +181,6 @@ def _time(context: Context, value: Any) -> driver.Time:
     if isinstance(value, str):
         return temporal_parse.parse_time(value, UTC)
     if isinstance(value, dict):
-        if value.keys() == _ZONE_FIELD:
-            moment = _now(context, temporal_parse.zone_of(value["timezone"]))
-            return time_of_ticks(moment.time().ticks, _offset_zone(moment))
         _check_fields("time", value, CLOCK_FIELDS, _ZONE_FIELD, frozenset({"time"}))
         base = _clock_base(value, "time")
         old = None if value.get("time") is None else _offset_zone(value["time"])
@@ -214,8 +207,6 @@ def _local_date_time(context: Context, value: Any) -> driver.DateTime:
     if isinstance(value, str):
         return temporal_parse.parse_local_date_time(value)
     if isinstance(value, dict):
-        if value.keys() == _ZONE_FIELD:
-            return _local_now(_now(context, temporal_parse.zone_of(value["timezone"])))
         bases = frozenset({"date", "time", "datetime"})
         _check_fields("localdatetime", value, DATE_FIELDS, CLOCK_FIELDS, bases)
         date, clock, _ = _bases(value, "localdatetime")
@@ -255,8 +246,6 @@ def _date_time(context: Context, value: Any) -> driver.DateTime:
             value.tzinfo if isinstance(value, driver.DateTime) and value.tzinfo is not None else UTC
         )
         return zoned(local.date(), _with_zone(local.time(), zone))
-    if value.keys() == _ZONE_FIELD:
-        return _now(context, temporal_parse.zone_of(value["timezone"]))
     if "epochSeconds" in value or "epochMillis" in value:
         return _from_epoch_fields(context, value)
     bases = frozenset({"date", "time", "datetime"})
@@ -313,6 +302,8 @@ def _constructor(
             return temporal_patterns.read(name, _RESULTS[name], value, pattern)
         if isinstance(value, dict):
             value = usual_names(value)
+            if value.keys() == _ZONE_FIELD:
+                return of_moment(_now(context, temporal_parse.zone_of(value["timezone"])))
         return build(context, value)
 
     return construct
