@@ -60,30 +60,29 @@ _KEY_BYTES = 64
 FAMILY = Family("Aggregating")
 
 
-class CountAggregate(Aggregate):
+class CountState(AggregateState):
+    __slots__ = ("counts",)
+
+    def __init__(self, budget: EvaluationBudget | None) -> None:
+        super().__init__(budget)
+        self.counts: IntArray = np.zeros(0, dtype=np.int64)
+
+
+class CountAggregate(Aggregate[CountState]):
     """``count(*)`` with no argument, ``count(value)`` with one."""
 
-    class CountState(AggregateState):
-        __slots__ = ("counts",)
-
-        def __init__(self, budget: EvaluationBudget | None) -> None:
-            super().__init__(budget)
-            self.counts: IntArray = np.zeros(0, dtype=np.int64)
-
-    def create(self, budget: EvaluationBudget | None = None) -> AggregateState:
-        return self.CountState(budget)
+    def create(self, budget: EvaluationBudget | None = None) -> CountState:
+        return CountState(budget)
 
     def update(
-        self, state: AggregateState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
+        self, state: CountState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
     ) -> None:
-        assert isinstance(state, self.CountState)
         state.counts = grown(state.counts, group_count)
         if arguments:
             groups, _ = present(groups, arguments[0])
         add_counts(state.counts, groups)
 
-    def finish(self, state: AggregateState, group_count: int) -> Vector:
-        assert isinstance(state, self.CountState)
+    def finish(self, state: CountState, group_count: int) -> Vector:
         return Vector(Kind.INT, grown(state.counts, group_count)[:group_count])
 
     def of_values(self, values: list[Any]) -> Any:
@@ -96,33 +95,33 @@ _Cells = tuple[IntArray, TemporalVector]
 _PIECES_MAX = 256  # drawn: 1..4
 
 
-class ExtremeAggregate(Aggregate):
+class ExtremeState(AggregateState):
+    """Each group's current minimum or maximum. Numbers of one type are held in arrays."""
+
+    __slots__ = ("best", "cells", "keys", "kind", "seen", "values")
+
+    def __init__(self, budget: EvaluationBudget | None) -> None:
+        super().__init__(budget)
+        self.kind: Kind | None = None
+        self.best: npt.NDArray[Any] = np.zeros(0)
+        self.seen: npt.NDArray[np.bool_] = np.zeros(0, dtype=np.bool_)
+        self.cells: list[_Cells] = []  # buffered temporal values, while ``kind`` is None
+        self.values: list[Any] = []
+        self.keys: list[Any] = []
+
+
+class ExtremeAggregate(Aggregate[ExtremeState]):
     """``min`` and ``max`` in the total order of values; NaN is the greatest number."""
-
-    class ExtremeState(AggregateState):
-        """Each group's current minimum or maximum. Numbers of one type are held in arrays."""
-
-        __slots__ = ("best", "cells", "keys", "kind", "seen", "values")
-
-        def __init__(self, budget: EvaluationBudget | None) -> None:
-            super().__init__(budget)
-            self.kind: Kind | None = None
-            self.best: npt.NDArray[Any] = np.zeros(0)
-            self.seen: npt.NDArray[np.bool_] = np.zeros(0, dtype=np.bool_)
-            self.cells: list[_Cells] = []  # buffered temporal values, while ``kind`` is None
-            self.values: list[Any] = []
-            self.keys: list[Any] = []
 
     def __init__(self, greatest: bool) -> None:
         self.greatest = greatest
 
-    def create(self, budget: EvaluationBudget | None = None) -> AggregateState:
-        return self.ExtremeState(budget)
+    def create(self, budget: EvaluationBudget | None = None) -> ExtremeState:
+        return ExtremeState(budget)
 
     def update(
-        self, state: AggregateState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
+        self, state: ExtremeState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
     ) -> None:
-        assert isinstance(state, self.ExtremeState)
         groups, vector = present(groups, arguments[0])
         if not len(groups):
             return
@@ -270,8 +269,7 @@ class ExtremeAggregate(Aggregate):
                 keys[group] = key
                 state.values[group] = value
 
-    def finish(self, state: AggregateState, group_count: int) -> Vector:
-        assert isinstance(state, self.ExtremeState)
+    def finish(self, state: ExtremeState, group_count: int) -> Vector:
         if state.cells:
             groups, cells = self._best_cells(state.cells)
             rows, seen = np.zeros(group_count, np.int64), np.zeros(group_count, np.bool_)
@@ -290,38 +288,37 @@ class ExtremeAggregate(Aggregate):
         return (max if self.greatest else min)(values, key=order_key, default=None)
 
 
-class DistinctAggregate(Aggregate):
+class DistinctState(AggregateState):
+    __slots__ = ("grouper", "inner")
+
+    def __init__(self, budget: EvaluationBudget | None, inner: AggregateState) -> None:
+        super().__init__(budget)
+        self.inner = inner
+        self.grouper = Grouper(2, budget, keeps_keys=False)
+
+    def charged_bytes(self) -> int:
+        return self.inner.charged_bytes()
+
+
+class DistinctAggregate(Aggregate[DistinctState]):
     """Wraps an aggregate for DISTINCT, so that it sees each value only once per group."""
-
-    class DistinctState(AggregateState):
-        __slots__ = ("grouper", "inner")
-
-        def __init__(self, budget: EvaluationBudget | None, inner: AggregateState) -> None:
-            super().__init__(budget)
-            self.inner = inner
-            self.grouper = Grouper(2, budget, keeps_keys=False)
-
-        def charged_bytes(self) -> int:
-            return self.inner.charged_bytes()
 
     def __init__(self, inner: Aggregate) -> None:
         self.inner = inner
 
-    def create(self, budget: EvaluationBudget | None = None) -> AggregateState:
-        return self.DistinctState(budget, self.inner.create(budget))
+    def create(self, budget: EvaluationBudget | None = None) -> DistinctState:
+        return DistinctState(budget, self.inner.create(budget))
 
     def update(
-        self, state: AggregateState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
+        self, state: DistinctState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
     ) -> None:
-        assert isinstance(state, self.DistinctState)
         keys = [Vector(Kind.INT, groups), arguments[0]]
         rows = state.grouper.new_rows(keys, len(groups))
         self.inner.update(
             state.inner, groups[rows], group_count, [vector.take(rows) for vector in arguments]
         )
 
-    def finish(self, state: AggregateState, group_count: int) -> Vector:
-        assert isinstance(state, self.DistinctState)
+    def finish(self, state: DistinctState, group_count: int) -> Vector:
         state.grouper.close()
         return self.inner.finish(state.inner, group_count)
 

@@ -94,40 +94,37 @@ class _FreedInPieces:
             del values
 
 
-class CollectAggregate(Aggregate):
+class CollectAggregate(Aggregate[ListsState]):
     """``collect(value)``: a list of the values that are not null."""
 
-    def create(self, budget: EvaluationBudget | None = None) -> AggregateState:
+    def create(self, budget: EvaluationBudget | None = None) -> ListsState:
         return ListsState(budget)
 
     def update(
-        self, state: AggregateState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
+        self, state: ListsState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
     ) -> None:
-        assert isinstance(state, ListsState)
         state.extend(*present(groups, arguments[0]))
 
-    def finish(self, state: AggregateState, group_count: int) -> Vector:
-        assert isinstance(state, ListsState)
+    def finish(self, state: ListsState, group_count: int) -> Vector:
         return state.lists(group_count)
 
     def of_values(self, values: list[Any]) -> Any:
         return values
 
 
-class PercentileAggregate(Aggregate):
+class PercentileAggregate(Aggregate[ListsState]):
     """``percentileCont`` interpolates between values, and ``percentileDisc`` picks one of them."""
 
     def __init__(self, continuous: bool) -> None:
         self.continuous = continuous
         self.name = "percentileCont" if continuous else "percentileDisc"
 
-    def create(self, budget: EvaluationBudget | None = None) -> AggregateState:
+    def create(self, budget: EvaluationBudget | None = None) -> ListsState:
         return ListsState(budget)
 
     def update(
-        self, state: AggregateState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
+        self, state: ListsState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
     ) -> None:
-        assert isinstance(state, ListsState)
         rows = np.flatnonzero(~arguments[0].null_mask())
         groups, vector = present(groups, arguments[0])
         if not len(groups):
@@ -154,8 +151,7 @@ class PercentileAggregate(Aggregate):
             )
         return float(fraction)
 
-    def finish(self, state: AggregateState, group_count: int) -> Vector:
-        assert isinstance(state, ListsState)
+    def finish(self, state: ListsState, group_count: int) -> Vector:
         pick = self._interpolated if self.continuous else self._occurring
         groups = enumerate(_ascending(state, group_count))
         return tighten(

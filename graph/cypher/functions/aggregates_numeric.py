@@ -235,18 +235,17 @@ def _magnitude(data: IntArray) -> float:
     return rough if rough < _ROUGH_SUM_MAX else float(np.abs(data.astype(np.float64)).sum())
 
 
-class SumAggregate(Aggregate):
+class SumAggregate(Aggregate[SumState]):
     """``sum(value)``. It gives 0 for no values, and a Float if any value is a Float."""
 
     name = "sum"
 
-    def create(self, budget: EvaluationBudget | None = None) -> AggregateState:
+    def create(self, budget: EvaluationBudget | None = None) -> SumState:
         return SumState(budget)
 
     def update(
-        self, state: AggregateState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
+        self, state: SumState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
     ) -> None:
-        assert isinstance(state, SumState)
         groups, vector = present(groups, arguments[0])
         if len(groups) and len(arguments) > 1:
             weights, _ = present(arguments[1].data, arguments[0])
@@ -254,8 +253,7 @@ class SumAggregate(Aggregate):
         elif len(groups):
             state.add(groups, group_count, vector, self.name)
 
-    def finish(self, state: AggregateState, group_count: int) -> Vector:
-        assert isinstance(state, SumState)
+    def finish(self, state: SumState, group_count: int) -> Vector:
         if not state.durations and not state.exact:
             floats = grown(state.float_counts, group_count)[:group_count] > 0
             if not floats.any():
@@ -287,8 +285,7 @@ class PartialSumAggregate(SumAggregate):
     Raises ``CypherArgumentError`` if adding the partial sums could differ from a single sum.
     """
 
-    def finish(self, state: AggregateState, group_count: int) -> Vector:
-        assert isinstance(state, SumState)
+    def finish(self, state: SumState, group_count: int) -> Vector:
         if state.exact or np.isinf(state.floats).any():
             raise CypherArgumentError("This sum cannot be computed exactly from partial sums.")
         has_values = grown(state.counts, group_count)[:group_count] > 0
@@ -320,11 +317,10 @@ class AverageAggregate(SumAggregate):
 
     name = "avg"
 
-    def create(self, budget: EvaluationBudget | None = None) -> AggregateState:
+    def create(self, budget: EvaluationBudget | None = None) -> SumState:
         return SumState(budget, precise=True)
 
-    def finish(self, state: AggregateState, group_count: int) -> Vector:
-        assert isinstance(state, SumState)
+    def finish(self, state: SumState, group_count: int) -> Vector:
         counts = grown(state.counts, group_count)[:group_count]
         integers = grown(state.integers, group_count)[:group_count]
         is_small = not (state.durations or state.exact or state.exact_counts)
@@ -377,9 +373,8 @@ class AverageOfSumsAggregate(AverageAggregate):
     """The internal aggregate that merges partial results (sum, count) into an average."""
 
     def update(
-        self, state: AggregateState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
+        self, state: SumState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
     ) -> None:
-        assert isinstance(state, SumState)
         super().update(state, groups, group_count, arguments[:1])
         counts, _ = present(arguments[1].data, arguments[0])
         groups, sums = present(groups, arguments[0])
@@ -398,7 +393,7 @@ class AverageOfMeansAggregate(AverageOfSumsAggregate):
     """
 
     def update(
-        self, state: AggregateState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
+        self, state: SumState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
     ) -> None:
         sums, counts, means = arguments
         counts = counts if counts.kind is Kind.INT else tighten(boxed(counts))
@@ -424,19 +419,18 @@ class DeviationState(AggregateState):
         self.squares: FloatArray = np.zeros(0, dtype=np.float64)
 
 
-class DeviationAggregate(Aggregate):
+class DeviationAggregate(Aggregate[DeviationState]):
     """``stDev`` (of a sample) and ``stDevP`` (of the population); 0.0 for one value."""
 
     def __init__(self, population: bool) -> None:
         self.population = population
 
-    def create(self, budget: EvaluationBudget | None = None) -> AggregateState:
+    def create(self, budget: EvaluationBudget | None = None) -> DeviationState:
         return DeviationState(budget)
 
     def update(
-        self, state: AggregateState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
+        self, state: DeviationState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
     ) -> None:
-        assert isinstance(state, DeviationState)
         groups, vector = present(groups, arguments[0])
         state.counts = grown(state.counts, group_count)
         state.means = grown(state.means, group_count)
@@ -465,8 +459,7 @@ class DeviationAggregate(Aggregate):
                     raise wrong_type("stDevP" if self.population else "stDev", "Numbers", value)
         return vector.data.astype(np.float64)
 
-    def finish(self, state: AggregateState, group_count: int) -> Vector:
-        assert isinstance(state, DeviationState)
+    def finish(self, state: DeviationState, group_count: int) -> Vector:
         counts = grown(state.counts, group_count)[:group_count]
         squares = grown(state.squares, group_count)[:group_count]
         divisor = np.maximum(counts - (0 if self.population else 1), 1)

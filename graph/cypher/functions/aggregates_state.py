@@ -31,19 +31,19 @@ class AggregateState:
         return self.charged
 
 
-class Aggregate:
+class Aggregate[State: AggregateState = Any]:
     """An aggregate function. Immutable; see ``aggregates.py`` for the order of calls."""
 
-    def create(self, budget: EvaluationBudget | None = None) -> AggregateState:
+    def create(self, budget: EvaluationBudget | None = None) -> State:
         """Create the aggregate's state for one run."""
         raise NotImplementedError
 
-    def create_in(self, execution: Any) -> AggregateState:
+    def create_in(self, execution: Any) -> State:
         """Create the state. An aggregate overrides this if it needs more than the budget."""
         return self.create(execution.budget)
 
     def update(
-        self, state: AggregateState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
+        self, state: State, groups: IntArray, group_count: int, arguments: Sequence[Vector]
     ) -> None:
         """Add one chunk's values to the state. ``groups[i]`` is the group of row ``i``.
 
@@ -53,7 +53,7 @@ class Aggregate:
         """
         raise NotImplementedError
 
-    def finish(self, state: AggregateState, group_count: int) -> Vector:
+    def finish(self, state: State, group_count: int) -> Vector:
         """Return the aggregate's result for each group."""
         raise NotImplementedError
 
