@@ -7,7 +7,7 @@ row to row. Rows with the same names are evaluated together.
 
 from collections.abc import Iterable, Iterator, Mapping
 from operator import contains
-from typing import Any, Protocol
+from typing import Any
 
 import numpy as np
 from msgspec import Struct
@@ -60,16 +60,6 @@ def rows_by_names(values: Iterable[Any]) -> dict[tuple[str, ...], IntArray]:
     for row, value in enumerate(values):
         rows.setdefault(given_names(value), []).append(row)
     return {names: np.array(found, dtype=np.int64) for names, found in rows.items()}
-
-
-class _EntityColumn(Protocol):
-    """A column of non-null entities that can be tested for labels or relationship types."""
-
-    def known(self, name: str) -> bool: ...
-    def has(self, name: str) -> BoolArray: ...
-    def has_each(self, names: list[str]) -> BoolArray: ...
-    def any(self) -> BoolArray: ...
-    def take(self, rows: IntArray) -> _EntityColumn: ...
 
 
 class _Nodes(Struct):
@@ -151,6 +141,10 @@ class _Virtual(Struct):
 
     def take(self, rows: IntArray) -> _Virtual:
         return _Virtual([self.names[row] for row in rows.tolist()])
+
+
+# A column of non-null entities that can be tested for labels or relationship types.
+_EntityColumn = _Nodes | _RelationshipColumn | _Virtual
 
 
 class MatchesLabelsNode(Compiled):
