@@ -207,36 +207,25 @@ def _slice(g: Generator, expression: syntax.Slice, row: Row) -> Value:
     return _held(g, g.call(collections.slice_of, *parts))
 
 
-def _has_labels(g: Generator, expression: syntax.HasLabels, row: Row) -> Value:
-    names = tuple(syntax.LabelName(label) for label in expression.labels)
-    return _labelled(g, expression, syntax.LabelJunction("&", names), row)
-
-
-def _matches_labels(g: Generator, expression: syntax.MatchesLabels, row: Row) -> Value:
-    return _labelled(g, expression, expression.test, row)
-
-
-def _labelled(
-    g: Generator,
-    expression: syntax.HasLabels | syntax.MatchesLabels,
-    term: syntax.LabelTerm,
-    row: Row,
-) -> Value:
-    subject = (
-        row[expression.subject.name] if isinstance(expression.subject, syntax.Variable) else None
-    )
-    is_link = subject is not None and subject.kind is Kind.RELATIONSHIP and not subject.nullable
-    if subject is not None and is_link and isinstance(term, syntax.DynamicLabels):
+def _labelled(g: Generator, expression: syntax.HasLabels | syntax.MatchesLabels, row: Row) -> Value:
+    term: syntax.LabelTerm
+    if isinstance(expression, syntax.HasLabels):
+        term = syntax.LabelJunction("&", tuple(map(syntax.LabelName, expression.labels)))
+    else:
+        term = expression.test
+    if not isinstance(expression.subject, syntax.Variable):
+        return _vectorized(g, expression, row)
+    subject = row[expression.subject.name]
+    if isinstance(term, syntax.DynamicLabels) and subject.kind in ENTITIES and not subject.nullable:
         names = g.call(given_names, evaluate_boxed(g, term.names, row))
-        own = f"graph.relationship_entry({subject.code})[:1]"
-        test = f"{names} in ((), {own})" if term.every else f"{own}[0] in {names}"
+        if subject.kind is Kind.RELATIONSHIP:
+            own = f"graph.relationship_entry({subject.code})[:1]"
+            test = f"{names} in ((), {own})" if term.every else f"{own}[0] in {names}"
+        else:
+            tests = g.call(_label_tests, "graph", subject.code, names)
+            test = g.call(all if term.every else any, tests)
         return Value(g.assign(test), Kind.BOOL, nullable=False)
-    is_node = subject is not None and subject.kind is Kind.NODE and not subject.nullable
-    if subject is not None and is_node and isinstance(term, syntax.DynamicLabels):
-        names = g.call(given_names, evaluate_boxed(g, term.names, row))
-        tests = g.call(_label_tests, "graph", subject.code, names)
-        return Value(g.assign(g.call(all if term.every else any, tests)), Kind.BOOL, nullable=False)
-    if subject is None or not _only_names(term):
+    if not _only_names(term):
         return _vectorized(g, expression, row)
     if subject.kind is Kind.RELATIONSHIP:
         type_name = g.assign(g.unless_null(f"graph.relationship_entry({subject.code})[0]", subject))
@@ -563,8 +552,8 @@ _METHODS: dict[type, Callable[[Generator, Any, Row], Value]] = {
     syntax.Property: _property,
     syntax.Index: _index,
     syntax.Slice: _slice,
-    syntax.HasLabels: _has_labels,
-    syntax.MatchesLabels: _matches_labels,
+    syntax.HasLabels: _labelled,
+    syntax.MatchesLabels: _labelled,
     syntax.ListLiteral: _list,
     syntax.MapLiteral: _map,
     syntax.MapProjection: _projection,

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from contextlib import AbstractContextManager
-from dataclasses import dataclass, fields, is_dataclass
+from dataclasses import dataclass, fields
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -28,6 +28,7 @@ from rayft.graph.cypher.functions.definition import Functions
 from rayft.graph.cypher.plan.walk import is_recheck
 from rayft.graph.cypher.runtime.procedure import Procedures
 from rayft.graph.cypher.syntax import FunctionCall
+from rayft.graph.cypher.syntax.trees import all_nodes
 
 if TYPE_CHECKING:
     from rayft.graph.cypher.codegen import kept
@@ -146,26 +147,13 @@ def new_generator(
     Raises ``NotGeneratedError`` if the plan calls a function that must not run twice. A piece may
     call users' functions, since the statement keeps their results (``runtime/outside_calls.py``).
     """
-    for name in _called(plan):
+    for name in [node.name for node in all_nodes(plan) if isinstance(node, FunctionCall)]:
         # A run that falls back would call these twice, and they may do anything.
         if (name in functions and not is_piece) or name.startswith("apoc.cypher."):
             raise NotGeneratedError(f"the statement calls {name}()")
     return Generator(
         _producer_in_piece if is_piece else _producer_of, procedures, functions, is_piece
     )
-
-
-def _called(plan: p.Plan) -> Iterator[str]:
-    """The names of all functions that are called anywhere in a plan."""
-    stack: list[Any] = [plan]
-    while stack:
-        part = stack.pop()
-        if isinstance(part, FunctionCall):
-            yield part.name
-        if isinstance(part, tuple):
-            stack += part
-        elif is_dataclass(part):
-            stack += [getattr(part, field.name) for field in fields(part)]
 
 
 def _without_recheck(

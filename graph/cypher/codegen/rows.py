@@ -129,11 +129,9 @@ def _limit(g: Generator, plan: p.Limit, enclosing: Enclosing) -> Iterator[Row]:
             yield row
 
 
-@contextmanager
-def _in_order(g: Generator, plan: p.RowOrder, enclosing: Enclosing) -> Iterator[Row]:
+def _in_order(g: Generator, plan: p.RowOrder, enclosing: Enclosing) -> AbstractContextManager[Row]:
     """Pass rows through, because nested loops keep the order of the outer rows anyway."""
-    with g.rows(plan.input, enclosing) as row:
-        yield row
+    return g.rows(plan.input, enclosing)
 
 
 PRODUCERS = {
