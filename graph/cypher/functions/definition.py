@@ -209,6 +209,17 @@ def expect_whole(function: str, value: Any) -> int:
     return int(number)
 
 
+def expect_not_negative(
+    function: str, what: str, value: Any, diagnostics: gql.Diagnostics = gql.ARGUMENT_OUT_OF_RANGE
+) -> int:
+    """Like ``expect_whole``, but refuse a negative number. ``what`` names the argument."""
+    number = expect_whole(function, value)
+    if number < 0:
+        text = f"the {what} must not be negative but was {number}."
+        raise argument_error(function, text, diagnostics)
+    return number
+
+
 def expect_number(function: str, value: Any) -> float:
     """Return a function's argument if it is an Integer or Float, or raise a type error."""
     if type(value) is not int and type(value) is not float:

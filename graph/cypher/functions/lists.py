@@ -10,6 +10,7 @@ from rayft.graph.cypher.functions.definition import (
     argument_error,
     expect_int,
     expect_list,
+    expect_not_negative,
     expect_whole,
     of_column,
 )
@@ -122,12 +123,7 @@ def _place(name: str, index: Any, most: int) -> int:
 @demands(lambda value, depth=1: ELEMENT_BYTES * check_size(value, flattened=depth))
 def flatten(value: Any, depth: Any = 1) -> list[Any]:
     levels = expect_int("coll.flatten", depth)
-    if levels < 0:
-        raise argument_error(
-            "coll.flatten",
-            f"the depth must not be negative but was {levels}.",
-            gql.INVALID_ARGUMENT,
-        )
+    expect_not_negative("coll.flatten", "depth", levels, gql.INVALID_ARGUMENT)
     items = list(expect_list("coll.flatten", value))
     while levels and any(type(item) in (list, tuple) for item in items):
         parts = (item if type(item) in (list, tuple) else (item,) for item in items)
@@ -218,13 +214,7 @@ def least(value: Any) -> Any:
 def uniform_sample(context: Context, value: Any, size: Any) -> list[Any] | None:
     """Sample a list with replacement, as Memgraph does. An empty list gives null."""
     items = expect_list("uniformSample", value)
-    count = expect_int("uniformSample", size)
-    if count < 0:
-        raise argument_error(
-            "uniformSample",
-            f"the size must not be negative but was {count}.",
-            gql.ARGUMENT_OUT_OF_RANGE,
-        )
+    count = expect_not_negative("uniformSample", "size", expect_int("uniformSample", size))
     _check_length(context, count)
     if not items:
         return None

@@ -12,8 +12,8 @@ from rayft.graph.cypher.functions.definition import (
     VectorImplementation,
     argument_error,
     expect_list,
+    expect_not_negative,
     expect_string,
-    expect_whole,
     of_column,
     wrong_type,
 )
@@ -78,10 +78,6 @@ BLANKS = (
 )
 
 
-def _characters(name: str, characters: Any) -> str:
-    return BLANKS if characters is None else expect_string(name, characters)
-
-
 @FAMILY.add(
     "trim(input :: STRING) :: STRING",
     "Removes whitespace from both ends. trim(LEADING c FROM s), with TRAILING or BOTH, cuts a "
@@ -107,31 +103,20 @@ def trim(value: Any, character: Any = None, side: Any = "BOTH") -> str:
     return {"LEADING": text.lstrip, "TRAILING": text.rstrip}.get(side, text.strip)(character)
 
 
-@FAMILY.add(
-    "btrim(input :: STRING, trimCharacterString = ' ' :: STRING) :: STRING",
-    "Removes leading and trailing whitespace, or the given characters.",
-    kernel="btrim",
-)
-def btrim(value: Any, characters: Any = None) -> str:
-    return expect_string("btrim", value).strip(_characters("btrim", characters))
+def _add_trim(name: str, strip: Callable[[str, str], str], ends: str) -> None:
+    @FAMILY.add(
+        f"{name}(input :: STRING, trimCharacterString = ' ' :: STRING) :: STRING",
+        f"Removes {ends} whitespace, or the given characters.",
+        kernel=name,
+    )
+    def trimmed(value: Any, characters: Any = None) -> str:
+        text = expect_string(name, value)
+        return strip(text, BLANKS if characters is None else expect_string(name, characters))
 
 
-@FAMILY.add(
-    "ltrim(input :: STRING, trimCharacterString = ' ' :: STRING) :: STRING",
-    "Removes leading whitespace, or the given characters.",
-    kernel="ltrim",
-)
-def ltrim(value: Any, characters: Any = None) -> str:
-    return expect_string("ltrim", value).lstrip(_characters("ltrim", characters))
-
-
-@FAMILY.add(
-    "rtrim(input :: STRING, trimCharacterString = ' ' :: STRING) :: STRING",
-    "Removes trailing whitespace, or the given characters.",
-    kernel="rtrim",
-)
-def rtrim(value: Any, characters: Any = None) -> str:
-    return expect_string("rtrim", value).rstrip(_characters("rtrim", characters))
+_add_trim("btrim", str.strip, "leading and trailing")
+_add_trim("ltrim", str.lstrip, "leading")
+_add_trim("rtrim", str.rstrip, "trailing")
 
 
 @FAMILY.add(
@@ -147,7 +132,7 @@ def replace(
 ) -> str:
     text = expect_string("replace", value)
     old, new = expect_string("replace", search), expect_string("replace", replacement)
-    found = min(text.count(old), _not_negative("replace", "limit", limit))
+    found = min(text.count(old), expect_not_negative("replace", "limit", limit))
     _check_length(context, len(text) + found * (len(new) - len(old)))
     return text.replace(old, new, found)
 
@@ -255,15 +240,6 @@ def split(context: Context, value: Any, delimiter: Any) -> list[str] | None:
     return parts
 
 
-def _not_negative(name: str, what: str, value: Any) -> int:
-    number = expect_whole(name, value)
-    if number < 0:
-        raise argument_error(
-            name, f"the {what} must not be negative but was {number}.", gql.ARGUMENT_OUT_OF_RANGE
-        )
-    return number
-
-
 def _sliced(part: Callable[..., slice]) -> VectorImplementation:
     """Vectorize a substring function whose other arguments are non-negative constants."""
 
@@ -286,8 +262,8 @@ def _sliced(part: Callable[..., slice]) -> VectorImplementation:
 def substring(value: Any, start: Any, length: Any = 2**63) -> str:
     """Return a substring. Float arguments are truncated, since JavaScript clients send floats."""
     text = expect_string("substring", value)
-    first = _not_negative("substring", "start", start)
-    return text[first : first + _not_negative("substring", "length", length)]
+    first = expect_not_negative("substring", "start", start)
+    return text[first : first + expect_not_negative("substring", "length", length)]
 
 
 @FAMILY.add(
@@ -297,7 +273,7 @@ def substring(value: Any, start: Any, length: Any = 2**63) -> str:
     kernel="left",
 )
 def left(value: Any, length: Any) -> str:
-    return expect_string("left", value)[: _not_negative("left", "length", length)]
+    return expect_string("left", value)[: expect_not_negative("left", "length", length)]
 
 
 @FAMILY.add(
@@ -308,7 +284,7 @@ def left(value: Any, length: Any) -> str:
 )
 def right(value: Any, length: Any) -> str:
     text = expect_string("right", value)
-    return text[max(0, len(text) - _not_negative("right", "length", length)) :]
+    return text[max(0, len(text) - expect_not_negative("right", "length", length)) :]
 
 
 def _part_test(name: str, test: Callable[[str, str], bool]) -> Callable[[Any, Any], bool]:
