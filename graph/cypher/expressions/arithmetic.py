@@ -26,7 +26,7 @@ from rayft.graph.cypher.runtime.evaluation import (
     counted_lists,
     without_operands,
 )
-from rayft.graph.cypher.runtime.value_arithmetic import SCALAR_OPERATORS, negate
+from rayft.graph.cypher.runtime.value_arithmetic import INT_MIN, SCALAR_OPERATORS, negate
 from rayft.graph.errors import CypherTypeError
 from rayft.graph.values.arrow_texts import is_for_kernels, where_present
 from rayft.graph.values.nested.base import NESTED_ROWS_MIN, NestedVector
@@ -40,7 +40,6 @@ from rayft.graph.values.vector import BoolArray, Chunk, Kind, Vector
 
 # Up to this many rows, a Python loop is faster than NumPy (measured: the break-even is near 6).
 _SMALL_ROWS = 4  # drawn: 0..16
-INT_MIN = -(2**63)
 # Products whose float estimate stays below this cannot overflow, whatever the rounding.
 SAFE_PRODUCT = 2.0**62
 

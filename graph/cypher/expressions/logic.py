@@ -19,6 +19,7 @@ from rayft.graph.cypher.runtime.evaluation import (
     bool_vector,
     narrow,
     scatter,
+    with_nulls,
 )
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, GraphError
 from rayft.graph.values import semantics
@@ -152,10 +153,7 @@ class XorNode(BinaryNode):
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
         a, a_valid = as_bools(self.left.evaluate(chunk, context))
         b, b_valid = as_bools(self.right.evaluate(chunk, context))
-        valid = a_valid
-        if b_valid is not None:
-            valid = b_valid if valid is None else valid & b_valid
-        return Vector(Kind.BOOL, a ^ b, valid)
+        return with_nulls(Vector(Kind.BOOL, a ^ b, a_valid), b_valid)
 
 
 class NotNode(Compiled):

@@ -24,13 +24,12 @@ from rayft.graph.cypher.functions.definition import (
     of_column,
 )
 from rayft.graph.cypher.runtime.evaluation import Context
-from rayft.graph.cypher.runtime.value_arithmetic import check_int
+from rayft.graph.cypher.runtime.value_arithmetic import INT_MIN, check_int
 from rayft.graph.values.references import boxed
 from rayft.graph.values.vector import Kind, Vector
 
 FAMILY = Family("Numeric")
 
-INT_MIN = -(2**63)
 
 FloatArray = npt.NDArray[np.float64]
 

@@ -95,12 +95,11 @@ class Steps:
         steps = replace(self, test=None) if self.greedy else self
         values = [value for value in (steps.test, steps.weight) if value is not None]
 
-        def allowed(left: IntArray, ids: IntArray, right: IntArray) -> BoolArray | None:
-            return steps.allowed(execution, chunk, np.full(len(ids), row), ids, (left, right))
-
-        def allowed_ahead(left: IntArray, ids: IntArray, right: IntArray) -> BoolArray | None:
+        def allowed(
+            left: IntArray, ids: IntArray, right: IntArray, recovers: bool = True
+        ) -> BoolArray | None:
             rows = np.full(len(ids), row)
-            return steps.allowed(execution, chunk, rows, ids, (left, right), recovers=False)
+            return steps.allowed(execution, chunk, rows, ids, (left, right), recovers=recovers)
 
         def weights(left: IntArray, ids: IntArray, right: IntArray) -> FloatArray:
             assert steps.weight is not None
@@ -118,7 +117,7 @@ class Steps:
                 all(value.is_cheap and not value.expression.volatile for value in values),
                 None if None in keys or steps.distinct_from else tuple(keys),
                 reads_nodes=any(value.uses & {FROM, STEP} for value in values),
-                allowed_ahead=None if steps.recovery is None else allowed_ahead,
+                allowed_ahead=None if steps.recovery is None else partial(allowed, recovers=False),
             )
         root, ways = execution.context.root, (Way(DIRECTIONS[self.direction], self.types),)
         return StoredNetwork(root, execution.budget, ways, rules, backwards=reverse)
