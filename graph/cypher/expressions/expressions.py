@@ -66,7 +66,6 @@ from rayft.graph.cypher.runtime.evaluation import CASE_COLUMN, Compiled, EntityP
 from rayft.graph.cypher.syntax.conditions import as_membership
 from rayft.graph.cypher.syntax.label_logic import dynamic_terms
 from rayft.graph.cypher.syntax.trees import (
-    bound_variables,
     children,
     is_aggregate,
     junction_operands,
@@ -348,12 +347,6 @@ def _fallback(expression: syntax.Fallback, scope: Scope) -> Compiled:
     return FallbackNode.of(expression, lambda part: compile_expression(part, scope))
 
 
-def _lambda_names(expression: syntax.Expression) -> frozenset[str]:
-    """The outer variables that a comprehension, quantifier or ``reduce`` uses."""
-    names = frozenset[str]().union(*map(variables_in, children(expression)))
-    return names - frozenset(bound_variables(expression))
-
-
 def _comprehension(expression: syntax.ListComprehension, scope: Scope) -> Compiled:
     inner = scope.child({expression.variable: None}, expression.variable)
     return ComprehensionNode(
@@ -361,7 +354,7 @@ def _comprehension(expression: syntax.ListComprehension, scope: Scope) -> Compil
         compile_expression(expression.source, scope),
         _optional(expression.predicate, inner),
         _optional(expression.projection, inner),
-        _lambda_names(expression),
+        variables_in(expression),
     )
 
 
@@ -372,7 +365,7 @@ def _quantifier(expression: syntax.Quantifier, scope: Scope) -> Compiled:
         expression.variable,
         compile_expression(expression.source, scope),
         compile_expression(expression.predicate, inner),
-        _lambda_names(expression),
+        variables_in(expression),
         _optional(_lookup(expression), scope),
     )
 
@@ -387,7 +380,9 @@ def _lookup(test: syntax.Quantifier) -> syntax.Expression | None:
 
 def _reduce(expression: syntax.Reduce, scope: Scope) -> Compiled:
     inner = scope.child({expression.accumulator: None, expression.variable: None})
-    total, name, names = expression.accumulator, expression.variable, _lambda_names(expression)
+    total = expression.accumulator
+    name = expression.variable
+    names = variables_in(expression)
     initial, source = (
         compile_expression(e, scope) for e in (expression.initial, expression.source)
     )
