@@ -78,7 +78,7 @@ class Algorithm:
     name: str
     run: Callable[[Graph, Mapping[str, Any], Budget, frozenset[str]], Columns]
     outputs: tuple[tuple[str, str, str], ...]
-    options: tuple[Option, ...]
+    own_options: tuple[Option, ...]
     passes: Callable[[Job], float]
     description: str
     nodes: tuple[str, ...] = ()
@@ -86,6 +86,11 @@ class Algorithm:
     memory: Callable[[Graph, Mapping[str, Any]], int] = _USUAL_MEMORY
     # Given the counts of nodes and relationships, decides whether to use a ``PagedGraph``.
     is_paged: Callable[[Budget, int, int], bool] = lambda budget, nodes, relationships: False
+
+    @property
+    def options(self) -> tuple[Option, ...]:
+        """The options that select a subgraph, which every algorithm takes, and its own."""
+        return (*_SELECT, *self.own_options)
 
 
 def _always(budget: Budget, nodes: int, relationships: int) -> bool:
@@ -235,7 +240,6 @@ _RANKING = (
         ranking.pagerank,
         (_NODE, _SCORE),
         (
-            *_SELECT,
             _WEIGHT,
             Option("damping", "damping", "float", 0.85, low=0, high=1, aliases=("dampingFactor",)),
             _iterations(100),
@@ -251,7 +255,7 @@ _RANKING = (
         "degree",
         ranking.degree,
         (_NODE, _SCORE),
-        (*_SELECT, _WEIGHT, _direction(OUT)),
+        (_WEIGHT, _direction(OUT)),
         _fixed(1),
         "Number of relationships, or sum of their weights",
         is_paged=_always,
@@ -261,7 +265,6 @@ _RANKING = (
         ranking.closeness,
         (_NODE, _SCORE),
         (
-            *_SELECT,
             _direction(OUT),
             Option(
                 "wassermanFaust",
@@ -279,7 +282,6 @@ _RANKING = (
         ranking.betweenness,
         (_NODE, _SCORE),
         (
-            *_SELECT,
             _WEIGHT,
             _direction(OUT),
             Option("normalized", "normalized", "boolean", False),
@@ -295,7 +297,7 @@ _STRUCTURE = (
         "wcc",
         components.weak,
         (_NODE, _COMPONENT),
-        _SELECT,
+        (),
         _fixed(_ONE_SEARCH),
         "Weakly connected components",
         is_paged=_always,
@@ -304,7 +306,7 @@ _STRUCTURE = (
         "scc",
         components.strong,
         (_NODE, _COMPONENT),
-        _SELECT,
+        (),
         _fixed(_ONE_SEARCH),
         "Strongly connected components",
     ),
@@ -312,7 +314,7 @@ _STRUCTURE = (
         "labelPropagation",
         communities.label_propagation,
         (_NODE, _COMMUNITY),
-        (*_SELECT, _WEIGHT, _iterations(10)),
+        (_WEIGHT, _iterations(10)),
         lambda job: 10.0 * job.options["iterations"],
         "Communities by the label that most neighbours have",
         memory=_linear(104, 48),
@@ -322,7 +324,6 @@ _STRUCTURE = (
         communities.louvain,
         (_NODE, _COMMUNITY),
         (
-            *_SELECT,
             _WEIGHT,
             _RESOLUTION,
             Option("maxLevels", "levels", "integer", 10, low=1, high=20),
@@ -343,7 +344,6 @@ _STRUCTURE = (
             ("modularities", "list of float", "modularities"),
         ),
         (
-            *_SELECT,
             _WEIGHT,
             _RESOLUTION,
             Option("theta", "theta", "float", 0.01, low=0),
@@ -364,7 +364,7 @@ _STRUCTURE = (
             ("triangleCount", "integer", "triangles"),
             ("coefficient", "float", "coefficient"),
         ),
-        _SELECT,
+        (),
         _fixed(50),
         "Triangles through each node, and its local clustering coefficient",
         memory=_linear(96, 72),
@@ -373,7 +373,7 @@ _STRUCTURE = (
         "kCore",
         components.core_numbers,
         (_NODE, ("coreValue", "integer", "core")),
-        _SELECT,
+        (),
         _fixed(20),
         "The largest k for which a node is in a k-core",
         memory=_linear(96, 56),
@@ -382,7 +382,7 @@ _STRUCTURE = (
         "topologicalSort",
         components.topological_order,
         (_NODE, ("depth", "integer", "depth")),
-        _SELECT,
+        (),
         _fixed(20),
         "Nodes of an acyclic graph, each after all that point to it",
     ),
@@ -391,7 +391,6 @@ _STRUCTURE = (
         neighbourhoods.similarity,
         _PAIRS,
         (
-            *_SELECT,
             _WEIGHT,
             _direction(OUT),
             Option(
@@ -419,7 +418,6 @@ _PATHS = (
         paths.shortest_paths,
         _ROUTE,
         (
-            *_SELECT,
             _WEIGHT,
             _direction(OUT),
             _sources("source", "sourceNode"),
@@ -435,7 +433,6 @@ _PATHS = (
         paths.yens,
         (("index", "integer", "index"), *_ROUTE, ("costs", "list of float", "costs")),
         (
-            *_SELECT,
             _WEIGHT,
             _direction(OUT),
             _sources("source", "sourceNode"),
@@ -455,7 +452,6 @@ _PATHS = (
         paths.breadth_first,
         _VISITS,
         (
-            *_SELECT,
             _direction(OUT),
             _sources("source", "sourceNode"),
             Option("maxDepth", "depth", "integer", low=0),
@@ -468,7 +464,7 @@ _PATHS = (
         "dfs",
         paths.depth_first,
         _VISITS,
-        (*_SELECT, _direction(OUT), _sources("source", "sourceNode")),
+        (_direction(OUT), _sources("source", "sourceNode")),
         _fixed(_ONE_SEARCH),
         "Nodes in the order of a depth-first search",
         ("sources",),
@@ -481,7 +477,6 @@ _VECTORS = (
         embeddings.fast_rp,
         (_NODE, ("embedding", "list of float", "embedding")),
         (
-            *_SELECT,
             _WEIGHT,
             _direction(OUT),
             Option("embeddingDimension", "dimension", "integer", low=1, high=65_536),
@@ -502,7 +497,6 @@ _VECTORS = (
         nearest.knn,
         _PAIRS,
         (
-            *_SELECT,
             Option("nodeProperties", "properties", "strings"),
             Option(
                 "metric", "metric", "string", "DEFAULT", choices={n: n for n in metrics.METRICS}

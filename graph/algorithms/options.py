@@ -8,6 +8,7 @@ parsed values are hashable, so that identical calls can be recognised.
 import math
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 import numpy as np
@@ -16,17 +17,6 @@ import numpy.typing as npt
 from rayft.graph.algorithms.projection import Graph
 from rayft.graph.errors import CypherArgumentError, CypherTypeError
 from rayft.graph.values.references import NodeRef, RelationshipRef
-
-_SHOWN = {
-    "boolean": "a boolean",
-    "float": "a finite number",
-    "floats": "a list of finite numbers",
-    "graph": "a map that project(path) gives",
-    "integer": "an integer",
-    "nodes": "a node or a list of nodes",
-    "string": "a string",
-    "strings": "a string or a list of strings",
-}
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,10 +43,11 @@ class Option:
         """
         if value is None:
             return self.default
-        found: Any = _READERS[self.kind](value)
+        convert, expected = _KINDS[self.kind]
+        found: Any = convert(value)
         if found is None:
             raise CypherTypeError(
-                f"`{self.name}` of {procedure} must be {_SHOWN[self.kind]}, not {value!r}."
+                f"`{self.name}` of {procedure} must be {expected}, not {value!r}."
             )
         if self.choices is not None:
             if found.upper() not in self.choices:
@@ -77,12 +68,8 @@ class Option:
         return f"between {self.low:g} and {self.high:g}"
 
 
-def _boolean(value: Any) -> bool | None:
-    return value if type(value) is bool else None
-
-
-def _integer(value: Any) -> int | None:
-    return value if type(value) is int else None
+def _of_type(kind: type, value: Any) -> Any:
+    return value if type(value) is kind else None
 
 
 def _float(value: Any) -> float | None:
@@ -93,10 +80,6 @@ def _floats(value: Any) -> tuple[float, ...] | None:
     if type(value) not in (list, tuple) or None in map(_float, value):
         return None
     return tuple([float(item) for item in value])
-
-
-def _string(value: Any) -> str | None:
-    return value if type(value) is str else None
 
 
 def _strings(value: Any) -> tuple[str, ...] | None:
@@ -125,16 +108,17 @@ def _graph(value: Any) -> tuple[tuple[int, ...], tuple[int, ...]] | None:
     return tuple([v.id for v in nodes]), tuple([v.id for v in edges])
 
 
-_READERS: Mapping[str, Callable[[Any], Any]] = {
-    "any": lambda value: value,
-    "boolean": _boolean,
-    "float": _float,
-    "floats": _floats,
-    "graph": _graph,
-    "integer": _integer,
-    "nodes": _nodes,
-    "string": _string,
-    "strings": _strings,
+# For each kind of option, the function that converts a value, and its description in errors.
+_KINDS: Mapping[str, tuple[Callable[[Any], Any], str]] = {
+    "any": (lambda value: value, "any value"),
+    "boolean": (partial(_of_type, bool), "a boolean"),
+    "float": (_float, "a finite number"),
+    "floats": (_floats, "a list of finite numbers"),
+    "graph": (_graph, "a map that project(path) gives"),
+    "integer": (partial(_of_type, int), "an integer"),
+    "nodes": (_nodes, "a node or a list of nodes"),
+    "string": (partial(_of_type, str), "a string"),
+    "strings": (_strings, "a string or a list of strings"),
 }
 
 

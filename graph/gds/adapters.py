@@ -500,37 +500,29 @@ def _source(run: Invocation) -> Array:
     return sources
 
 
-@GDS_ALGORITHMS.add(
+def _path_search(
+    name: str, *options: Option | tuple[str, Mapping[str, Any]], **more: Any
+) -> Callable[[Adapter], Adapter]:
+    """Register an adapter whose result is weighted paths from ``sourceNode``."""
+    return GDS_ALGORITHMS.add(name, PathResult, _PATHS, {}, _WEIGHT, _SOURCE, *options, **more)
+
+
+@_path_search(
     "shortestPath.dijkstra",
-    PathResult,
-    _PATHS,
-    {},
-    _WEIGHT,
-    _SOURCE,
     _TARGET,
     option("targetNodes", "any"),
     entry="shortestPaths",
     description="The cheapest path from a node to one or more others",
     required=("sourceNode",),
 )
-@GDS_ALGORITHMS.add(
+@_path_search(
     "allShortestPaths.dijkstra",
-    PathResult,
-    _PATHS,
-    {},
-    _WEIGHT,
-    _SOURCE,
     entry="shortestPaths",
     description="The cheapest paths from a node to all that it reaches",
     required=("sourceNode",),
 )
-@GDS_ALGORITHMS.add(
+@_path_search(
     "shortestPath.yens",
-    PathResult,
-    _PATHS,
-    {},
-    _WEIGHT,
-    _SOURCE,
     _TARGET,
     ("k", {"default": None}),
     entry="yens",
