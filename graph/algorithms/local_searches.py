@@ -127,8 +127,8 @@ def _nodes(root: GraphReads, options: Options, name: str) -> IntArray | None:
         return None
     ids = distinct(np.array(options[name], dtype=np.int64))
     ids = ids[(ids >= 0) & (ids < root.next_node_id)]
-    ids, none = ids[_are_selected(root, options["labels"], ids)], np.zeros(0, dtype=np.int32)
-    return ids[positions_of(Graph(ids, none, none), options[name], name)]
+    ids = ids[_are_selected(root, options["labels"], ids)]
+    return ids[positions_of(ids, options[name], name)]
 
 
 def _are_selected(root: GraphReads, labels: tuple[str, ...] | None, ids: IntArray) -> BoolArray:

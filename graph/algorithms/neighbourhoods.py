@@ -41,18 +41,14 @@ def _blocks(left: Any, right: Any, budget: Budget) -> Iterator[slice]:
     """Split the rows of ``left`` into blocks that bound the size of ``left[block] @ right``."""
     lengths = np.diff(right.indptr).astype(np.int64)
     sums = np.concatenate(([0], np.cumsum(lengths[left.indices])))
-    products = sums[left.indptr]  # for each row, the multiplications of all earlier rows
-    low, count = 0, left.shape[0]
-    while low < count:
+    products = np.diff(sums[left.indptr])  # the multiplications of each row
+    for rows in pieces(products, _BLOCK_PRODUCTS):
         budget.check()
-        budget.progress = low / count
-        high = int(np.searchsorted(products, products[low] + _BLOCK_PRODUCTS, "right")) - 1
-        high = min(max(high, low + 1), count)
-        size = _ENTRY_BYTES * int(products[high] - products[low])
+        budget.progress = rows.start / len(products)
+        size = _ENTRY_BYTES * int(products[rows].sum())
         budget.charge(size)
-        yield slice(low, high)
+        yield rows
         budget.release(size)
-        low = high
 
 
 def triangles(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]) -> Columns:
@@ -175,9 +171,7 @@ def similarity(graph: Graph, options: Options, budget: Budget, wanted: Collectio
         scores = _scores(metric, common, sizes[first], sizes[second])
         return {"node1": graph.ids[first], "node2": graph.ids[second], "similarity": scores}
     parts = [_NO_PAIRS, *_similar_pairs(matrix, sizes, weighted, options, budget)]
-    firsts = np.concatenate([part[0] for part in parts])
-    seconds = np.concatenate([part[1] for part in parts])
-    scores = np.concatenate([part[2] for part in parts])
+    firsts, seconds, scores = map(np.concatenate, zip(*parts, strict=True))
     return {
         "node1": graph.ids[firsts],
         "node2": graph.ids[seconds],

@@ -12,11 +12,11 @@ from functools import partial
 from typing import Any
 
 import numpy as np
-import numpy.typing as npt
 
-from rayft.graph.algorithms.projection import Graph
 from rayft.graph.errors import CypherArgumentError, CypherTypeError
+from rayft.graph.storage.base.distinct import among
 from rayft.graph.values.references import NodeRef, RelationshipRef
+from rayft.graph.values.vector import IntArray
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,8 +145,8 @@ def read_options(
     return found
 
 
-def positions_of(graph: Graph, ids: tuple[int, ...], name: str) -> npt.NDArray[np.int64]:
-    """Translate node ids to their positions in the projected graph.
+def positions_of(nodes: IntArray, ids: tuple[int, ...], name: str) -> IntArray:
+    """Translate node ids to their positions in the ascending ``nodes`` of a projected graph.
 
     Raises:
         CypherArgumentError: a node is not in the graph, or no node is given.
@@ -154,12 +154,9 @@ def positions_of(graph: Graph, ids: tuple[int, ...], name: str) -> npt.NDArray[n
     if not ids:
         raise CypherArgumentError(f"`{name}` is an empty list: give a node, or leave it out.")
     wanted = np.array(ids, dtype=np.int64)
-    places = np.searchsorted(graph.ids, wanted)
-    inside = places < graph.count
-    inside[inside] = graph.ids[places[inside]] == wanted[inside]
-    if not inside.all():
+    if not (inside := among(wanted, nodes)).all():
         raise CypherArgumentError(
             f"The node with id {wanted[~inside].item(0)} in `{name}` is not in the graph that"
             " `labels` selects, or does not exist."
         )
-    return places
+    return np.searchsorted(nodes, wanted)

@@ -239,7 +239,7 @@ def _result(
     used = call.budget.used_bytes
     for option in algorithm.nodes:
         if options[option] is not None:
-            options[option] = positions_of(graph, options[option], option)
+            options[option] = positions_of(graph.ids, options[option], option)
     if algorithm.properties is not None:
         metric = (options["metric"],) if "metric" in options else ()
         options[algorithm.properties] = [

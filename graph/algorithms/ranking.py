@@ -32,7 +32,7 @@ from rayft.graph.algorithms.projection import (
 )
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.errors import CypherArgumentError
-from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.base.distinct import distinct, numbered
 from rayft.graph.values.arrays import spans
 from rayft.graph.values.vector import IntArray
 
@@ -428,8 +428,7 @@ class _SearchBatch:
         targets = self._targets(front, starts, lengths)
         new = self.levels[targets] < 0
         targets, given = targets[new], np.repeat(self.paths[front], lengths)[new]
-        cells = distinct(np.sort(targets))
-        places = np.searchsorted(cells, targets)
+        cells, places = numbered(targets)
         return cells, _sums(places, given, len(cells))
 
     def _gathered(self, cells: npt.NDArray[Any], after: Any, shares: FloatArray) -> FloatArray:

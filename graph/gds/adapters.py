@@ -26,7 +26,7 @@ from rayft.graph.gds.results import (
     PathResult,
     TraversalResult,
 )
-from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.base.distinct import distinct, numbered
 
 Outputs = Mapping[str, str]
 Adapter = Callable[[Invocation], AlgorithmResult]
@@ -216,11 +216,8 @@ def _groups(
     run: Invocation, groups: Array, noun: str, levels: Array | None = None, **more: Any
 ) -> AlgorithmResult:
     """Build a result from each node's group id. ``noun`` is "community" or "component"."""
-    order = np.argsort(groups, kind="stable")
-    starts = np.flatnonzero(np.diff(groups[order], prepend=-1))
-    sizes = np.diff(starts, append=len(groups))
-    numbers = np.empty(len(groups), dtype=np.int64)
-    numbers[order] = np.repeat(np.arange(len(sizes)), sizes)
+    _, numbers = numbered(groups)
+    sizes = np.bincount(numbers)
     configuration, stored = run.configuration, f"{noun}Id"
     columns = {
         "nodeId": run.selection.ids,
