@@ -15,14 +15,12 @@ A ``Metric`` compares many small groups of nodes in one call, so that NumPy does
 from typing import Any, Protocol
 
 import numpy as np
-import numpy.typing as npt
 
 from rayft.graph.algorithms import node_values
+from rayft.graph.algorithms.node_values import Array
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.values import cosine
-
-Array = npt.NDArray[Any]
 
 METRICS = ("DEFAULT", "COSINE", "EUCLIDEAN", "PEARSON", "JACCARD", "OVERLAP")
 # Vectors are processed in blocks of this many coordinates, which fit the processor's cache.

@@ -15,18 +15,15 @@ The search may miss a neighbour, but the similarities that it returns are exact.
 from collections.abc import Collection, Iterator
 from functools import reduce
 from math import ceil, log2
-from typing import Any
 
 import numpy as np
-import numpy.typing as npt
 
 from rayft.graph.algorithms import node_values
 from rayft.graph.algorithms.metrics import Metric, metric_of
+from rayft.graph.algorithms.node_values import Array
 from rayft.graph.algorithms.projection import Columns, Graph, Options
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.errors import CypherArgumentError
-
-Array = npt.NDArray[Any]
 
 # Comparing all pairs is as fast as NN-descent for up to ``_EXACT_NODES * k`` nodes, where k is the
 # number of neighbours kept per node.
@@ -127,7 +124,7 @@ class _NeighbourLists:
     """
 
     def __init__(self, count: int, kept: int) -> None:
-        self._count, self._kept = count, kept
+        self._kept = kept
         nodes = np.arange(count, dtype=np.int32)[:, None]
         self.entries = np.repeat(_EMPTY | nodes.astype(np.int64) << 1, kept, axis=1)
         # A copy of the neighbours. Each row is padded with its own node to a multiple of 8.
