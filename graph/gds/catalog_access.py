@@ -70,12 +70,9 @@ class UserCatalog:
             and owner != self.caller.user
             and (self.visibility() or not self.caller.administers)
         ):
-            raise GraphError(
-                ErrorText(
-                    "Only administrators who see the whole graph may use the projections of "
-                    "other users."
-                ),
-                code="Neo.ClientError.Security.Forbidden",
+            raise _forbidden(
+                "Only administrators who see the whole graph may use the projections of "
+                "other users."
             )
         found, name_of = self._entries.get((self.identity, name)), self.caller.name_of
         if found is not None and not owner:
@@ -104,12 +101,9 @@ class UserCatalog:
         """Look up a projection, check read access, and open its data. Raises ``GraphError``."""
         projection = PackedProjection(self.get(name, owner), self._budget)
         if not self.may_read(projection):
-            raise GraphError(
-                ErrorText(
-                    f"The graph `{name}` was projected under other privileges than the user has "
-                    "now. Drop it, and project it again."
-                ),
-                code="Neo.ClientError.Security.Forbidden",
+            raise _forbidden(
+                f"The graph `{name}` was projected under other privileges than the user has "
+                "now. Drop it, and project it again."
             )
         return projection
 
@@ -132,6 +126,10 @@ class UserCatalog:
             return ""
         given = (*restrictions.privileges, *restrictions.conditional)
         return hashlib.sha256(repr(sorted(map(repr, given))).encode()).hexdigest()
+
+
+def _forbidden(message: str) -> GraphError:
+    return GraphError(ErrorText(message), code="Neo.ClientError.Security.Forbidden")
 
 
 def _checked_name(name: Any) -> str:

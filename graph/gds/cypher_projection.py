@@ -271,11 +271,8 @@ class _ProjectionBuilder:
         query = configuration["query"] = execution.budget.caller.query
         with running(execution, "Loading", configuration):
             draft = self._rows.draft(configuration["undirectedRelationshipTypes"])
-            draft.store(self._name, configuration, stored_nodes=self._stored_nodes)
-        return {
-            "graphName": self._name,
-            "nodeCount": len(draft.ids),
-            "relationshipCount": draft.relationship_count,
+            made = draft.store(self._name, configuration, stored_nodes=self._stored_nodes)
+        return made | {
             "projectMillis": int((execution.budget.seconds() - self._began) * 1000),
             "configuration": shown(configuration),
             "query": query,
@@ -336,13 +333,8 @@ def project_by_queries(
                 rows.add_link(source, target, row.pop("type", None), row)
             rows.settle()
         draft = rows.draft(strict=configuration["validateRelationships"])
-        draft.store(name, configuration | queries, stored_nodes=True)
-    yield queries | {
-        "graphName": name,
-        "nodeCount": len(draft.ids),
-        "relationshipCount": draft.relationship_count,
-        "projectMillis": job.lap_ms(),
-    }
+        made = draft.store(name, configuration | queries, stored_nodes=True)
+    yield queries | made | {"projectMillis": job.lap_ms()}
 
 
 def _pages(

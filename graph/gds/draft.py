@@ -38,7 +38,7 @@ class ProjectionDraft:
         self._parts: dict[str, bytes] = {}
         self._members: dict[str, Array] = {}
         self.ids = ids
-        self.relationship_count = 0
+        self._relationship_count = 0
 
     def add_label(self, label: str, positions: Array) -> None:
         """Add a label to the nodes at ``positions``. Every node needs at least one label."""
@@ -55,10 +55,12 @@ class ProjectionDraft:
 
     def add_type(self, name: str, pages: Iterable[Relationships]) -> None:
         self._parts |= type_part(name, pages, len(self.ids), _FROM_DATABASE, self._budget)
-        self.relationship_count += ProjectionPart(self._parts[TYPE + name]).header["count"]
+        self._relationship_count += ProjectionPart(self._parts[TYPE + name]).header["count"]
 
-    def store(self, name: str, configuration: Mapping[str, Any], *, stored_nodes: bool) -> None:
-        """Add the projection to the catalog.
+    def store(
+        self, name: str, configuration: Mapping[str, Any], *, stored_nodes: bool
+    ) -> dict[str, Any]:
+        """Add the projection to the catalog, and return its name and counts for the result.
 
         ``stored_nodes`` says whether its ids are those of database nodes, not arbitrary integers.
         """
@@ -71,6 +73,8 @@ class ProjectionDraft:
         }
         parts = nodes_part(self.ids, header, self._budget) | self._parts
         catalog_access.create(self._execution, name, parts)
+        counts = {"nodeCount": len(self.ids), "relationshipCount": self._relationship_count}
+        return {"graphName": name, **counts}
 
 
 def unfit_property(name: str, value: Any) -> GraphError:

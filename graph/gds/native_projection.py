@@ -164,13 +164,10 @@ def project(
             budget.progress = (done + 1) / (len(types) + 1)
             strict = configuration["validateRelationships"]
             draft.add_type(type_name, _read_type(root, budget, positions, entry, strict))
-        draft.store(name, configuration, stored_nodes=True)
-    yield {
+        made = draft.store(name, configuration, stored_nodes=True)
+    yield made | {
         "nodeProjection": shown(configuration["nodeProjection"]),
         "relationshipProjection": shown(types),
-        "graphName": name,
-        "nodeCount": len(draft.ids),
-        "relationshipCount": draft.relationship_count,
         "projectMillis": job.lap_ms(),
     }
 
