@@ -33,6 +33,7 @@ from rayft.graph.algorithms.projection import (
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.storage.base.distinct import distinct, numbered
+from rayft.graph.traversal.subgraph import run_starts
 from rayft.graph.values.arrays import spans
 from rayft.graph.values.vector import IntArray
 
@@ -227,9 +228,7 @@ def _pushed(rows: Rows, starts: Any, lengths: Any, words: _Words) -> tuple[Any, 
     given = np.repeat(words, lengths)
     order = np.argsort(targets, kind="stable")
     targets, given = targets[order], given[order]
-    if not len(targets):
-        return targets, given
-    begins = np.flatnonzero(np.concatenate(([True], targets[1:] != targets[:-1])))
+    begins = np.flatnonzero(run_starts(targets))
     return targets[begins], np.bitwise_or.reduceat(given, begins)
 
 

@@ -7,7 +7,7 @@ subgraphs, and those that are too large for an uninterruptible call of SciPy.
 import numpy as np
 
 from rayft.graph.traversal.limits import HeldMemory, SearchBudget
-from rayft.graph.traversal.subgraph import Subgraph
+from rayft.graph.traversal.subgraph import Subgraph, marked
 from rayft.graph.values.vector import IntArray
 
 # Below this many nodes and edges, plain Python is faster than a call of SciPy.
@@ -45,8 +45,7 @@ def _by_peeling(subgraph: Subgraph, budget: SearchBudget) -> IntArray | None:
     Returns None if that removes too little, or if memory is short.
     """
     budget.check()
-    is_entered = np.zeros(len(subgraph.nodes), dtype=np.bool_)
-    is_entered[subgraph.targets] = True
+    is_entered = marked(subgraph.targets, len(subgraph.nodes))
     rest = subgraph.leaving(is_entered.nonzero()[0])
     if (
         rest.size > _REST_SHARE_MAX * subgraph.size

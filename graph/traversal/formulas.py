@@ -18,7 +18,7 @@ import numpy.typing as npt
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.traversal.limits import ARRAY_STEP_WORK, ENTRY_WORK, HeldMemory
 from rayft.graph.traversal.path_sets import UFUNCS, Fold, Formula, MustListError, Numbers, PathSet
-from rayft.graph.traversal.subgraph import NO_IDS, FloatArray, Subgraph
+from rayft.graph.traversal.subgraph import NO_IDS, FloatArray, Subgraph, marked
 from rayft.graph.values.vector import BoolArray, IntArray
 
 # No rounding changes a value by this fraction of the largest number that went into it.
@@ -127,8 +127,7 @@ class _Replay:
     def from_outputs(self) -> FloatArray:
         """Go against the direction of the search. Each output *owns* the walks that begin there."""
         graph, outputs = self._graph.transposed(), self._searched.outputs
-        is_input = np.zeros(len(graph.nodes), dtype=np.bool_)
-        is_input[self._searched.inputs] = True
+        is_input = marked(self._searched.inputs, len(graph.nodes))
         goals, exact = self._best.take(outputs), np.full(len(outputs), np.nan)
         margins = _MARGIN * (np.abs(goals) + self._hidden)
         owners = np.isfinite(goals).nonzero()[0]
@@ -190,12 +189,11 @@ class _Stalled:
 
     def improves(self, keys: IntArray, ranks: FloatArray) -> BoolArray:
         """Record some walks. Return a mask of those that rank below all earlier ones of a key."""
-        known, is_better = len(self.keys), np.zeros(len(keys), dtype=np.bool_)
+        known = len(self.keys)
         keys, ranks = np.append(self.keys, keys), np.append(self._ranks, ranks)
         kept = _least_of_each(keys, ranks)
         self.keys, self._ranks = keys.take(kept), ranks.take(kept)
-        is_better[kept[kept >= known] - known] = True
-        return is_better
+        return marked(kept[kept >= known] - known, len(keys) - known)
 
 
 def _least_of_each(keys: IntArray, ranks: FloatArray) -> IntArray:

@@ -19,6 +19,7 @@ from rayft.graph.traversal.between import PairSearch
 from rayft.graph.traversal.breadth import growing_trees
 from rayft.graph.traversal.limits import DEEP_LEVELS, HeldMemory
 from rayft.graph.traversal.stored import StoredNetwork
+from rayft.graph.traversal.subgraph import marked, run_starts
 from rayft.graph.traversal.walks import Matrix
 from rayft.graph.values.vector import BoolArray, IntArray
 
@@ -304,7 +305,7 @@ def distances_between(
     distance, batch = 0, BatchCost()
     while going.any() and not batch.is_deep:
         own.keep(going)
-        shared.keep(_marked(owners[going], len(found)))
+        shared.keep(marked(owners[going], len(found)))
         near, far = sides
         cost = stepper.degree(near.nodes, backwards=False) + waited[0]
         if cost > start_count and stepper.degree(far.nodes, backwards=True) + waited[1] < cost:
@@ -316,7 +317,7 @@ def distances_between(
         batch.add_level(len(near.pairs), shared.search_count)
         meets = among(owners[own.searches] * stepper.width + own.nodes, shared.pairs)
         found[own.searches[meets]] = distance
-        going = _marked(own.searches, len(found)) & _marked(shared.searches, len(found))[owners]
+        going = marked(own.searches, len(found)) & marked(shared.searches, len(found))[owners]
         going &= (found < 0) & (limits > distance)
     return _distances_alone(stepper, origins, targets, limits * going, found)
 
@@ -335,8 +336,8 @@ def _distances_alone(
             near, far = far, near
         searches = searches[near[searches].argsort(kind="stable")]
         keys = near[searches]
-    for run in _runs(keys):
-        group = searches[run]
+    for start, stop in pairwise([*run_starts(keys).nonzero()[0].tolist(), len(keys)]):
+        group = searches[start:stop]
         network, limit = stepper.network_after(origins, group.item(0)), int(limits[group].max())
         if len(group) == 1:
             search = PairSearch(network, network.reversed(), limit)
@@ -352,15 +353,3 @@ def _distances_alone(
                 break
         found[group] = np.where(depths[numbers] <= limits[group], depths[numbers], -1)
     return found
-
-
-def _runs(keys: IntArray) -> list[slice]:
-    """Return a slice for each run of consecutive equal keys."""
-    cuts = ((keys[1:] != keys[:-1]).nonzero()[0] + 1).tolist()
-    return [slice(*ends) for ends in pairwise([0, *cuts, len(keys)])] if len(keys) else []
-
-
-def _marked(places: IntArray, count: int) -> BoolArray:
-    marks = np.zeros(count, dtype=np.bool_)
-    marks[places] = True
-    return marks

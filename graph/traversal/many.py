@@ -19,9 +19,10 @@ import numpy as np
 from rayft.graph.storage.base.distinct import among
 from rayft.graph.traversal.frontiers import BatchCost, Frontiers, Origins, Stepper
 from rayft.graph.traversal.limits import HeldMemory
+from rayft.graph.traversal.subgraph import marked, run_starts
 from rayft.graph.traversal.walks import Walks
 from rayft.graph.values.arrays import pieces, spans
-from rayft.graph.values.vector import BoolArray, IntArray
+from rayft.graph.values.vector import IntArray
 
 # Limits on the relationships that the searches may follow, per row and in total. ``_ENTRY_BYTES``
 # is the memory for each relationship while its level is sorted.
@@ -65,9 +66,7 @@ class _SearchSide(Frontiers):
 
         Returns the number of relationships that the next step of the remaining searches will read.
         """
-        wanted = np.zeros(len(self._origins.rows), dtype=np.bool_)
-        wanted[self.of_row[rows]] = True
-        self.keep(wanted)
+        self.keep(marked(self.of_row[rows], len(self._origins.rows)))
         return self._stepper.degree(self.nodes, backwards=self._backwards)
 
     def advance(self) -> None:
@@ -78,7 +77,7 @@ class _SearchSide(Frontiers):
         pairs = self.searches[places] * stepper.width + nodes
         order = np.argsort(pairs)
         order = order[~self.seen(pairs[order])]
-        first = order[_changes(pairs[order])]
+        first = order[run_starts(pairs[order])]
         kept = order if self._every else first
         self.levels.append(np.stack((pairs[kept], relationships[kept], self.nodes[places[kept]])))
         self._held.add(self.levels[-1].nbytes)
@@ -152,13 +151,6 @@ class _SearchSide(Frontiers):
             yield rows[places], walks.longer(places, over[index], before[index])
 
 
-def _changes(values: IntArray) -> BoolArray:
-    """Return a mask of the first value of each run of equal values."""
-    changes = np.ones(len(values), dtype=np.bool_)
-    changes[1:] = values[1:] != values[:-1]
-    return changes
-
-
 class ManySearches:
     """Finds shortest paths for a batch of input rows: one per node pair, or all if ``every``."""
 
@@ -207,7 +199,7 @@ class ManySearches:
             yield self._rows[alive], Walks.of_length_zero(origins[alive])
         for depth in range(max(stepper.minimum, 1), len(side.levels) + 1):
             pairs = side.levels[depth - 1][0]
-            for some, nodes in side.reached(pairs[_changes(pairs)], rows):
+            for some, nodes in side.reached(pairs[run_starts(pairs)], rows):
                 for owners, walks in side.back(some, Walks.of_length_zero(nodes), depth):
                     yield self._rows[owners], walks if backwards else walks.turned()
 
@@ -231,5 +223,5 @@ class ManySearches:
             for rows, nodes in small.reached(small.pairs, chosen):
                 met = np.flatnonzero(among(large.pairs_of(rows, nodes), large.pairs))
                 if len(met):
-                    met = met if self._every else met[_changes(rows[met])]
+                    met = met if self._every else met[run_starts(rows[met])]
                     yield rows[met], nodes[met]

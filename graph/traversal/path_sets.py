@@ -11,7 +11,7 @@ from rayft.graph.traversal.breadth import breadth_first_tree, reachable
 from rayft.graph.traversal.cheapest import CheapestPaths
 from rayft.graph.traversal.limits import HeldMemory, SearchBudget
 from rayft.graph.traversal.network import SubgraphNetwork
-from rayft.graph.traversal.subgraph import FloatArray, Subgraph
+from rayft.graph.traversal.subgraph import FloatArray, Subgraph, marked
 from rayft.graph.values.vector import BoolArray, IntArray
 
 # An array of integers or floats. Its dtype is ``object`` if it mixes both or has nulls (None).
@@ -174,9 +174,7 @@ def least_hops(
 def reached_mask(subgraph: Subgraph, starts: IntArray, budget: SearchBudget) -> BoolArray:
     """Return a mask of the subgraph's nodes that are reachable from ``starts``."""
     tree = breadth_first_tree(SubgraphNetwork(subgraph, budget), starts, with_paths=False)
-    mask = np.zeros(len(subgraph.nodes), dtype=np.bool_)
-    mask[tree.nodes] = True
-    return mask
+    return marked(tree.nodes, len(subgraph.nodes))
 
 
 def least_costs(

@@ -159,6 +159,20 @@ def weighted_searches_per_call(size: int) -> int:
     return _WEIGHTED_CALL_SIZE_MAX // max(size, 1)
 
 
+def marked(places: Positions | list[int], count: int) -> BoolArray:
+    """Return a mask of ``count`` values that is true at ``places``."""
+    marks = np.zeros(count, dtype=np.bool_)
+    marks[places] = True
+    return marks
+
+
+def run_starts(values: Positions) -> BoolArray:
+    """Return a mask of the first value of each run of equal values."""
+    is_first = np.ones(len(values), dtype=np.bool_)
+    is_first[1:] = values[1:] != values[:-1]
+    return is_first
+
+
 def stable_order(keys: Positions) -> IntArray:
     """A stable ``argsort`` of keys from 0 to 2**31, which is several times as fast as NumPy's."""
     packed = keys.astype(np.int64)

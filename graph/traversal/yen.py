@@ -21,7 +21,7 @@ import numpy.typing as npt
 from rayft.graph.traversal.cheapest import CheapestPaths
 from rayft.graph.traversal.limits import HeldMemory
 from rayft.graph.traversal.network import SubgraphNetwork
-from rayft.graph.traversal.subgraph import FloatArray
+from rayft.graph.traversal.subgraph import FloatArray, marked
 from rayft.graph.values.references import PathRef
 from rayft.graph.values.vector import IntArray
 
@@ -109,8 +109,7 @@ class _YenSearch:
     def _divide(self, branch: _Deviation, path: _CandidatePath) -> None:
         """Split the paths of ``branch`` other than ``path`` into new branches, and queue those."""
         costs = self.costs(path)
-        visited = np.zeros(len(self._tree.costs), dtype=np.bool_)
-        visited[path.nodes[: branch.length]] = True
+        visited = marked(path.nodes[: branch.length], len(self._tree.costs))
         for length in range(branch.length, len(path.steps)):
             self._budget.check()
             visited[path.nodes[length]] = True
@@ -150,9 +149,7 @@ class _YenSearch:
     def _along(self, branch: _Deviation, tree: _ShortestPathTree) -> _CandidatePath | None:
         """Take the best first step of a branch, and follow ``tree`` from there."""
         nodes, steps = branch.path.nodes[: branch.length + 1], branch.path.steps[: branch.length]
-        visited = np.zeros(len(tree.costs), dtype=np.bool_)
-        visited[nodes] = True
-        rest, step = self._first_step(branch, visited, tree)
+        rest, step = self._first_step(branch, marked(nodes, len(tree.costs)), tree)
         if rest == np.inf:
             return None
         while True:
@@ -170,8 +167,7 @@ class _YenSearch:
         """Compute the shortest-path tree to the target, avoiding ``nodes``."""
         network, size = self._against, len(self._subgraph.nodes)
         if nodes:
-            is_open = np.ones(size, dtype=np.bool_)
-            is_open[nodes] = False
+            is_open = ~marked(nodes, size)
             network = network.over(network.subgraph.where(is_open[network.subgraph.targets]))
         tree = CheapestPaths(network).tree(self._target)
         costs, following = np.full(size, np.inf), np.full(size, -1)
