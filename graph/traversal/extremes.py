@@ -182,11 +182,9 @@ def _best(
         weighted = replace(subgraph, weights=terms.astype(np.float64))
         costs = least_costs(weighted, seeds, values.astype(np.float64), paths.budget)
         is_known = costs < np.inf
-        best = np.where(is_known, costs, 0).astype(values.dtype)
-    else:
-        search = search._replace(subgraph=subgraph, seeds=seeds)
-        best, is_known = _relaxed(search, Fold(fold.operator, values, terms), wanted, paths)
-    return best, is_known
+        return np.where(is_known, costs, 0).astype(values.dtype), is_known
+    search = search._replace(subgraph=subgraph, seeds=seeds)
+    return _relaxed(search, Fold(fold.operator, values, terms), wanted, paths)
 
 
 def _relaxed(

@@ -213,20 +213,17 @@ class _Flow:
 
         A total that exceeds the range of integers is returned as a float.
         """
-        if fold.operator != "*":
-            values = self._results(fold, wanted)
-        elif wanted == "sum":
-            values = self._results(fold, wanted)
+        if fold.operator == "*" and wanted != "sum":
+            if wanted != "each" and any((e.astype(np.float64) < 0).any() for e in fold.operands):
+                raise MustListError  # a negative factor reverses the order
+            self._check_products(fold)
+        values = self._results(fold, wanted)
+        if wanted != "sum":
+            return values
+        if fold.operator == "*":
             is_growing = not fold.has_nulls and all((each >= 1).all() for each in fold.operands)
             if not is_growing or max(filter(None, values), default=0) >= _SAFE_MAGNITUDE:
                 self._check_products(fold)
-        elif wanted == "each" or not any((e.astype(np.float64) < 0).any() for e in fold.operands):
-            self._check_products(fold)
-            values = self._results(fold, wanted)
-        else:
-            raise MustListError  # a negative factor reverses the order
-        if wanted != "sum":
-            return values
         if any(map(isnan, filter(None, values))):
             raise MustListError
         return [value if not value or abs(value) < 1 << 63 else float(value) for value in values]
