@@ -63,7 +63,6 @@ def _cheapest(
     """
     ways = steps_of(types)
     costs = _CostReader(call.root, key, default)
-    costs = _CostReader(call.root, key, default)
     settings = "apoc", ways, key, repr(default)
     if call.memo.get("settings") != settings:
         rules = StepRules(None, costs.checked, key=settings)

@@ -87,8 +87,6 @@ def _search(
     starts = ids_of(start)
     ways = wanted.steps[0]
     left = wanted.limit
-    ways = wanted.steps[0]
-    left = wanted.limit
     filters = None
     if wanted.has_label_filter or wanted.listed_nodes:
         filters = _NodeFilters(call.root, wanted, starts)
