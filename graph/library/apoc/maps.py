@@ -3,15 +3,12 @@
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
-import numpy as np
-
 from rayft.graph.cypher.functions.demands import ELEMENT_BYTES, demands, walks
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.apoc.support.values import (
     check_elements,
     identities,
-    properties_from,
     property_from,
     text_of,
 )
@@ -68,7 +65,7 @@ def from_nodes(context: Context, label: str, key: str) -> Map:
     found: dict[str, Any] = {}
     for ids in scan_pages(context.root.scan_nodes, label, _PAGE, context.deadline_check):
         values = context.root.node_property(ids, key).to_list()
-        for id, value in zip(np.asarray(ids).tolist(), values, strict=True):
+        for id, value in zip(ids.tolist(), values, strict=True):
             if value is not None:
                 found[text_of(value)] = NodeRef(id)
         check_elements(len(found))
@@ -107,31 +104,19 @@ def group_by_multi(context: Context, values: List, key: str) -> Map:
     "apoc.map.values(map :: MAP, keys = [] :: LIST<STRING>, addNullsForMissing = false :: BOOLEAN)"
     " :: LIST<ANY>",
     "The values of some keys.",
-    context=True,
 )
-def values(context: Context, map: Any, keys: List | None, nulls: bool) -> list[Any]:
-    held = properties_from(context, map)
-    return [held.get(key) for key in keys or () if nulls or key in held]
+def values(map: Map, keys: List | None, nulls: bool) -> list[Any]:
+    return [map.get(key) for key in keys or () if nulls or key in map]
 
 
-@MAPS.function(
-    "apoc.map.merge(map1 :: MAP, map2 :: MAP) :: MAP", "Merges two maps.", nulls=True, context=True
-)
-def merge(context: Context, first: Any, second: Any) -> Map:
-    return {**properties_from(context, first), **properties_from(context, second)}
+@MAPS.function("apoc.map.merge(map1 :: MAP, map2 :: MAP) :: MAP", "Merges two maps.", nulls=True)
+def merge(first: Map | None, second: Map | None) -> Map:
+    return {**(first or {}), **(second or {})}
 
 
-@MAPS.function(
-    "apoc.map.mergeList(maps :: LIST<MAP>) :: MAP", "Merges a list of maps.", context=True
-)
-def merge_list(context: Context, maps: List) -> Map:
-    return {key: value for map in maps for key, value in properties_from(context, map).items()}
-
-
-def _get(held: Map, key: str, default: Any, fail: bool) -> Any:
-    if fail and default is None and key not in held:
-        raise ValueError(f"Key {key} is not of one of the existing keys {text_of(list(held))}")
-    return held.get(key, default)
+@MAPS.function("apoc.map.mergeList(maps :: LIST<MAP>) :: MAP", "Merges a list of maps.")
+def merge_list(maps: List) -> Map:
+    return {key: value for map in maps for key, value in (map or {}).items()}
 
 
 def _defaults(keys: List, given: List | None) -> Iterable[tuple[str, Any]]:
@@ -142,34 +127,31 @@ def _defaults(keys: List, given: List | None) -> Iterable[tuple[str, Any]]:
 @MAPS.function(
     "apoc.map.get(map :: MAP, key :: STRING, value = null :: ANY, fail = true :: BOOLEAN) :: ANY",
     "The value of a key, or a default; fails if there is neither.",
-    context=True,
 )
-def get(context: Context, map: Any, key: str, default: Any, fail: bool) -> Any:
-    return _get(properties_from(context, map), key, default, fail)
+def get(map: Map, key: str, default: Any, fail: bool) -> Any:
+    if fail and default is None and key not in map:
+        raise ValueError(f"Key {key} is not of one of the existing keys {text_of(list(map))}")
+    return map.get(key, default)
 
 
 @MAPS.function(
     "apoc.map.mget(map :: MAP, keys :: LIST<STRING>, values = [] :: LIST<ANY>, "
     "fail = true :: BOOLEAN) :: LIST<ANY>",
     "The values of keys, or their defaults; fails if there is neither.",
-    context=True,
 )
-def mget(context: Context, map: Any, keys: List | None, given: List, fail: bool) -> Any:
-    held = properties_from(context, map)
-    return keys and [_get(held, key, value, fail) for key, value in _defaults(keys, given)]
+def mget(map: Map, keys: List | None, given: List, fail: bool) -> Any:
+    return keys and [get(map, key, value, fail) for key, value in _defaults(keys, given)]
 
 
 @MAPS.function(
     "apoc.map.submap(map :: MAP, keys :: LIST<STRING>, values = [] :: LIST<ANY>, "
     "fail = true :: BOOLEAN) :: MAP",
     "The map with some keys only, or their defaults; fails if there is neither.",
-    context=True,
 )
-def submap(context: Context, map: Any, keys: List | None, given: List, fail: bool) -> Any:
+def submap(map: Map, keys: List | None, given: List, fail: bool) -> Any:
     if keys is None:
         return None
-    held = properties_from(context, map)
-    return {key: _get(held, key, value, fail) for key, value in _defaults(keys, given)}
+    return {key: get(map, key, value, fail) for key, value in _defaults(keys, given)}
 
 
 def _changed(make: Callable[..., Map | None]) -> Callable[..., Map]:
@@ -178,9 +160,9 @@ def _changed(make: Callable[..., Map | None]) -> Callable[..., Map]:
     ``make`` builds the new entries from the function's remaining arguments.
     """
 
-    def change(context: Context, map: Any, *arguments: Any) -> Map:
+    def change(map: Map | None, *arguments: Any) -> Map:
         added = make(*arguments) if None not in arguments[:1] else None
-        return {**properties_from(context, map), **(added or {})}
+        return merge(map, added)
 
     return change
 
@@ -196,7 +178,6 @@ for _name, _arguments, _make in (
         f"apoc.map.{_name}(map :: MAP, {_arguments}) :: MAP",
         "The map with these keys added or replaced.",
         nulls=True,
-        context=True,
     )(_changed(_make))
 
 
@@ -219,35 +200,31 @@ def _without(held: Map, keys: frozenset[str], deep: bool) -> dict[str, Any]:
 @MAPS.function(
     "apoc.map.removeKey(map :: MAP, key :: STRING, config = {} :: MAP) :: MAP",
     "The map without a key; {recursive: true} also takes it out of maps inside.",
-    context=True,
 )
-def remove_key(context: Context, map: Any, key: str, config: Map | None) -> Map:
-    held = properties_from(context, map)
-    return remove_keys(context, held, [key], config) if key in held else held
+def remove_key(map: Map, key: str, config: Map | None) -> Map:
+    return remove_keys(map, [key], config) if key in map else map
 
 
 @MAPS.function(
     "apoc.map.removeKeys(map :: MAP, keys :: LIST<STRING>, config = {} :: MAP) :: MAP",
     "The map without some keys; {recursive: true} also takes them out of maps inside.",
-    context=True,
 )
-def remove_keys(context: Context, map: Any, keys: List, config: Map | None) -> Map:
+def remove_keys(map: Map, keys: List, config: Map | None) -> Map:
     deep = bool((config or {}).get("recursive"))
-    return _without(properties_from(context, map), frozenset(keys), deep)
+    return _without(map, frozenset(keys), deep)
 
 
 @MAPS.function(
     "apoc.map.clean(map :: MAP, keys :: LIST<STRING>, values :: LIST<ANY>) :: MAP",
     "The map without null, and without some keys and values.",
-    context=True,
 )
 @walks
-def clean(context: Context, map: Any, keys: List, gone: List) -> Map:
+def clean(map: Map, keys: List, gone: List) -> Map:
     refused = set(identities(gone))
     dropped = frozenset(keys)
     return {
         key: value
-        for key, value in properties_from(context, map).items()
+        for key, value in map.items()
         if key not in dropped
         and value is not None
         and group_key(value) not in refused
@@ -324,9 +301,7 @@ def unflatten(map: Map, delimiter: str | None) -> Map:
 @MAPS.function(
     "apoc.map.sortedProperties(map :: MAP, ignoreCase = true :: BOOLEAN) :: LIST<ANY>",
     "Pairs of key and value, in the order of the keys.",
-    context=True,
 )
-def sorted_properties(context: Context, map: Any, ignore_case: bool) -> list[Any]:
-    held = properties_from(context, map)
+def sorted_properties(map: Map, ignore_case: bool) -> list[Any]:
     order = (lambda key: (key.lower(), key)) if ignore_case else (lambda key: (key, key))
-    return [[key, held[key]] for key in sorted(held, key=order)]
+    return [[key, map[key]] for key in sorted(map, key=order)]
