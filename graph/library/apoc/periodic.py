@@ -194,7 +194,8 @@ def unfold(call: Sequence[Any], reader: StatementReader) -> Unfolded:
 
 
 def _clauses(text: str) -> tuple[Clause, ...]:
-    return _query(text).parts[0].clauses
+    """Parse clauses that need not make a whole query."""
+    return _query(f"{text} RETURN 1 AS x").parts[0].clauses[:-1]
 
 
 def _map(value: Any, name: str) -> Mapping[str, Any]:
@@ -245,8 +246,8 @@ def _iterate(reader: StatementReader, outer: Any, action: Any, config: Any = Non
     gathered = _clauses(
         "WITH `@s`.transactionId AS `@id`, `@s`.committed AS `@ok`,"
         f" `@s`.errorMessage AS `@message`, {rows} AS `@size`"
-        " WITH collect([`@ok`, `@message`, `@size`]) AS `@found` RETURN 1 AS x"
-    )[:-1]
+        " WITH collect([`@ok`, `@message`, `@size`]) AS `@found`"
+    )
     clauses = (CallSubquery(_aliased(source), ()), *batched, *gathered)
     return clauses, _map(given.get("params"), "params"), None
 
@@ -261,15 +262,15 @@ def _in_lists(body: Query, names: Sequence[str], size: int, mode: str) -> tuple[
     lists = _clauses(
         f"WITH collect({{{', '.join(f'{name}: {name}' for name in quoted)}}}) AS `@all`"
         f" UNWIND range(0, size(`@all`) - 1, {size}) AS `@first`"
-        f" WITH `@first`, `@all`[`@first`..`@first` + {size}] AS `@rows` RETURN 1 AS x"
-    )[:-1]
+        f" WITH `@first`, `@all`[`@first`..`@first` + {size}] AS `@rows`"
+    )
     is_once = mode == "BATCH_SINGLE"
     columns = "" if is_once else "".join(f", `@rows`[`@at`].{name} AS {name}" for name in quoted)
     each_row = _clauses(
         f"UNWIND range(0, {'0' if is_once else 'size(`@rows`) - 1'}) AS `@at`"
         f" WITH `@first` + {'`@at`' if mode == 'SINGLE' else '0'} AS `@count`,"
-        f" `@rows` AS `@batch`{columns} RETURN 1 AS x"
-    )[:-1]
+        f" `@rows` AS `@batch`{columns}"
+    )
     imports = tuple(map(Variable, (*_OF_BATCH.values(), *(() if is_once else names))))
     batch = Query(
         (SingleQuery((*each_row, CallSubquery(body, imports))),),
@@ -302,12 +303,10 @@ def _commit(reader: StatementReader, text: Any, parameters: Any = None) -> _Made
     if not isinstance(last, Return) or last.projection.star:
         raise failure("the statement sent to apoc.periodic.commit must return a number")
     batches = InTransactions(Literal(1), None, "fail")
-    rounds = _clauses(f"UNWIND range(1, {_ROUNDS_MAX}) AS `@round` RETURN 1 AS x")[0]
-    gathered = _clauses(
-        f"WITH 0 AS `{_UPDATES}` WITH collect(`{_UPDATES}`) AS `@found` RETURN 1 AS x"
-    )[1:-1]
+    rounds = _clauses(f"UNWIND range(1, {_ROUNDS_MAX}) AS `@round`")
+    gathered = _clauses(f"WITH 0 AS `{_UPDATES}` WITH collect(`{_UPDATES}`) AS `@found`")[1:]
     named = _aliased(body, (_UPDATES,))
-    clauses = (rounds, CallSubquery(named, (), transactions=batches), *gathered)
+    clauses = (*rounds, CallSubquery(named, (), transactions=batches), *gathered)
     return clauses, _map(parameters, "params"), _UPDATES
 
 
@@ -384,18 +383,8 @@ def statistics_of_batches(counts: Mapping[str, int]) -> dict[str, int]:
     return {texts.camel_case(name): counts[name] for name in _COUNTED}
 
 
-_ITERATED = (
-    "(batches :: INTEGER, total :: INTEGER, timeTaken :: INTEGER, committedOperations :: INTEGER, "
-    "failedOperations :: INTEGER, failedBatches :: INTEGER, retries :: INTEGER, "
-    "errorMessages :: MAP, batch :: MAP, operations :: MAP, wasTerminated :: BOOLEAN, "
-    "failedParams :: MAP, updateStatistics :: MAP)"
-)
 _ITERATED_OF_MEMGRAPH = "(success :: BOOLEAN, number_of_executed_batches :: INTEGER)"
-_COMMITTED = (
-    "(updates :: INTEGER, executions :: INTEGER, runtime :: INTEGER, batches :: INTEGER, "
-    "failedBatches :: INTEGER, batchErrors :: MAP, failedCommits :: INTEGER, "
-    "commitErrors :: MAP, wasTerminated :: BOOLEAN)"
-)
+_Summary = Callable[[Call, Any], Iterator[Any]]
 
 
 def _outermost_only(call: Call, *arguments: Any) -> Iterator[Any]:
@@ -405,20 +394,23 @@ def _outermost_only(call: Call, *arguments: Any) -> Iterator[Any]:
     )
 
 
-PERIODIC.procedure(
-    f"{ITERATE}(cypherIterate :: STRING, cypherAction :: STRING, config :: MAP) :: {_ITERATED}",
+def _periodic(signature: str, text: str) -> Callable[[_Summary], _Summary]:
+    """Declare a periodic procedure. The decorated function computes its columns."""
+    PERIODIC.procedure(signature, text, writes=True)(_outermost_only)
+    name = signature.partition("(")[0]
+    columns = signature.partition(") :: ")[2]
+    return SUMMARIES.procedure(f"@{name}(outcome :: LIST<ANY>) :: {columns}", "")
+
+
+@_periodic(
+    f"{ITERATE}(cypherIterate :: STRING, cypherAction :: STRING, config :: MAP) :: "
+    "(batches :: INTEGER, total :: INTEGER, timeTaken :: INTEGER, committedOperations :: INTEGER, "
+    "failedOperations :: INTEGER, failedBatches :: INTEGER, retries :: INTEGER, "
+    "errorMessages :: MAP, batch :: MAP, operations :: MAP, wasTerminated :: BOOLEAN, "
+    "failedParams :: MAP, updateStatistics :: MAP)",
     "Runs the second statement for each row of the first and commits after each batch of rows: "
     "{batchSize: 10000, params: {}}.",
-    writes=True,
-)(_outermost_only)
-PERIODIC.procedure(
-    f"{COMMIT}(statement :: STRING, params = {{}} :: MAP) :: {_COMMITTED}",
-    "Runs a statement, which has a LIMIT, and commits it until it returns 0.",
-    writes=True,
-)(_outermost_only)
-
-
-@SUMMARIES.procedure(f"@{ITERATE}(outcome :: LIST<ANY>) :: {_ITERATED}", "")
+)
 def iterated(call: Call, outcome: Any) -> Iterator[Any]:
     found, statistics = outcome
     total = sum(rows for _, _, rows in found)
@@ -444,35 +436,37 @@ def iterated(call: Call, outcome: Any) -> Iterator[Any]:
     )
 
 
-PERIODIC.procedure(
+@_periodic(
+    f"{COMMIT}(statement :: STRING, params = {{}} :: MAP) :: "
+    "(updates :: INTEGER, executions :: INTEGER, runtime :: INTEGER, batches :: INTEGER, "
+    "failedBatches :: INTEGER, batchErrors :: MAP, failedCommits :: INTEGER, "
+    "commitErrors :: MAP, wasTerminated :: BOOLEAN)",
+    "Runs a statement, which has a LIMIT, and commits it until it returns 0.",
+)
+def committed(call: Call, outcome: Any) -> Iterator[Any]:
+    found, _ = outcome
+    executions = sum(1 for each in found if each)
+    yield sum(found), executions, 0, len(found), 0, {}, 0, {}, False
+
+
+@_periodic(
     f"{ITERATE_OF_MEMGRAPH}(input_query :: STRING, running_query :: STRING, config :: MAP) :: "
     f"{_ITERATED_OF_MEMGRAPH}",
     "Runs the second statement for each row of the first and commits after each batch of rows: "
     "{batch_size: 10000}.",
-    writes=True,
-)(_outermost_only)
-
-
-@SUMMARIES.procedure(f"@{ITERATE_OF_MEMGRAPH}(outcome :: LIST<ANY>) :: {_ITERATED_OF_MEMGRAPH}", "")
+)
 def iterated_of_memgraph(call: Call, outcome: Any) -> Iterator[Any]:
     found, _ = outcome
     committed = sum(1 for ok, _, _ in found if ok)
     yield committed == len(found), committed
 
 
-_DELETED = (
-    f"{_ITERATED_OF_MEMGRAPH[:-1]}, number_of_deleted_nodes :: INTEGER, "
-    "number_of_deleted_relationships :: INTEGER)"
-)
-PERIODIC.procedure(
-    f"{DELETE}(config :: MAP) :: {_DELETED}",
+@_periodic(
+    f"{DELETE}(config :: MAP) :: {_ITERATED_OF_MEMGRAPH[:-1]}, "
+    "number_of_deleted_nodes :: INTEGER, number_of_deleted_relationships :: INTEGER)",
     "Deletes nodes with some labels, relationships of some types, or everything, and commits after "
     "each batch: {labels: ['Old'], edge_types: ['OLD'], batch_size: 10000}.",
-    writes=True,
-)(_outermost_only)
-
-
-@SUMMARIES.procedure(f"@{DELETE}(outcome :: LIST<ANY>) :: {_DELETED}", "")
+)
 def deleted(call: Call, outcome: Any) -> Iterator[Any]:
     _, statistics = outcome
     (batches,) = iterated_of_memgraph(call, outcome)
@@ -481,10 +475,3 @@ def deleted(call: Call, outcome: Any) -> Iterator[Any]:
 
 def _tally(total: int, failed: int, errors: dict[str, int]) -> dict[str, Any]:
     return {"total": total, "committed": total - failed, "failed": failed, "errors": errors}
-
-
-@SUMMARIES.procedure(f"@{COMMIT}(outcome :: LIST<ANY>) :: {_COMMITTED}", "")
-def committed(call: Call, outcome: Any) -> Iterator[Any]:
-    found, _ = outcome
-    executions = sum(1 for each in found if each)
-    yield sum(found), executions, 0, len(found), 0, {}, 0, {}, False
