@@ -25,18 +25,6 @@ DATES = Namespace()
 _FORMAT: Final = "yyyy-MM-dd HH:mm:ss"
 _MILLI: Final = 1_000_000
 _SECOND: Final = 1_000 * _MILLI
-# Maps each name of a time unit to the unit's length in nanoseconds.
-_UNITS: Final = {
-    name: nanos
-    for names, nanos in (
-        ("ms milli millis milliseconds", _MILLI),
-        ("s second seconds", _SECOND),
-        ("m minute minutes", 60 * _SECOND),
-        ("h hour hours", 3600 * _SECOND),
-        ("d day days", 86_400 * _SECOND),
-    )
-    for name in names.split()
-}
 _FIELDS: Final = {
     name: field
     for names, field in (
@@ -51,6 +39,15 @@ _FIELDS: Final = {
     )
     for name in names.split()
 }
+_NANOS: Final = {
+    "milli": _MILLI,
+    "second": _SECOND,
+    "minute": 60 * _SECOND,
+    "hour": 3600 * _SECOND,
+    "day": 86_400 * _SECOND,
+}
+# Maps each name of a time unit to the unit's length in nanoseconds.
+_UNITS: Final = {name: _NANOS[field] for name, field in _FIELDS.items() if field in _NANOS}
 # The component of a duration that each pattern letter stands for.
 _DURATION_LETTERS: Final = {
     letter: name

@@ -12,6 +12,7 @@ from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.apoc.support.selection import (
     current_ids,
+    ends_of,
     ids_of,
     nodes_of,
     relationships_of,
@@ -267,10 +268,9 @@ def rel_type(context: Context, rel: Any) -> str | None:
     return rel.type if isinstance(rel, Relationship) else type_names(ids_of([rel]), context)[0]
 
 
-def _end(context: Context, rel: Any, end: int) -> Any:
-    if isinstance(rel, Relationship):
-        return NodeRef((rel.start, rel.end)[end])
-    return NodeRef(np.asarray(context.root.relationship_ends(ids_of([rel]))[end]).item(0))
+def _end(end: int, context: Context, rel: Any) -> NodeRef:
+    ends = (rel.start, rel.end) if isinstance(rel, Relationship) else ends_of(context.root, rel)
+    return NodeRef(ends[end])
 
 
 for _place, _name in enumerate(("startNode", "endNode")):
@@ -278,4 +278,4 @@ for _place, _name in enumerate(("startNode", "endNode")):
         f"apoc.rel.{_name}(rel :: RELATIONSHIP) :: NODE",
         f"The node where a relationship {'ends' if _place else 'begins'}.",
         context=True,
-    )(lambda context, rel, place=_place: _end(context, rel, place))
+    )(partial(_end, _place))

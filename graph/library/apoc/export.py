@@ -15,7 +15,7 @@ from rayft.graph.errors import CypherError
 from rayft.graph.library.apoc.conversions import json_text, json_value
 from rayft.graph.library.apoc.paths import elements
 from rayft.graph.library.apoc.support.definition import Namespace, failure
-from rayft.graph.library.apoc.support.selection import ids_of
+from rayft.graph.library.apoc.support.selection import ends_of, ids_of
 from rayft.graph.library.apoc.support.statements import prepare_statement, rows_of
 from rayft.graph.library.apoc.support.values import check_chars, properties_from, text_of
 from rayft.graph.values.lazy_driver import driver
@@ -57,10 +57,6 @@ def _run(
             raise failure(str(error)) from error
         raise
     return prepared.fields, rows_of(call.execution, prepared, {**(config.get("params") or {})})
-
-
-def _ends(context: Context, relationship: RelationshipRef) -> list[int]:
-    return [end.item(0) for end in context.root.relationship_ends(ids_of([relationship]))]
 
 
 def _type(context: Context, relationship: RelationshipRef) -> Any:
@@ -111,7 +107,7 @@ class _JsonWriter:
         held = properties_from(self.context, relationship)
         self.relationships += 1
         self.properties += len(held)
-        start, end = (self._node(NodeRef(id)) for id in _ends(self.context, relationship))
+        start, end = (self._node(NodeRef(id)) for id in ends_of(self.context.root, relationship))
         parts = {
             "type": "relationship",
             "id": str(relationship.id),
@@ -164,7 +160,7 @@ def _in_cell(context: Context, value: Any) -> Any:
         if type(value) is NodeRef:
             labels = sorted(context.root.labels_of(value.id))
             return {"id": value.id, "labels": labels, "properties": held}
-        start, end = _ends(context, value)
+        start, end = ends_of(context.root, value)
         name = _type(context, value)
         return {"id": value.id, "type": name, "start": start, "end": end, "properties": held}
     if type(value) is PathRef:

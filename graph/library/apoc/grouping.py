@@ -184,7 +184,6 @@ def collapse(call: Call, nodes: Sequence[Any] | None, config: Map | None) -> Ite
     whole = virtual_node_of(context, list(labels), held)
     inside = {node.id for node in chosen}
     found: dict[Any, tuple[Any, str, Any, dict[str, Any]]] = {}
-    merged: set[Any] = set()
     for link in attached_links(root, inside):
         call.budget.check()
         within = link.source in inside and link.target in inside
@@ -193,14 +192,14 @@ def collapse(call: Call, nodes: Sequence[Any] | None, config: Map | None) -> Ite
         ends = tuple(None if end in inside else end for end in (link.source, link.target))
         key = (link.type, *ends) if given.get("mergeVirtualRels", True) else link.id
         source, target = (whole if end is None else NodeRef(end) for end in ends)
-        if key not in found:
+        is_first = key not in found
+        if is_first:
             found[key] = source, link.type, target, dict(link.properties)
         else:
             properties = found[key][3]
             properties.update(_COMBINED.merged(properties, link.properties, True))
-        if counted and (within or key in merged):
+        if counted and (within or not is_first):
             found[key][3]["count"] = found[key][3].get("count", 0) + 1
-        merged.add(key)
     for source, type, target, properties in found.values():
         yield source, virtual_relationship_of(context, source, type, properties, target), target
 

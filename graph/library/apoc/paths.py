@@ -7,7 +7,7 @@ from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.apoc.support.expansion import Expansion
-from rayft.graph.library.apoc.support.selection import ids_of, nodes_of
+from rayft.graph.library.apoc.support.selection import ends_of, ids_of, nodes_of
 from rayft.graph.library.apoc.support.spanning import expanded_nodes, expanded_paths
 from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.storage.reading.interface import GraphReads
@@ -210,8 +210,7 @@ def create(context: Context, start: Any, relationships: Sequence[Any] | None) ->
     for relationship in relationships or ():
         if relationship is None:
             break
-        ends = context.root.relationship_ends(ids_of([relationship]))
-        source, target = (end.item(0) for end in ends)
+        source, target = ends_of(context.root, relationship)
         if nodes[-1] not in (source, target):
             raise ValueError("the relationships do not form a connected path.")
         nodes.append(target if nodes[-1] == source else source)

@@ -23,7 +23,7 @@ from rayft.graph.cypher.syntax.literals import cypher_name
 from rayft.graph.errors import LimitError, too_large
 from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.apoc.support.formatting import formatted
-from rayft.graph.library.apoc.support.selection import ids_of
+from rayft.graph.library.apoc.support.selection import ends_of, ids_of
 from rayft.graph.library.apoc.support.values import check_chars, properties_from, text_of
 from rayft.graph.values.references import NodeRef, RelationshipRef
 from rayft.graph.values.regex_matching import LOCKED_CHARS_MAX, JavaPattern
@@ -642,11 +642,10 @@ def _cypher(context: Context, value: Any, config: dict[str, Any]) -> str | None:
         return f"({name}{labels} {_map(context, properties_from(context, value), config)})"
     if type(value) is RelationshipRef:
         (kind,) = type_names(ids_of([value]), context)
-        sources, targets = context.root.relationship_ends(ids_of([value]))
+        source, target = map(NodeRef, ends_of(context.root, value))
         ends = []
-        for key, end in (("start", sources), ("end", targets)):
+        for key, node in (("start", source), ("end", target)):
             given = config.get(key)
-            node = NodeRef(end.item(0))
             ends.append(f"({cypher_name(str(given))})" if given else _cypher(context, node, config))
         name = cypher_name(str(config["relationship"])) if config.get("relationship") else ""
         inner = _map(context, properties_from(context, value), config)

@@ -38,16 +38,7 @@ FAILED = "Neo.ClientError.Procedure.ProcedureCallFailed"
 _BETWEEN: Final = re.compile(r", (?=\w+ (?:=|::) )")
 _FITTING_MAX = 64
 _WORDS = {"null": None, "true": True, "false": False}
-_KINDS = {
-    "BOOLEAN": "boolean",
-    "FLOAT": "float",
-    "INTEGER": "integer",
-    "MAP": "map",
-    "NODE": "node",
-    "PATH": "path",
-    "RELATIONSHIP": "relationship",
-    "STRING": "string",
-}
+_KINDS = ("BOOLEAN", "FLOAT", "INTEGER", "MAP", "NODE", "PATH", "RELATIONSHIP", "STRING")
 _NODE, _RELATIONSHIP = (NodeRef, Node), (RelationshipRef, Relationship)
 _TYPES: dict[str, tuple[type, ...]] = {
     "BOOLEAN": (bool,),
@@ -302,8 +293,6 @@ class Namespace:
         """
         head, _, result = signature.partition(") :: (")
         name, _, inner = head.rstrip(")").partition("(")
-        if not result:  # a procedure without output columns
-            inner = signature.partition("(")[2].removesuffix(")")
         arguments = _Arguments(name, inner)
         columns = _Arguments(name, result.removesuffix(")"))
         outputs = tuple(zip(columns.names, map(_kind, columns.types), strict=True))
@@ -339,7 +328,7 @@ def _kind(type: str) -> str:
     if type.startswith("LIST<"):
         inner = _kind(type[5:-1])
         return "list" if inner == "any" else f"list of {inner}"
-    return _KINDS.get(type, "any")
+    return type.lower() if type in _KINDS else "any"
 
 
 def failure(message: str) -> GraphError:

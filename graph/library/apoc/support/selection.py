@@ -28,6 +28,12 @@ def ids_of(entities: Any) -> IntArray:
     return np.array([entity.id for entity in entities], dtype=np.int64)
 
 
+def ends_of(root: GraphReads, relationship: Any) -> tuple[int, int]:
+    """The ids of the start and the end node of a stored relationship."""
+    sources, targets = root.relationship_ends(ids_of([relationship]))
+    return sources.item(0), targets.item(0)
+
+
 def nodes_of(root: GraphReads, value: Any) -> Iterator[NodeRef]:
     """Resolve an argument to nodes. It may be a node, an id, an element id, or a list of those.
 
