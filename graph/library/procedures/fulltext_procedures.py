@@ -6,12 +6,12 @@ from typing import Any
 
 from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures, by_name
 from rayft.graph.errors import CypherArgumentError
-from rayft.graph.library.procedures.vector_procedures import call_failed, searched_index
+from rayft.graph.library.procedures.vector_procedures import call_failed, hits_chunk, searched_index
 from rayft.graph.storage.index.analyzers import ANALYZERS
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import FULLTEXT, NODE, RELATIONSHIP
 from rayft.graph.storage.search.fulltext import find_texts
-from rayft.graph.values.vector import Chunk, Kind, Vector
+from rayft.graph.values.vector import Chunk
 
 
 def query_texts(name: str, entity: str, call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
@@ -31,7 +31,6 @@ def query_texts(name: str, entity: str, call: Call, arguments: tuple[Any, ...]) 
     analyzer = options.get("analyzer")
     if analyzer is not None and not (isinstance(analyzer, str) and analyzer in ANALYZERS):
         raise call_failed(name, f"Could not create fulltext analyzer: {analyzer}")
-    kind = Kind.NODE if entity == NODE else Kind.RELATIONSHIP
     stop = None if limit is None else skip + limit
     at = 0
     try:
@@ -40,9 +39,7 @@ def query_texts(name: str, entity: str, call: Call, arguments: tuple[Any, ...]) 
             call.root, index.info, query, check, analyzer, stop, before_long_step=announce
         ):
             first, last = max(skip - at, 0), None if stop is None else stop - at
-            ids, scores = found.numbers[first:last], found.scores[first:last]
-            columns = {entity: Vector(kind, ids), "score": Vector(Kind.FLOAT, scores)}
-            yield Chunk(columns, len(ids))
+            yield hits_chunk(entity, found.numbers[first:last], found.scores[first:last])
             at += len(found.numbers)
             if stop is not None and at >= stop:
                 return

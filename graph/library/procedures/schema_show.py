@@ -189,8 +189,8 @@ def show_procedures(procedures: Procedures) -> dict[str, Procedure]:
     listed = {**procedures, "mg.procedures": _LISTING, "mg.functions": _FUNCTIONS}
     rows: Mapping[str, Callable[[GraphReads], Iterable[Row]]] = {
         "indexes": _index_rows,
-        "constraints": lambda root: map(_constraint_row, _numbered(root.constraints())),
-        CONSTRAINTS_25: lambda root: map(_constraint_row_25, _numbered(root.constraints())),
+        "constraints": _constraint_rows,
+        CONSTRAINTS_25: _constraint_rows_25,
         "procedures": lambda root: [_procedure_row(listed[name]) for name in sorted(listed)],
         "current graph type": lambda root: [
             (specification(root.constraints()), root.schema.is_closed, graph_type_statements(root))
@@ -246,13 +246,12 @@ def show_procedures(procedures: Procedures) -> dict[str, Procedure]:
 
 def shown_indexes(root: GraphReads) -> list[dict[str, Any]]:
     """The rows of SHOW INDEXES, as dictionaries keyed by column name."""
-    rows = _index_rows(root)
-    return [dict(zip(SHOW_COLUMNS["indexes"], row, strict=True)) for row in rows]
+    return [dict(zip(SHOW_COLUMNS["indexes"], row, strict=True)) for row in _index_rows(root)]
 
 
 def shown_constraints(root: GraphReads) -> list[dict[str, Any]]:
     """The rows of SHOW CONSTRAINTS, as dictionaries keyed by column name."""
-    rows = map(_constraint_row, _numbered(root.constraints()))
+    rows = _constraint_rows(root)
     return [dict(zip(SHOW_COLUMNS["constraints"], row, strict=True)) for row in rows]
 
 
@@ -327,36 +326,33 @@ def _numbered(infos: Iterable[Any]) -> list[tuple[int, Any]]:
 
 
 def _index_rows(root: GraphReads) -> Iterator[Row]:
-    return (_index_row(root, number, info) for number, info in _numbered(root.indexes()))
-
-
-def _index_row(root: GraphReads, number: int, info: IndexInfo) -> Row:
-    index = root.schema.indexes[info.name]
-    owner = None if info.constraint is None else root.schema.constraints[info.constraint]
-    provider = _PROVIDERS.get(info.kind, "range-1.0")
-    kind = {LABEL: "LOOKUP", UNIQUE: "RANGE"}.get(info.kind, info.kind.upper())
-    config: dict[str, Any] = dict(info.options)
-    if kind == "VECTOR" and info.properties[1:]:
-        # Without this entry, neo4j-graphrag sends no SEARCH with a filter.
-        config["vector.filterable_properties"] = [*map(dotted, info.properties[1:])]
-    return (
-        number,
-        info.name,
-        index.state,
-        index.built,
-        kind,
-        info.entity.upper(),
-        list(info.labels) if info.label else None,
-        [*map(dotted, info.properties)] or None,
-        provider,
-        info.constraint,
-        None,
-        None,
-        None,
-        {"indexConfig": config, "indexProvider": provider},
-        "",
-        _create_index(info, kind) if owner is None else _create_constraint(owner),
-    )
+    for number, info in _numbered(root.indexes()):
+        index = root.schema.indexes[info.name]
+        owner = None if info.constraint is None else root.schema.constraints[info.constraint]
+        provider = _PROVIDERS.get(info.kind, "range-1.0")
+        kind = {LABEL: "LOOKUP", UNIQUE: "RANGE"}.get(info.kind, info.kind.upper())
+        config: dict[str, Any] = dict(info.options)
+        if kind == "VECTOR" and info.properties[1:]:
+            # Without this entry, neo4j-graphrag sends no SEARCH with a filter.
+            config["vector.filterable_properties"] = [*map(dotted, info.properties[1:])]
+        yield (
+            number,
+            info.name,
+            index.state,
+            index.built,
+            kind,
+            info.entity.upper(),
+            list(info.labels) if info.label else None,
+            [*map(dotted, info.properties)] or None,
+            provider,
+            info.constraint,
+            None,
+            None,
+            None,
+            {"indexConfig": config, "indexProvider": provider},
+            "",
+            _create_index(info, kind) if owner is None else _create_constraint(owner),
+        )
 
 
 def _create_index(info: IndexInfo, kind: str) -> str:
@@ -414,32 +410,31 @@ def _index_info(root: GraphReads) -> Iterator[Row]:
 # constraints
 
 
-def _constraint_row(numbered: tuple[int, ConstraintInfo]) -> Row:
-    number, info = numbered
-    options = {"indexConfig": {}, "indexProvider": "range-1.0"} if info.indexed else None
-    return (
-        number,
-        info.name,
-        _RULES[info.kind][info.entity != NODE],
-        info.entity.upper(),
-        [info.label],
-        list(info.properties) or None,
-        info.name if info.indexed else None,
-        info.type if info.kind == TYPE else None,
-        options,
-        None if info.is_dependent else _create_constraint(info),
-        info.enforced_label or None,
-        "undesignated" if info.indexed else "dependent" if info.is_dependent else "independent",
-    )
+def _constraint_rows(root: GraphReads) -> Iterator[Row]:
+    for number, info in _numbered(root.constraints()):
+        options = {"indexConfig": {}, "indexProvider": "range-1.0"} if info.indexed else None
+        yield (
+            number,
+            info.name,
+            _RULES[info.kind][info.entity != NODE],
+            info.entity.upper(),
+            [info.label],
+            list(info.properties) or None,
+            info.name if info.indexed else None,
+            info.type if info.kind == TYPE else None,
+            options,
+            None if info.is_dependent else _create_constraint(info),
+            info.enforced_label or None,
+            "undesignated" if info.indexed else "dependent" if info.is_dependent else "independent",
+        )
 
 
-def _constraint_row_25(numbered: tuple[int, ConstraintInfo]) -> Row:
-    """A row of SHOW CONSTRAINTS in Cypher 25, which has other columns and type names."""
-    *begin, owned, data_type, options, made, label, classification = _constraint_row(numbered)
-    if numbered[1].kind == UNIQUE:
-        begin[2] = f"{numbered[1].entity.upper()}_PROPERTY_UNIQUENESS"
-    options = options and {"indexConfig": {}}
-    return (*begin, label, classification, owned, data_type, options, made)
+def _constraint_rows_25(root: GraphReads) -> Iterator[Row]:
+    """The rows of SHOW CONSTRAINTS in Cypher 25, which has other columns and type names."""
+    for *begin, owned, data_type, options, made, label, classification in _constraint_rows(root):
+        if begin[2] in _RULES[UNIQUE]:
+            begin[2] = f"{begin[3]}_PROPERTY_UNIQUENESS"
+        yield *begin, label, classification, owned, data_type, options and {"indexConfig": {}}, made
 
 
 def _create_constraint(info: ConstraintInfo) -> str:

@@ -24,10 +24,10 @@ FUNCTION_COLUMNS = (
 
 def function_rows(*built_in: bool) -> Iterable[tuple[Any, ...]]:
     """The rows of the functions whose column ``isBuiltIn`` has one of these values."""
-    return [_function_row(function) for function in descriptions() if function.built_in in built_in]
+    return [function_row(function) for function in descriptions() if function.built_in in built_in]
 
 
-def _function_row(function: Description) -> tuple[Any, ...]:
+def function_row(function: Description) -> tuple[Any, ...]:
     arguments = [
         {
             "name": name,

@@ -17,6 +17,7 @@ from rayft.graph.cypher.functions.descriptions import Description
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.procedure import Call, Procedure, chunk_of
 from rayft.graph.errors import CypherTypeError
+from rayft.graph.library.procedures.show_functions import function_row
 from rayft.graph.storage.overlay import NeedsRootError, Overlay
 from rayft.graph.storage.reading.recorded import RecordedReads
 from rayft.graph.values import UUID, Node, NumberVector, Path, Relationship
@@ -164,21 +165,11 @@ def with_user_functions(
 
 
 def _function_row(description: Description, columns: Sequence[str]) -> tuple[Any, ...]:
-    values: dict[str, Any] = {
-        "name": description.name,
-        "category": description.category,
-        "description": description.text,
-        "signature": description.signature,
-        "isBuiltIn": False,
-        "argumentDescription": [
-            {"name": name, "type": kind, "description": f"{name} :: {kind}", "isDeprecated": False}
-            for name, kind, _ in description.arguments()
-        ],
-        "returnDescription": description.result,
-        "aggregating": False,
-        "isDeprecated": False,
-    }
-    return tuple(values.get(column) for column in columns)
+    values = dict(zip(columns, function_row(description), strict=True))
+    values["isBuiltIn"] = False
+    for argument in values["argumentDescription"]:
+        argument.pop("default", None)  # the signature has only dots in its place
+    return tuple(values.values())
 
 
 def error_text(error: BaseException) -> str:

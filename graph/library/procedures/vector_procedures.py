@@ -63,7 +63,7 @@ def hits_chunk(entity: str, ids: IntArray, scores: npt.NDArray[Any]) -> Chunk:
     """The rows of a search: nodes or relationships, and their scores."""
     columns = {
         entity: Vector(Kind.NODE if entity == NODE else Kind.RELATIONSHIP, ids),
-        "score": Vector(Kind.FLOAT, scores.astype(np.float64)),
+        "score": Vector(Kind.FLOAT, scores.astype(np.float64, copy=False)),
     }
     return Chunk(columns, len(ids))
 
@@ -84,12 +84,8 @@ def query_vectors(name: str, entity: str, call: Call, arguments: tuple[Any, ...]
         raise call_failed(name, f"'{what}' must not be null")
     if count < 1:
         raise call_failed(name, "'numberOfNearestNeighbours' must be positive")
-    if isinstance(query, (list, tuple)) and index.dimensions not in (None, len(query)):
-        raise call_failed(
-            name,
-            f"Index query vector has {len(query)} dimensions, but indexed vectors have "
-            f"{index.dimensions}.",
-        )
+    if isinstance(query, (list, tuple)):
+        _check_dimensions(name, index, len(query))
     numbers = numbers_of(query)
     vector = None if numbers is None else index.normalised(numbers)
     if vector is None:
@@ -97,15 +93,19 @@ def query_vectors(name: str, entity: str, call: Call, arguments: tuple[Any, ...]
             name,
             "Vector must only contain finite values, and have positive and finite l2-norm.",
         )
-    if index.dimensions not in (None, len(vector)):
-        raise call_failed(
-            name,
-            f"Index query vector has {len(vector)} dimensions, but indexed vectors have "
-            f"{index.dimensions}.",
-        )
+    _check_dimensions(name, index, len(vector))
     return hits_chunk(
         entity, *vector_search.nearest(call.root, index.info, vector, count, budget=call.budget)
     )
+
+
+def _check_dimensions(name: str, index: VectorIndex, count: int) -> None:
+    if index.dimensions not in (None, count):
+        raise call_failed(
+            name,
+            f"Index query vector has {count} dimensions, but indexed vectors have "
+            f"{index.dimensions}.",
+        )
 
 
 def _query(entity: str) -> Procedure:
