@@ -30,7 +30,6 @@ from rayft.graph.cypher.reports.plan_text import plan_text
 from rayft.graph.cypher.reports.remark_notifications import is_empty, notifications_of
 from rayft.graph.cypher.reports.vector_lengths import length_warnings
 from rayft.graph.cypher.runtime.budget import Budget, Loan, QueryLimits, chunk_bytes
-from rayft.graph.cypher.runtime.deleted_relationships import DeletedRelationships
 from rayft.graph.cypher.runtime.evaluation import Context, missing_parameter
 from rayft.graph.cypher.statements.division import one_part
 from rayft.graph.cypher.statements.measurements import RunValues
@@ -43,7 +42,6 @@ from rayft.graph.result import Batch, Result, VectorBatch
 from rayft.graph.storage.adjacency.hubs import ChargedLists
 from rayft.graph.storage.cells.stored_values import CacheShare
 from rayft.graph.storage.overlay import Overlay
-from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import VECTOR
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import Counters, WriteSet
@@ -486,15 +484,15 @@ class Transaction:
         try:
             with ChargedLists(execution.budget):
                 for chunk in (prepared.operator or executable.operator).stream(execution):
-                    if prepared.held:
-                        execution.budget.charge(chunk_bytes(chunk))
-                        vectors: Any = [chunk.columns[name] for name in executable.fields]
-                        batches.append((chunk.length, vectors))
-                    elif executable.fields:
-                        execution.budget.charge(chunk_bytes(chunk))
+                    if not (prepared.held or executable.fields):
+                        continue
+                    execution.budget.charge(chunk_bytes(chunk))
+                    columns: Any = [chunk.columns[name] for name in executable.fields]
+                    if not prepared.held:
                         source = execution.context.deleted_relationships or self.root
                         check = execution.budget.check
-                        batches.append(_materialised(chunk, executable.fields, source, check))
+                        columns = [materialise_column(one, source, check) for one in columns]
+                    batches.append((chunk.length, columns))
         finally:
             execution.budget.close_files()
         writer.check_unique()
@@ -633,24 +631,19 @@ class _ReadCursor:
         return self
 
     def __next__(self) -> Batch:
-        try:
-            with self._share, ChargedLists(self._budget):
-                return _materialised(
-                    next(self._chunks), self._fields, self._root, self._budget.check
-                )
-        except BaseException:
-            self.finished = True
-            self._budget.close_files()
-            raise
+        return self._next(materialise_column)
 
     def next_vectors(self, rows: int) -> VectorBatch:
         """The next rows as vectors, about ``rows`` at most (see ``Result.next_vectors``)."""
         self._rows[0] = rows
+        return self._next(result_column)
+
+    def _next[Column](self, convert: Callable[..., Column]) -> tuple[int, list[Column]]:
         try:
             with self._share, ChargedLists(self._budget):
                 chunk = next(self._chunks)
                 return chunk.length, [
-                    result_column(chunk.columns[name], self._root, self._budget.check)
+                    convert(chunk.columns[name], self._root, self._budget.check)
                     for name in self._fields
                 ]
         except BaseException:
@@ -678,16 +671,6 @@ def _open(reference: weakref.ref[_ReadCursor]) -> bool:
     return cursor is not None and not cursor.finished
 
 
-def _materialised(
-    chunk: Chunk,
-    fields: tuple[str, ...],
-    root: GraphReads | DeletedRelationships,
-    check: Callable[[], None],
-) -> Batch:
-    columns = chunk.columns
-    return chunk.length, [materialise_column(columns[name], root, check) for name in fields]
-
-
 def _drained(cursor: _ReadCursor) -> Iterator[Batch]:
     """Run a read without columns, such as a void procedure, to its end, and yield no rows."""
     for _ in cursor:
@@ -703,19 +686,14 @@ def _result(
     counters: Counters | None,
     vectors: Callable[[int], VectorBatch] | None = None,
 ) -> Result:
-    if prepared.mode is not Mode.PROFILE:
-        result = Result(prepared.fields, batches, prepared.query_type, counters, vectors=vectors)
-    else:
-        result = Result(
-            prepared.fields,
-            batches,
-            prepared.query_type,
-            counters,
-            lambda: describe(
-                executable.plan, executable.fields, prepared.literals, execution.profile
-            ),
-            profiled=True,
+    result = Result(prepared.fields, batches, prepared.query_type, counters)
+    if prepared.mode is Mode.PROFILE:
+        result.profiled = True
+        result.describe = lambda: describe(
+            executable.plan, executable.fields, prepared.literals, execution.profile
         )
+    else:
+        result.vectors = vectors
     result.met = execution.context.notifications
     return result
 
