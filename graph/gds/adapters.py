@@ -258,6 +258,8 @@ def _components(run: Invocation) -> AlgorithmResult:
 
     found = run.compute("component", PagedGraph(graph.ids, pages))["component"]
     if seeds is not None and len(seeds):  # a component keeps its least seed, or gets a new number
+        if int(seeds.max()) + int(found.max()) >= np.iinfo(np.int64).max:
+            raise refusal(f"The seed {seeds.max()} leaves no ids above it. Use smaller seeds.")
         numbers = np.arange(found.max() + 1) + max(seeds.max(), -1) + 1
         np.minimum.at(numbers, found[seeds >= 0], seeds[seeds >= 0])
         found = numbers[found]

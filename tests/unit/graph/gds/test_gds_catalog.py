@@ -159,6 +159,17 @@ def test_seeds_name_components_and_join_them():
     assert list(found.values()) == [0, 0, 1, 1, 1, 2]
 
 
+def test_a_seed_must_leave_ids_for_the_components():
+    def components(seed):
+        project = "CALL gds.graph.project('g', '*', '*', {nodeProperties: 's'})"
+        database = Database(f"CREATE ({{s: {seed}}}), ({{s: 3}}), ()", project)
+        return list(database.values("wcc", seedProperty="s").values())
+
+    assert components(2**63 - 4) == [2**63 - 4, 3, 2**63 - 1]
+    with pytest.raises(GraphError, match="Use smaller seeds"):
+        components(2**63 - 3)
+
+
 def test_one_statement_projects_computes_writes_and_drops(database):
     assert database.tuples(
         "MATCH (a:Person)-->(b) WITH gds.graph.project('g', a, b) AS g "
