@@ -15,7 +15,7 @@ import numpy as np
 import numpy.typing as npt
 
 from rayft._lazy_modules import LazyModule
-from rayft.graph.values.text_vector import TextVector
+from rayft.graph.values.text_vector import Dictionary, TextVector
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, ObjectArray, Vector
 
 if TYPE_CHECKING:
@@ -48,6 +48,23 @@ class _Strings:
     def __init__(self, array: Array) -> None:
         self.array = array
         self.objects: ObjectArray | None = None
+
+
+class _ArrayDictionary(Dictionary):
+    """Presents an array as a dictionary, in which its string i has the code i + 1."""
+
+    def __init__(self, strings: _Strings) -> None:
+        self._strings = strings
+
+    @property
+    def code_count(self) -> int:
+        return len(self._strings.array) + 1
+
+    def array(self, codes: IntArray) -> Array | None:
+        return ArrowTexts(self._strings, codes - 1).array()
+
+    def take(self, codes: IntArray) -> ObjectArray:
+        return ArrowTexts(self._strings, codes - 1).data
 
 
 class ArrowTexts(Vector):
@@ -106,6 +123,10 @@ class ArrowTexts(Vector):
         if (offsets[1:].take(places) - offsets.take(places)).sum() > KERNEL_BYTES_MAX:
             return None
         return taken(array, places)
+
+    def coded(self) -> TextVector:
+        """The same strings, with their array as the dictionary."""
+        return TextVector(self._rows() + 1, _ArrayDictionary(self._strings))
 
     def dictionary_encoded(self) -> tuple[list[str | None], IntArray] | None:
         """The distinct values in order of appearance, and each row's index among them."""

@@ -103,7 +103,7 @@ class CallNode(Compiled):
     def _for_dictionary(self, vectors: list[Vector], _: int, context: Context) -> Vector | None:
         def computed(texts: Vector) -> Vector | None:
             found = self._by_kernel(self._with(vectors, texts), len(texts), context)
-            return TextList().add(found) if found and found.kind is Kind.STRING else found
+            return found.coded() if isinstance(found, ArrowTexts) else found
 
         column = vectors[self.varying]
         is_suited = is_for_kernels(column) and not context.may_hold_entities(self.parameters)

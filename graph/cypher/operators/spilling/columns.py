@@ -22,6 +22,7 @@ from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.cypher.runtime.evaluation import LARGE_VALUE
 from rayft.graph.cypher.runtime.part_codec import pack_value, unpack_value
 from rayft.graph.errors import GraphError
+from rayft.graph.storage.cells.heap_texts import HeapTexts
 from rayft.graph.values.arrays import distinct_objects
 from rayft.graph.values.nested.lazy_lists import LazyLists
 from rayft.graph.values.nested.list_tables import FlatLists, ListTable
@@ -30,7 +31,7 @@ from rayft.graph.values.nested.structs import StructVector
 from rayft.graph.values.references import PathRef, Work, objects
 from rayft.graph.values.sizes import own_bytes
 from rayft.graph.values.temporal.vector import TemporalVector
-from rayft.graph.values.text_vector import TextList, TextVector
+from rayft.graph.values.text_vector import TextVector
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
 # Estimated sizes: the overhead of a vector, the overhead of a string, and one list element. An
@@ -52,7 +53,7 @@ _NUMBERS = frozenset((type(None), bool, int, float))
 
 def is_stored_text(vector: Vector) -> bool:
     """Whether a vector of strings is encoded with one of the graph's own string dictionaries."""
-    return isinstance(vector, TextVector) and not isinstance(vector.dictionary, TextList)
+    return isinstance(vector, TextVector) and isinstance(vector.dictionary, HeapTexts)
 
 
 class ColumnCodec:
