@@ -322,7 +322,8 @@ def among_texts(members: list[str], column: Vector) -> Vector | None:
 
 def distinct_texts(column: Vector) -> Vector | None:
     present = column.take(~column.null_mask())
-    return to_vector(compute.unique(texts)) if present and (texts := text_array(present)) else None
+    texts = text_array(present) if len(present) else None
+    return None if texts is None else to_vector(texts.dictionary_encode().dictionary)
 
 
 def text_places(members: Vector, column: Vector) -> Vector | None:
