@@ -296,7 +296,7 @@ class PartialSumAggregate(SumAggregate):
 class PathCountAggregate(SumAggregate):
     """Adds up the path counts of rows. On overflow it fails, whereas ``sum`` gives a Float."""
 
-    def finish(self, state: AggregateState, group_count: int) -> Vector:
+    def finish(self, state: SumState, group_count: int) -> Vector:
         counts = super().finish(state, group_count)
         if counts.kind is not Kind.INT:
             raise too_many_paths()
