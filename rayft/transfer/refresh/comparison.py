@@ -41,7 +41,7 @@ from rayft.transfer.refresh.stored import StoredEntities, check_readable, joined
 from rayft.transfer.refresh.unclaimed import Sparing
 from rayft.transfer.table_import import Key, check_kept_keys, sources_of
 
-_OF_NAMED_PARTS = "named parts have loaded. Only a named part can take them, so name this input's"
+_OF_NAMED_PARTS = "named parts have loaded (for these, name this input's part in place of take)"
 
 
 class TableComparison:
