@@ -328,9 +328,9 @@ def distinct_texts(column: Vector) -> Vector | None:
 
 def text_places(members: Vector, column: Vector) -> Vector | None:
     """Find the position of each string among ``members``, or -1."""
-    if (texts := text_array(column)) is None:
+    if (wanted := text_array(members)) is None or (texts := text_array(column)) is None:
         return None
-    places = compute.index_in(texts, text_array(members))
+    places = compute.index_in(texts, wanted)
     return to_vector(compute.coalesce(places, from_numbers(np.array([-1], np.int32))[0]))
 
 

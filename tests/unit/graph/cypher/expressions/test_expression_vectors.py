@@ -289,6 +289,13 @@ def test_a_join_by_strings_of_arrow(monkeypatch, hashed_per_key):
     assert not list(JoinTable([nulls]).matches([nulls], 3))
 
 
+def test_a_join_by_strings_with_more_bytes_than_a_kernel_takes(monkeypatch):
+    monkeypatch.setattr(join_table, "KERNEL_ROWS_MIN", 2)
+    monkeypatch.setattr("rayft.graph.values.arrow_texts.KERNEL_BYTES_MAX", 10)
+    keys = [["中文", "日本", "中文", "한국"]]
+    assert joins_equal_rows(keys, keys, column, lambda some: TextList().add(column(some))) == 6
+
+
 def test_a_join_by_dates_and_by_several_keys():
     def in_cells(values):
         return as_cells(column(values)) or column(values)
