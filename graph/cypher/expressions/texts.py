@@ -36,7 +36,7 @@ _KEPT_CHARS_MAX = 1 << 20  # drawn: 0..64
 # ``_KEPT_BYTES`` is the typical size of one operation's cache. ``_HELD_BYTES_MAX`` limits all
 # caches and code tables of a run. A code table is an array with one entry for each dictionary code.
 _KEPT_BYTES, _HELD_BYTES_MAX = 2 << 20, 128 << 20
-_CODE_BYTES = 64  # the typical size of one result
+_CODE_BYTES = 128  # the typical size of one result
 # The maximum number of entries in a code table, per row of the chunk.
 _PLACES_PER_ROW = 4_096
 # An operation builds no code table until it has seen this many rows, unless the rows far
@@ -151,7 +151,8 @@ def for_dictionaries[Table](
     rows += sum(map(len, coded))
     count = sum(sizes.values())
     if table is None and rows >= _ROWS_PER_CODE * count and 0 < count <= _WHOLE_CODES_MAX:
-        texts = _may_hold(node, coded[0], _CODE_BYTES * count, context) and _all_texts(sizes)
+        room = min(_HELD_BYTES_MAX, context.budget.left_bytes)
+        texts = _may_hold(node, coded[0], _CODE_BYTES * count, context, room) and _all_texts(sizes)
         table = (texts and kernel(texts)) or False
     context.cache[node, for_dictionaries] = list(sizes.items()), rows, table
     if not table:
@@ -181,7 +182,13 @@ def _is_small(node: Compiled, vector: TextVector, context: Context) -> bool:
     return bool(rows < min(_FIRST_ROWS, 4 * vector.dictionary.code_count))
 
 
-def _may_hold(node: Hashable, vector: TextVector, size_bytes: int, context: Context) -> bool:
+def _may_hold(
+    node: Hashable,
+    vector: TextVector,
+    size_bytes: int,
+    context: Context,
+    room_bytes: int = _HELD_BYTES_MAX,
+) -> bool:
     """Reserve ``size_bytes`` for an operation's code table, or return False if that is too much.
 
     The reservation replaces any earlier one of the same operation.
@@ -189,7 +196,7 @@ def _may_hold(node: Hashable, vector: TextVector, size_bytes: int, context: Cont
     held: dict[Hashable, int] = context.cache.setdefault(_may_hold, {})
     if vector.dictionary.code_count > _PLACES_PER_ROW * len(vector):
         return False
-    if sum(held.values()) - held.get(node, 0) + size_bytes > _HELD_BYTES_MAX:
+    if sum(held.values()) - held.get(node, 0) + size_bytes > room_bytes:
         return False
     held[node] = size_bytes
     return True

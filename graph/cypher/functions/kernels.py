@@ -2,9 +2,10 @@
 
 A function names its kernel by ``kernel=``. The kernel gets the context, the first argument as a
 column without nulls, and the other arguments as constants that are not null. One of ``OF_COLUMNS``
-also gets the calling node, and all arguments as vectors, a constant as one row. A kernel
-answers only for inputs on which it is known to equal the function's plain definition. For any other
-input, and for one that would raise an error, it returns None, and the plain definition decides.
+also gets the calling node, and all arguments as vectors, a constant as one row.
+
+A kernel answers only for inputs on which it is known to equal the function's plain definition. For
+any other input, and for one that would raise an error, it returns None, and the definition decides.
 """
 
 import hashlib

@@ -25,11 +25,14 @@ from rayft.graph.values.vector import Kind, Vector
 
 # The kernels here need eight bytes for each letter, and take at most so many letters at once.
 _LETTERS_MAX = 1 << 20  # drawn: 4_000..16
+# Longer strings have nearly all bits of a signature, and longer parts are copied faster whole.
+_SIGNED_MEAN_MAX = 64
+_CUT_MEAN_MAX = 32  # drawn: 1_000..2
 
 
 def _signatures(column: Vector) -> Vector | None:
     """Set one of 64 bits for each two adjacent bytes. A string has all bits of its parts."""
-    if (array := text_array(column)) is None:
+    if (array := text_array(column)) is None or byte_lengths(array).mean() > _SIGNED_MEAN_MAX:
         return None
     found = np.empty(len(array), np.int64)
     for rows in pieces(byte_lengths(array), _LETTERS_MAX):
@@ -50,13 +53,13 @@ def _searched(method: Any, missed: Any, context: Context, node: object, *columns
     length = max(map(len, columns))
     if signatures := for_dictionaries((node, _signatures), columns[:2], _signatures, context):
         rows = np.flatnonzero((signatures[1].data & ~signatures[0].data) == 0)
+    found = np.full(length, columns[0].data if missed is None else missed)
     texts = [(each.take(rows) if len(each) > 1 else each).data.tolist() for each in columns]
     if missed is None:
         first, last = (max(map(len, some), default=0) + 1 for some in (texts[0], texts[-1]))
         if first * last > TEXT_BYTES_MAX:  # a string may grow so much
             return None
         context.budget.expect(first * last * length)
-    found = np.full(length, columns[0].data if missed is None else missed)
     sides = [cycle(some) if len(some) == 1 else some for some in texts]
     results = paced(map(method, *sides), context)
     found[rows] = np.fromiter(results, found.dtype, len(found[rows]))
@@ -71,7 +74,7 @@ def _cut(bounds: Any, context: Context, node: object, column: Vector, *counts: V
         return None
     numbers = (np.minimum(each.data, TEXT_BYTES_MAX) for each in counts)
     starts, ends = (np.clip(each, 0, texts.lengths) for each in bounds(texts.lengths, *numbers))
-    if (sizes := ends - starts).sum() > _LETTERS_MAX:
+    if (sizes := ends - starts).sum() > min(_LETTERS_MAX, _CUT_MEAN_MAX * len(starts)):
         return None
     units = texts.units.take(spans(texts.starts.take(texts.places) + starts, sizes))
     context.budget.expect(2 * units.nbytes)

@@ -68,6 +68,10 @@ class EvaluationBudget(Protocol):
 
     lent_bytes: int
 
+    @property
+    def left_bytes(self) -> int:
+        """The bytes that remain before the statement reaches its memory limit."""
+
     def check(self) -> None:
         """Raises LimitError when the time is up or the statement was cancelled."""
 
@@ -100,6 +104,7 @@ class _NoBudget:
     """The budget of constant folding and of tests, which counts nothing and allows everything."""
 
     lent_bytes = 0
+    left_bytes = 2**63
 
     def seconds(self) -> float:
         return 0.0

@@ -491,6 +491,26 @@ def test_the_parts_of_pairs_equal_the_plain_way(kernel, result, answered, monkey
                 assert len(signed) == (kernel not in CUTS), (name, a, b)
 
 
+def test_a_dictionary_is_taken_whole_only_if_the_budget_has_room(monkeypatch):
+    monkeypatch.setattr(texts, "_ROWS_PER_CODE", 0)
+    column = text_vector.TextList().add(Vector.from_values(list("abcd")))
+    for missing in (0, 1):
+        budget = SimpleNamespace(left_bytes=4 * texts._CODE_BYTES - missing)
+        context = SimpleNamespace(cache={}, budget=budget)
+        found = texts.for_dictionaries("node", [column], kernels.text_ranks, context)
+        assert (found and found[0].to_list()) == (None if missing else [1, 2, 3, 4])
+
+
+@pytest.mark.parametrize("excess", [0, 1])
+def test_long_strings_get_no_signatures_and_long_parts_no_cut(excess, answered):
+    column = Vector.from_values(["a" * (substring_kernels._SIGNED_MEAN_MAX + excess)] * 4)
+    assert (substring_kernels._signatures(column) is None) == excess
+    size = substring_kernels._CUT_MEAN_MAX + excess
+    statement = "UNWIND $rows AS row RETURN left(row[0], row[1])"
+    assert Graph().fork(ROWS).run(statement, rows=[["a" * 99, size]] * 4) == [("a" * size,)] * 4
+    assert answered["left", 2] == 1 - excess
+
+
 def test_a_join_gives_a_kernel_its_held_rows_chunk_by_chunk(monkeypatch):
     lengths = []
     split = kernels.KERNELS["split"]
