@@ -8,6 +8,12 @@ Ray has no such way to start workers, and without it three idle servers take 1,2
 As a program, this module is that process, the fork server. It is started before the node, and
 imports while Ray starts. Ray runs a command for each worker (``worker_start.py`` here), which hands
 its arguments, environment and open files to the fork server.
+
+Two processes with one worker's id would crash each other, so that command alone decides how the
+worker starts. It also hands over the reading end of a pipe, and the fork runs the worker only after
+it has read ``PROCEED`` there. A command that gives up waiting closes the pipe instead, and starts
+the worker itself.
+
 After an upgrade has changed the imported files, workers are no longer forked. They start normally,
 and import the new version.
 """
@@ -31,6 +37,7 @@ from pathlib import Path
 from typing import Any
 
 from rayft.actors.platform.jemalloc import shipped_with_ray, with_jemalloc
+from rayft.actors.platform.worker_start import PROCEED
 
 PREPARED = (
     "ray._private.workers.default_worker",
@@ -43,6 +50,7 @@ WAITING_MAX = 128
 REQUEST_SECONDS_MAX = 5.0
 REQUEST_BYTES_MAX = 4 * 2**20
 STANDARD_FILES = 3
+REQUEST_FILES = STANDARD_FILES + 1  # the last one is the pipe for the requester's decision
 FILES_MAX = 1024
 
 
@@ -115,8 +123,7 @@ class _Forks:
                 request, files = _receive(connection)
             except OSError, ValueError:
                 return  # the requester falls back to Ray's usual start
-            late = time.monotonic() > request["until"]  # the requester has fallen back already
-            child = -1 if late or self._outdated() else os.fork()
+            child = -1 if self._outdated() else os.fork()
             if child:
                 for file in files:
                     os.close(file)
@@ -124,7 +131,10 @@ class _Forks:
                     with suppress(OSError):
                         connection.sendall(b"%d" % child)
                 return
-        _become(request, files)
+        *standard_files, decision = files
+        if os.read(decision, len(PROCEED)) != PROCEED:
+            os._exit(0)  # the requester has started the worker itself, or has been killed
+        _become(request, standard_files)
 
     def _outdated(self) -> bool:
         """Whether a module's file has changed since it was imported."""
@@ -146,14 +156,14 @@ def _module_files() -> dict[str, tuple[int, int, int]]:
 
 
 def _receive(connection: socket.socket) -> tuple[dict[str, Any], list[int]]:
-    """Read a request of ``worker_start.py``, and return it with the standard file descriptors.
+    """Read a request of ``worker_start.py``, and return it with its file descriptors.
 
     The request is JSON up to the end of the stream. The descriptors arrive with its first bytes.
 
     Raises:
         ValueError: the data is not a valid request.
     """
-    data, ancillary, _, _ = connection.recvmsg(65536, socket.CMSG_SPACE(STANDARD_FILES * 4))
+    data, ancillary, _, _ = connection.recvmsg(65536, socket.CMSG_SPACE(REQUEST_FILES * 4))
     files = array.array("i")
     for level, kind, content in ancillary:
         if level == socket.SOL_SOCKET and kind == socket.SCM_RIGHTS:
@@ -163,7 +173,7 @@ def _receive(connection: socket.socket) -> tuple[dict[str, Any], list[int]]:
         while data and len(whole) <= REQUEST_BYTES_MAX:
             data = connection.recv(65536)
             whole += data
-        if len(files) != STANDARD_FILES or len(whole) > REQUEST_BYTES_MAX:
+        if len(files) != REQUEST_FILES or len(whole) > REQUEST_BYTES_MAX:
             raise ValueError("the message is not a request to start a worker")
         return json.loads(whole), list(files)
     except BaseException:

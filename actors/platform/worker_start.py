@@ -11,10 +11,10 @@ import os
 import resource
 import socket
 import sys
-import time
 
 # The fork server answers once it has imported everything.
 ANSWER_SECONDS_MAX = 30.0
+PROCEED = b"+"  # tells the fork that it is the worker
 CONTEXT = "--serialized-runtime-env-context="
 LANGUAGE = "--language="
 # On a node that users' jobs may share, this variable names the file with the database's job id.
@@ -54,29 +54,41 @@ def _is_for_the_database() -> bool:
 
 
 def _fork(path: str, command: list[str]) -> bool:
-    """Ask the fork server to start the worker, and return whether it has done so."""
+    """Ask the fork server to start the worker. If this returns False, no fork will ever run it."""
     request = {
         "command": command,
         "environment": dict(os.environ),
         "directory": os.getcwd(),
         "open_files": resource.getrlimit(resource.RLIMIT_NOFILE),  # Ray has raised the limit
-        "until": time.monotonic() + ANSWER_SECONDS_MAX,
     }
+    data = json.dumps(request).encode()
+    reading, writing = os.pipe()
     try:
         with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
             connection.settimeout(ANSWER_SECONDS_MAX)
-            connection.connect(path)
-            data = json.dumps(request).encode()
-            sent = socket.send_fds(connection, [data], [0, 1, 2])
+            try:
+                connection.connect(path)
+                sent = socket.send_fds(connection, [data], [0, 1, 2, reading])
+            finally:
+                os.close(reading)  # so that the write below fails if the fork has died
             connection.sendall(data[sent:])
             connection.shutdown(socket.SHUT_WR)
-            return bool(connection.recv(32))
+            if not connection.recv(32):
+                return False
+        os.write(writing, PROCEED)
     except OSError:
         return False
+    finally:
+        os.close(writing)
+    return True
+
+
+def main(server: str, *usual: str) -> None:
+    """Have the fork server at the socket ``server`` start the worker, or run Ray's own command."""
+    forked = worker_command(list(usual[1:]))
+    if forked is None or not _is_for_the_database() or not _fork(server, forked):
+        os.execv(sys.executable, [sys.executable, *usual])  # noqa: S606  # Ray's own command
 
 
 if __name__ == "__main__":
-    server, *usual = sys.argv[1:]
-    forked = worker_command(usual[1:])
-    if forked is None or not _is_for_the_database() or not _fork(server, forked):
-        os.execv(sys.executable, [sys.executable, *usual])  # noqa: S606  # Ray's own command
+    main(*sys.argv[1:])

@@ -27,6 +27,20 @@ print(json.dumps([sys.argv[1:], os.environ.get("MARK"), os.getcwd(), os.getpgid(
                   os.getppid(), __name__, sorted(map(int, os.listdir("/proc/self/fd")))]))
 print("an error", file=sys.stderr)
 """
+# The fork server stalls in the middle of a request, until something opens this named pipe.
+STALLS_BEFORE_FORKING = """
+import os
+def stall():
+    if os.path.exists({pipe!r}):
+        open({pipe!r}).close()
+os.register_at_fork(before=stall)
+"""
+IMPATIENT_START = """
+import sys
+from rayft.actors.platform import worker_start
+worker_start.ANSWER_SECONDS_MAX = 0.3
+worker_start.main(*sys.argv[1:])
+"""
 CONTEXT = "--serialized-runtime-env-context="
 PYTHON = "--language=PYTHON"
 
@@ -88,6 +102,30 @@ def test_a_version_that_was_installed_meanwhile_is_imported(forks, tmp_path):
     assert start_worker(tmp_path, "absent.py", program, PYTHON).stdout == b"1\n"
     (tmp_path / "part.py").write_text("version = 10")
     assert start_worker(tmp_path, program, "worker.py", PYTHON).stdout == b"10\n"
+
+
+@on_linux
+def test_a_slow_fork_does_not_run_a_worker_that_has_started_by_itself(tmp_path, monkeypatch):
+    pipe = tmp_path / "stall"
+    (tmp_path / "stalling.py").write_text(STALLS_BEFORE_FORKING.format(pipe=str(pipe)))
+    usual = tmp_path / "setup_worker.py"
+    usual.write_text(f"print('by itself'); open({str(pipe)!r}, 'w').close()")
+    worker = tmp_path / "worker.py"
+    worker.write_text("print('forked')")
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path), prepend=os.pathsep)
+    server = ForkServer(["stalling"])
+    with server.process:
+        try:
+            path = server.listen(str(tmp_path / "socket"))
+            assert start_worker(tmp_path, "absent.py", worker, PYTHON).stdout == b"forked\n"
+            os.mkfifo(pipe)
+            # The output ends only when the late fork, which has a copy of it, has ended as well.
+            command = [sys.executable, "-c", IMPATIENT_START, path, usual, worker, PYTHON]
+            assert subprocess.check_output(command, timeout=60) == b"by itself\n"
+            pipe.unlink()
+            assert start_worker(tmp_path, "absent.py", worker, PYTHON).stdout == b"forked\n"
+        finally:
+            server.process.kill()
 
 
 @on_linux
