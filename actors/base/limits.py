@@ -19,6 +19,9 @@ IDLE_SECONDS_MAX = 30 * 60.0
 # consider the gateway's host lost. TCP alone would let them wait for ever, because a peer with
 # nothing to send never learns that the other host has lost power.
 SILENCE_SECONDS_MAX = 15
+# The same limit for a database inside a program (``rayft.open``). Its clients are on its own host,
+# where a socket closes as soon as the process dies. Silence only means that the process is slow.
+IN_PROCESS_SILENCE_SECONDS_MAX = 20 * 60
 # The time to live of a routing table, after which drivers ask for a new one (Neo4j: 300 s).
 ROUTING_TABLE_SECONDS = 300
 # Until this time after the loss of a leader, requests for a routing table wait for a new leader.

@@ -93,6 +93,7 @@ class InProcessGateway:
             queries=queries,
             key=self._key,
         )
+        self._router.view.is_in_process = True
         self._frontend = Frontend(self._router, DEFAULT_BOLT)
         self.secret = self._frontend.secret
         self.times = self._frontend.times

@@ -320,11 +320,14 @@ class Delivery:
 
         Raises ``ServerLost``, or ``TimeoutError`` after ``seconds`` or the request's own limit.
         Raises ``GraphError`` if two servers have now died while running the request's statement.
+
+        ``seconds`` serves to give up on a server that may be lost, so it does not apply to a server
+        in this process.
         """
         if 0 < term < self.view.term:
             raise ServerLost
         deadline = self._admit(request)
-        if seconds is not None:
+        if seconds is not None and not self.view.is_in_process:
             deadline = self._clock() + seconds
         try:
             ask = self._ask(client, server, term, request, deadline)

@@ -47,6 +47,8 @@ class ClusterView:
         self.clock = clock
         self.leaving = False  # the gateway is shutting down, and accepts no new work
         self.table_seconds = limits.ROUTING_TABLE_SECONDS  # the TTL of drivers' routing tables
+        # Whether the only server runs in this gateway's process. It can then be slow, but not lost.
+        self.is_in_process = False
         self.certificate_proof = b""  # for handles, if TLS is required (``peer_certificates.py``)
         self.created_at = clock()
         self.is_dropped = False  # the group is gone, and its servers are ignored if they come back

@@ -285,7 +285,11 @@ class Session:
         # drivers need not ask for their home database before each session.
         hints: dict[str, Any] = {"telemetry.enabled": False, "ssr.enabled": True}
         if connection.keeps_alive:
-            hints["connection.recv_timeout_seconds"] = limits.SILENCE_SECONDS_MAX
+            hints["connection.recv_timeout_seconds"] = (
+                limits.IN_PROCESS_SILENCE_SECONDS_MAX
+                if self._delivery.view.is_in_process
+                else limits.SILENCE_SECONDS_MAX
+            )
         name = connection_name(self._delivery.view.key, self.client.number)
         # Drivers refuse a server agent that does not begin with "Neo4j/".
         agent = f"Neo4j/{self._delivery.queries.neo4j_version} (Rayft)"
