@@ -1,7 +1,7 @@
 # An image of the database. In the project's directory:
 #
-#     docker build -f examples/Dockerfile -t rayft:0.13.0 .
-#     docker run -p 7687-7689:7687-7689 -e NEO4J_AUTH=ada/secret -v rayft:/data --shm-size=256m rayft:0.13.0
+#     docker build -f examples/Dockerfile -t rayft:0.14.0 .
+#     docker run -p 7687-7689:7687-7689 -e NEO4J_AUTH=ada/secret -v rayft:/data --shm-size=256m rayft:0.14.0
 #
 # Without further arguments one container runs three servers: for trying it out, not for high availability.
 # examples/kubernetes.yaml runs one server in each of three pods.

@@ -32,7 +32,7 @@ spec:
         # It holds the pod back while the ConfigMap for maintenance has its key, so that you can run commands here.
         - name: maintenance
           command: [sh, -c, 'trap "exit 1" TERM; while [ -e /maintenance/backup ]; do sleep 1; done']
-          image: "rayft:0.13.0"
+          image: "rayft:0.14.0"
           imagePullPolicy: Never
           securityContext:
             allowPrivilegeEscalation: false
@@ -48,7 +48,7 @@ spec:
       containers:
         - name: backup
           args: [backup, "s3://bucket/rayft", --every=6h, --keep=14]
-          image: "rayft:0.13.0"
+          image: "rayft:0.14.0"
           imagePullPolicy: Never
           securityContext:
             allowPrivilegeEscalation: false

@@ -115,7 +115,7 @@ spec:
         # It holds the pod back while the ConfigMap for maintenance has its key, so that you can run commands here.
         - name: maintenance
           command: [sh, -c, 'trap "exit 1" TERM; while [ -e /maintenance/$(POD) ]; do sleep 1; done']
-          image: "rayft:0.13.0"
+          image: "rayft:0.14.0"
           imagePullPolicy: Never
           securityContext:
             allowPrivilegeEscalation: false
@@ -131,7 +131,7 @@ spec:
             - {name: maintenance, mountPath: /maintenance}
       containers:
         - name: rayft
-          image: "rayft:0.13.0"
+          image: "rayft:0.14.0"
           imagePullPolicy: Never
           securityContext:
             allowPrivilegeEscalation: false

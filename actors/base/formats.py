@@ -36,7 +36,8 @@ format  release  what it added
 11      0.10.0   offsets of date-times; sightings; code for each Python; the analyzer "code"
 12      0.11.0   narrow blocks; updates of branches; projections in parts; histories of starts
 13      0.12.0   names of clusters; reverts and authors; READ PAST; no roots in the form of 0.3.0
-14               what the constants below name
+14      0.13.0   kept denials; restored relationships; reverts in branches; read dependencies
+15               what the constants below name
 ======  =======  ===================================================================================
 
 A message that travels as a Python object, because it holds handles of actors, is a dataclass whose
@@ -59,10 +60,10 @@ from typing import Any
 from rayft.graph.errors import GraphError
 
 OLDEST = 1
-NEWEST = 14
+NEWEST = 15
 # The last release and its format. Servers and gateways talk to no older one.
-OLDEST_PEER = 13
-OLDEST_PEER_RELEASE = "0.12.0"
+OLDEST_PEER = 14
+OLDEST_PEER_RELEASE = "0.13.0"
 
 # These formats changed how entries are applied, so the replay of an old log needs them.
 
@@ -89,19 +90,6 @@ BACKUP_MANIFESTS = 5
 GROUPS = 7
 
 # The gates of the newest format follow. Each goes when ``OLDEST_PEER`` reaches it.
-# From this format on, the denials on a database stay with its names (``auth/kept_denials.py``).
-KEPT_DENIALS = 14
-# From this format on, a restore can stop time to live, and notes the state of each branch.
-CAREFUL_RESTORES = 14
-
-# From this format on, a deleted relationship can come back with its id.
-RESTORED_RELATIONSHIPS = 14
-# From this format on, a branch's record names the reverts that wait in it.
-BRANCH_REVERTS = 14
-# From this format on, a log entry names what its commits have found to be right.
-FINDINGS = 14
-# From this format on, a new branch's record names what its parent hides and then deletes.
-RECORDED_HIDING = 14
 
 
 def require(needed: int, in_force: int, what: str) -> None:

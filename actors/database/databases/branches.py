@@ -93,7 +93,7 @@ def decide_branch(
         capture="OFF",
         is_of_past=False,
         reverts=None,
-        hidden_by=() if given.records_hiding else None,
+        hidden_by=(),
         # Merged writes stay committed, so a retry must not repeat them.
         key_scope=(found.key_scope or found.number) if change.keeps_writes else 0,
     )
@@ -127,7 +127,7 @@ def _create(
         parent_names=parent.names,
         owner=given.user,
         expires_ms=change.lifetime_ms and given.now_ms + change.lifetime_ms,
-        hidden_by=() if given.records_hiding else None,
+        hidden_by=(),
     )
     return DirectoryChange((record,), () if found is None else (found.number,))
 

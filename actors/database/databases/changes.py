@@ -234,7 +234,6 @@ class Circumstances(Struct, frozen=True):
     now_ms: int  # since 1970
     databases_max: int
     user: str = ""  # the requesting user
-    records_hiding: bool = False  # whether all servers keep ``DatabaseRecord.hidden_by``
 
 
 def encode_change(change: Change) -> bytes:

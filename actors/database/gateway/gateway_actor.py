@@ -35,7 +35,6 @@ class GatewayActor:
         queries: QuerySettings = DEFAULT_QUERIES,
         bolt: BoltSettings = DEFAULT_BOLT,
         transport: str = "sockets",
-        _withheld: tuple[int, ...] = (),  # 0.12.0's supervisor passes it during an upgrade
         command: str = "",
     ) -> None:
         import uvloop

@@ -63,7 +63,7 @@ class Fetch(_MoveStepBase, frozen=True):
     copy: int
     piece: int
     known: bytes = b""
-    target_format: int = 0  # the format of the target group's log
+    target_format: int = 0  # the format of the target group's log, which 0.13.0 checks
 
 
 class Store(_MoveStepBase, frozen=True):

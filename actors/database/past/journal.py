@@ -10,8 +10,7 @@ period. So it is discarded with that one.
 
 A write that is too large for a journal has a record of the cells that it names, without their
 values (``graph/branches/assignments.py``). That record begins like one of authors, but then has the
-byte 0xC1, which MessagePack never uses. The record of the authors always follows, and replaces it
-for a reader that knows only those, as release 0.12.0 does.
+byte 0xC1, which MessagePack never uses. The record of the authors always follows.
 
 The records are kept in a ``ChangeLog``, which compresses them in segments. Checkpoints store that
 as a part of an otherwise empty root, and so write only the new segments.

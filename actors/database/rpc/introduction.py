@@ -53,7 +53,7 @@ class Introduction:
     recovered_from: tuple[str, ...] = ()
     family: tuple[str, ...] = ()
     provisional: bool = False  # gateway: it requires logins, but knows of nobody who can log on
-    # A random id of the ``rayft`` command that has started the process; "" for release 0.12.0.
+    # A random id of the ``rayft`` command that has started the process.
     command: str = ""
     cluster_name: str = ""  # server: see ``--cluster_name``
 

@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING
 from uuid import UUID
 
 from rayft._lazy_modules import LazyModule
-from rayft.actors.base import formats
 from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.database.auth.kept_denials import passes_denials
 from rayft.actors.database.auth.restored_access import AccessRequest
@@ -292,7 +291,7 @@ class CommandQueue:
         elif isinstance(statement, DenialsWanted):
             self._steps.denials(context, statement.contents, replica.users, replica.functions)
         elif isinstance(statement, AccessRequest):
-            self._steps.access(context, statement, replica.users, replica.standby, replica.format)
+            self._steps.access(context, statement, replica.users, replica.standby)
         else:
             self._restorer.execute(context, statement)
 
@@ -313,7 +312,6 @@ class CommandQueue:
             int(self._runtime.time_of_day() * 1000),
             self._settings.databases_max,
             self._guard.identity(context.request),
-            self._replica.format >= formats.RECORDED_HIDING,
         )
 
     def _change_databases(self, context: RequestContext, change: DatabaseChange) -> None:
@@ -334,9 +332,6 @@ class CommandQueue:
         if room.disk_refusal and not fits and not decided.dropped:
             raise no_room(room.disk_refusal)
         keeps_denials = passes_denials(self._replica.users, directory, decided)
-        if keeps_denials:
-            what = "A change of a name that has denials"
-            formats.require(formats.KEPT_DENIALS, self._replica.format, what)
         changed = DatabasesChanged(decided, transaction_id(context), keeps_denials)
         self._propose_directory(context, changed)
 

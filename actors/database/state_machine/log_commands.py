@@ -72,11 +72,7 @@ _TRANSACTIONS = tuple(
     for kind in (_KIND_TRANSACTIONS, _KIND_NAMED, _KIND_IN_DATABASES, _KIND_STAGED)
 )
 # The format that introduced each kind of entry, if it is newer than ``formats.OLDEST_PEER``.
-FIRST_FORMATS: dict[int, int] = {
-    _KIND_KEPT_DENIALS: formats.KEPT_DENIALS,
-    _KIND_RESTORED_WITHOUT_TTL: formats.CAREFUL_RESTORES,
-    _KIND_BRANCH_REVERTED: formats.BRANCH_REVERTS,
-}
+FIRST_FORMATS: dict[int, int] = {}
 _HEAD = struct.Struct("<BB")
 _COUNT = struct.Struct("<I")
 _COUNTED = struct.Struct("<BBI")

@@ -97,7 +97,7 @@ class FollowedState(Struct, frozen=True):
     cluster_id: str
     saved: str
     databases: tuple[tuple[DatabaseRecord, str], ...]
-    holds: BackupRequest  # a standby of 0.12.0 requires it
+    holds: BackupRequest  # a standby of 0.13.0 requires it
     functions: dict[str, bytes] = {}
 
 

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 ROOT = Path(__file__).parents[3]
-LAST_RELEASE = "15070e68e"
+LAST_RELEASE = "52c0268a1"
 
 _LOAD_SECONDS_MAX = 600
 

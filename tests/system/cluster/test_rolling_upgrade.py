@@ -23,7 +23,7 @@ from running import ROOT, SERVERS, Commands, connect, eventually, values
 
 pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
 
-LAST_RELEASE = "15070e68e"
+LAST_RELEASE = "52c0268a1"
 EARLIER_RELEASES = (
     "ee5872e",
     "f5bc10c",
@@ -36,6 +36,7 @@ EARLIER_RELEASES = (
     "b885375a",
     "826dc19a3",
     "ef4ce92e8",
+    "15070e68e",
 )
 VERSION = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]
 WRITERS = 3
@@ -175,7 +176,7 @@ def test_an_earlier_release_is_upgraded_by_a_stop(place: Installation, tmp_path:
     pip_install(place.python, wheel)
     assert commands.running.pop(3).stop() == 0
     newer = commands.start(3)
-    newer.wait_for("runs a release before 0.12.0")
+    newer.wait_for("runs a release before 0.13.0")
     assert commands.running.pop(3).wait() != 0
     assert "ready: " not in newer.output
     commands.stop_all()

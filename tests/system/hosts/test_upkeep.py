@@ -74,7 +74,6 @@ def test_the_boot_script_daemon_and_supervisor_of_the_last_release_start_this_on
         first, second, _ = operator.members
         for host in operator.members:
             host.run("sh", "-c", "rayft/venv/bin/pip")
-            assert " -m rayft.actors.cli start " in host.run("cat", "rayft/data/at_boot.sh")
         with operator.step("a host reboots before its restart"):
             operator.reboot(first)
             assert "The versions differ" in operator.status()["summary"]

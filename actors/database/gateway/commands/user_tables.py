@@ -84,7 +84,7 @@ async def _current_user(context: CommandContext, action: c.ShowCurrentUser) -> T
     fields, (row,) = _user_rows([user])
     if not context.has_yield:
         return fields, [row]
-    identity = user.get("id")  # a server of 0.12.0 names none
+    identity = user.get("id")
     digest = identity and hashlib.blake2b(identity.encode(), digest_size=16).hexdigest()
     return [*fields, "id"], [[*row, digest]]
 

@@ -20,7 +20,7 @@ from itertools import chain
 from typing import TYPE_CHECKING
 
 from rayft._lazy_modules import LazyModule
-from rayft.actors.base import formats, limits
+from rayft.actors.base import limits
 from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.database.databases.quota import check_names
 from rayft.actors.database.execution.context import RequestContext
@@ -85,7 +85,6 @@ class CommitPipeline:
         room: RoomWatch,
         long_writes: LongWrites,
         would_stage: Callable[[ServerDatabase, int], bool],
-        format: int,
     ) -> None:
         self.database = database
         self.entered = entry.written.setdefault(database, [])  # the write sets for the log
@@ -103,7 +102,7 @@ class CommitPipeline:
         self._room = room
         self.long_writes = long_writes
         self._would_stage = would_stage
-        self._keeps_findings = bool(database.record.past_seconds) and format >= formats.FINDINGS
+        self._keeps_findings = bool(database.record.past_seconds)
         self._findings: list[Finding] = []  # of the transactions that commit
 
     def newest(self) -> Root:

@@ -53,7 +53,6 @@ from rayft.actors.database.state_machine.forks.merge_writes import (
     ATTEMPTS_BESIDE_MAX,
     MergeAttempt,
     MergePreparer,
-    check_format,
     hidden,
     hidden_as_forbidden,
     write_of,
@@ -403,7 +402,6 @@ class Branching:
     ) -> None:
         parent = branch.parent
         assert parent is not None, "it is a branch"
-        check_format(prepared, self._replica.format)
         window = self._states.window_of(parent)
         reverts = branch.record.reverts
         ranges = () if reverts is None else later_commits.kept_ranges(window, reverts)

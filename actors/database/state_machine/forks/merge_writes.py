@@ -8,7 +8,6 @@ from itertools import zip_longest
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from rayft._lazy_modules import LazyModule
-from rayft.actors.base import formats
 from rayft.actors.database.databases.changes import refused
 from rayft.actors.database.databases.directory import DatabaseRecord
 from rayft.actors.database.execution.context import RequestContext
@@ -128,12 +127,6 @@ class MergePreparer:
         for kind, action in _SCHEMA_PRIVILEGES.items():
             if kind in kinds:
                 self._guard.authorize(request, written, action)
-
-
-def check_format(merge: PreparedMerge, in_force: int) -> None:
-    """Raise a retryable error if a server could not apply a merge yet."""
-    if any(write_set.restores_relationships for write_set in merge.write_sets):
-        formats.require(formats.RESTORED_RELATIONSHIPS, in_force, "A restored relationship")
 
 
 def write_of(

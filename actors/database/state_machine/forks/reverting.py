@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from msgspec import structs
 
-from rayft.actors.base import formats
 from rayft.actors.base.confinement import MACHINE, any_thread, confined_to
 from rayft.actors.database.databases.changes import Revert, RevertConflicts, refused
 from rayft.actors.database.databases.directory import SEPARATOR, DatabaseRecord, DirectoryChange
@@ -37,7 +36,6 @@ from rayft.actors.database.state_machine.forks.merge_writes import (
     ATTEMPTS_BESIDE_MAX,
     MergeAttempt,
     MergePreparer,
-    check_format,
     hidden,
     hidden_as_forbidden,
     write_of,
@@ -146,7 +144,7 @@ class Reverting:
         assert target.ids is not None, "this server leads"
         if not isinstance(change, RevertConflicts):
             if target is not database:
-                _check_branch(target.record, self._progress.format)
+                _check_branch(target.record)
             _check_backlogs(after.root, database.view())
         request = context.request
         window = self._states.window(database)
@@ -303,7 +301,6 @@ class Reverting:
         context = task.context
         target = task.target
         window = task.past.window
-        check_format(prepared, self._progress.format)
         before, after = (
             window.past.bookmark(state.start.log_index, window.group)
             for state in (task.before, task.after)
@@ -335,9 +332,8 @@ class Reverting:
         self._responder.reply(context, reply)
 
 
-def _check_branch(branch: DatabaseRecord, format: int) -> None:
+def _check_branch(branch: DatabaseRecord) -> None:
     """Raise ``GraphError`` unless a branch's record can note another revert."""
-    formats.require(formats.BRANCH_REVERTS, format, "A revert in a branch")
     if branch.reverts is not None and len(branch.reverts.ranges) >= RANGES_MAX:
         raise refused(
             f"The branch '{branch.name}' holds {RANGES_MAX} reverts, which is the limit. Merge it "

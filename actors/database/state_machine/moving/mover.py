@@ -12,7 +12,6 @@ from typing import Final
 
 from msgspec import msgpack
 
-from rayft.actors.base import formats
 from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.base.logs import log
 from rayft.actors.database.databases.catalog import Move
@@ -178,8 +177,6 @@ class Mover:
         return "Transactions are open" if is_early and any(t.may_write for t in running) else ""
 
     def _fetch(self, context: RequestContext, step: Fetch, stage: MoveStage) -> None:
-        if self._replica.format >= formats.RESTORED_RELATIONSHIPS:  # its past may have some
-            formats.require(formats.RESTORED_RELATIONSHIPS, step.target_format, "A moved database")
         export, self._fetched_at = self._export, self._clock()
         if export is None or export.key != (step.move.id, step.copy):
             export = Export(step)

@@ -5,7 +5,6 @@ from functools import lru_cache, partial
 
 from msgspec import json, structs
 
-from rayft.actors.base import formats
 from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.database.auth.restored_access import AccessRequest, decide_access, readers_of
 from rayft.actors.database.auth.roles import EVERY_DATABASE, HOME_DATABASE
@@ -74,7 +73,6 @@ class StateSteps:
         asked: AccessRequest,
         users: Users,
         reports: Reports,
-        in_force: int,
     ) -> None:
         """Restore users or denials. Whoever may replace a database may add denials on it."""
         guard = self._guard
@@ -114,8 +112,6 @@ class StateSteps:
         if change is None:
             self._responder.reply(context, reply())
             return
-        if users.changed(change, 0).free_names:
-            formats.require(formats.KEPT_DENIALS, in_force, "A denial on a dropped database")
         payload = log_commands.encode(UsersChanged(change, transaction_id(context)))
         self._writer.propose(payload, [(context, reply)])
 

@@ -27,7 +27,7 @@ from typing import TYPE_CHECKING
 from msgspec import Struct, field, structs
 
 from rayft._lazy_modules import LazyModule
-from rayft.actors.base import formats, limits
+from rayft.actors.base import limits
 from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.base.logs import log
 from rayft.actors.database.databases.directory import DirectoryChange
@@ -280,7 +280,6 @@ class Restorer:
             )
         upload.loading = True
         gathered = self._parts
-        notes_states = self._progress.format >= formats.CAREFUL_RESTORES
 
         def load() -> None:
             try:
@@ -293,7 +292,7 @@ class Restorer:
                     # Every server must be able to open the branches, too.
                     base, branch = (gathered.branch(top, unfilled_index) for top in tops)
                     upload.has_ttl |= ttl.is_running(branch.schema)
-                    state = own_work.work_state(base, branch, checkpoint) if notes_states else ""
+                    state = own_work.work_state(base, branch, checkpoint)
                     branches.append(structs.replace(record, restored_state=state))
                 upload.asked = structs.replace(upload.asked, branches=tuple(branches))
                 values.check_zoned_indexes(root)
@@ -320,8 +319,6 @@ class Restorer:
             change = self._branches(upload, found.database)
             is_lost = _is_lost(upload.database)
             if stops_ttl := _stops_ttl(upload, found):
-                what = "A restore that stops time to live"
-                formats.require(formats.CAREFUL_RESTORES, self._progress.format, what)
                 ttl.stop(found)
             if not upload.asked.follows:  # a standby accepts its source's data regardless of quota
                 upload.database.check_size(found)

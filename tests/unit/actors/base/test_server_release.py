@@ -12,7 +12,7 @@ from rayft.cli.administration_commands import status
 from rayft.cli.backup_commands import backup, restore
 
 
-@pytest.mark.parametrize("release", ["0.12.0", "0.13.0.dev1", "0.100.0", "1.0", "(not installed)"])
+@pytest.mark.parametrize("release", ["0.13.0", "0.14.0.dev1", "0.100.0", "1.0", "(not installed)"])
 def test_the_last_release_and_later_ones_are_accepted(release):
     check_release(release, "The server")
 

@@ -2,13 +2,10 @@
 
 import os
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
 
-from rayft.actors import cli as forwarder
-from rayft.actors.base.formats import OLDEST_PEER_RELEASE
 from rayft.cli.deployment import at_boot, daemon, last_start
 
 CRONTAB = """#!/bin/sh
@@ -142,25 +139,3 @@ def test_a_moved_directory_starts_at_its_new_place(
     moved = (tmp_path / "rayft_data").rename(tmp_path / "moved")
     options = daemon.parse(daemon._with_last_flags([f"--durability_directory={moved}"]))
     assert (options.server_id, options.durability_directory) == (2, moved)
-
-
-@pytest.mark.parametrize("arguments", [["--port=1"], ["--port=1", "--check_only"]])
-def test_the_first_call_by_the_last_release_corrects_its_boot_script(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, arguments: list[str]
-) -> None:
-    assert OLDEST_PEER_RELEASE == "0.12.0", "delete actors/cli.py, and this test"
-    monkeypatch.setenv("HOME", str(tmp_path))
-    script = tmp_path / "data" / last_start.BOOT_SCRIPT
-    last_start.save_start(script, ["--at-boot", "--port=1"])
-    last_start.point_to(script.parent)
-    new = script.read_text()
-    old = new.replace(" -m rayft start ", " -m rayft.actors.cli start ")
-    assert old != new
-    script.write_text(old)
-    calls = []
-    monkeypatch.setattr(os, "execv", lambda _, words: calls.append(words))
-    monkeypatch.setattr(sys, "argv", ["cli.py", *arguments])
-    forwarder.main()
-    assert calls == [[*last_start.PROGRAM, *arguments]]
-    assert script.read_text() == (old if "--check_only" in arguments else new)
-    assert script.stat().st_mode & 0o777 == 0o600

@@ -11,12 +11,10 @@ from tests.support.follow_workload import SHOP, dump, fresh_import, rows
 
 pytestmark = pytest.mark.slow
 
-RELEASE = "15070e68e"
+RELEASE = "52c0268a1"
 ROOT = Path(__file__).parents[4]
 FOLLOW = """
-import os, sys, unittest.mock
-# That release imports xopen to read files, and this one no longer depends on it.
-sys.modules["xopen"] = unittest.mock.Mock()
+import os, sys
 import rayft
 assert rayft.__file__.startswith(os.getcwd())
 with rayft.open(sys.argv[1]) as db, db.follow(sys.argv[2]):

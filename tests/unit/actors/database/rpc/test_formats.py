@@ -32,7 +32,7 @@ CLUSTER = "0123456789abcdef" * 2
 DIRECTORY = "fedcba9876543210"
 
 # Server 2 in its life 7 says "hello".
-ENVELOPE = "032900020000000700000000000000" + CLUSTER + DIRECTORY + "0d000500000068656c6c6f"
+ENVELOPE = "032900020000000700000000000000" + CLUSTER + DIRECTORY + "0e000500000068656c6c6f"
 ENTRIES = {
     1: [
         ("0102" + CLUSTER.encode().hex(), ClusterNamed(CLUSTER)),
@@ -69,7 +69,7 @@ ENTRIES = {
 
 
 def test_the_envelope_of_the_last_release() -> None:
-    assert EnvelopeSealer(2, 7, CLUSTER, DIRECTORY, newest=13).seal([b"hello"]).hex() == ENVELOPE
+    assert EnvelopeSealer(2, 7, CLUSTER, DIRECTORY, newest=14).seal([b"hello"]).hex() == ENVELOPE
     assert EnvelopeSealer(1, 1, CLUSTER).open(bytes.fromhex(ENVELOPE), {}) == [b"hello"]
 
 

@@ -8,12 +8,12 @@ from typing import Any
 
 import neo4j
 import pytest
-from bolt_cluster import BoltCluster
-from neo4j.exceptions import ClientError, Forbidden, TransientError
+from neo4j.exceptions import ClientError, Forbidden
 
 import rayft
-from rayft.actors.base import formats
 from rayft.actors.database.auth import kept_denials
+from rayft.actors.database.databases import branches
+from rayft.actors.database.databases.directory import DatabaseRecord
 from rayft.actors.database.execution import older_branches
 from tests.servers.life.site import ADMINISTRATOR, PASSWORD, Site
 from tests.unit.backup.test_tools_on_groups import Groups
@@ -136,17 +136,6 @@ def test_the_denials_reach_the_group_that_gets_the_name() -> None:
         assert salaries(site, "staff") == [[None]]
         run(site, "CREATE OR REPLACE DATABASE staff")
         assert salaries(site, "staff") == [[None]]
-
-
-def test_beside_the_last_release_only_names_without_denials_change() -> None:
-    with BoltCluster(1, newest_format=formats.OLDEST_PEER) as cluster, cluster.driver(1) as driver:
-        session = driver.session(database="system")
-        for text in ("CREATE DATABASE staff", "CREATE OR REPLACE DATABASE staff"):
-            session.run(text).consume()
-        for text in ("CREATE ROLE clerk", DENIAL):
-            session.run(text).consume()
-        with session, pytest.raises(TransientError, match="runs an older version"):
-            session.run("CREATE OR REPLACE DATABASE staff").consume()
 
 
 def test_a_copy_needs_the_denials_or_a_choice_and_an_export_names_them(
@@ -405,8 +394,11 @@ def test_no_conflict_shows_what_was_removed_from_a_hidden_node(site: Site) -> No
 def test_a_branch_from_before_the_upgrade_counts_every_loss(
     three: Site, loss: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    def record_of_release_0_12(*fields, **named):
+        return DatabaseRecord(*fields, **named | {"hidden_by": None})
+
     with monkeypatch.context() as before:
-        before.setattr(formats, "RECORDED_HIDING", formats.NEWEST + 1)
+        before.setattr(branches, "DatabaseRecord", record_of_release_0_12)
         with_branch(three, SECRET, "MATCH (n:Doc) SET n.more = 1 CREATE (n)-[:CITES]->(:Secret)")
     assert as_bob(three, TEXTS, "staff@old") == [["a"]]
     run(three, loss, on="staff")

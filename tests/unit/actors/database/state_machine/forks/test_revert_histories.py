@@ -4,7 +4,6 @@ from random import Random
 
 import pytest
 
-from rayft.actors.base import formats
 from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.database.databases import changes as c
 from rayft.actors.database.past import past
@@ -356,17 +355,6 @@ def test_states_say_what_has_undone_them(bench, way):
     _, last = bench.write_at(SET_X % 3)
     assert code(bench.change(c.ResetDatabase("one", moment))) == ""
     assert undoers()[last] == bench.mark() and len(undoers()) == 2
-
-
-def test_only_what_the_last_release_cannot_apply_waits_for_the_upgrade(bench):
-    unlink = bench.span("MATCH ()-[r]->() DELETE r")
-    setting = bench.span(SET_X % 2)
-    bench.leader.machine.replica.format = formats.RESTORED_RELATIONSHIPS - 1
-    bench.leader.machine.replica.newest_format = formats.RESTORED_RELATIONSHIPS - 1
-    assert code(bench.revert(unlink)) == bench.review(setting) == "DatabaseUnavailable"
-    assert (code(bench.revert(setting)), bench.x()) == ("", 1)
-    bench.do("one", "MERGE ({name: 'e'})")
-    assert CONFIRMED_PREFIX not in bench.log[-1].data
 
 
 @pytest.mark.parametrize("kind", ["journal", "cells"])
