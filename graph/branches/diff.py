@@ -136,9 +136,9 @@ def _entity_diff(
 # Helpers that read either nodes or relationships from a root, as ``of_nodes`` selects.
 
 
-def pages(ids: IntArray) -> Iterator[IntArray]:
-    """Yield ``ids`` in batches of up to ``CHUNK_ROWS``."""
-    return (ids[start : start + CHUNK_ROWS] for start in range(0, len(ids), CHUNK_ROWS))
+def pages(ids: IntArray, rows: int = CHUNK_ROWS) -> Iterator[IntArray]:
+    """Yield ``ids`` in batches of up to ``rows``."""
+    return (ids[start : start + rows] for start in range(0, len(ids), rows))
 
 
 def _light_pages(ids: IntArray, of_nodes: bool, *roots: Root) -> Iterator[IntArray]:

@@ -70,6 +70,9 @@ from rayft.graph.values.vector import BoolArray, IntArray
 
 # The maximum number of conflicts to list. Further ones are only counted.
 CONFLICTS_MAX = 10_000
+# A step that creates or deletes relationships may visit every adjacency group, so such steps are
+# large.
+_RELATIONSHIPS_PER_STEP = 1 << 19  # drawn: 1..16
 
 
 class Winner(NamedTuple):
@@ -282,7 +285,7 @@ class _Merger:
             self._data.restores_relationships |= len(left_out) < len(new)
         else:
             left_out = _union(left_out, self._with_restored_rivals(_without(new, left_out)))
-        for ids in pages(_without(new, left_out)):
+        for ids in pages(_without(new, left_out), _RELATIONSHIPS_PER_STEP):
             self._check()
             copies.create_relationships(self._data, branch, ids, ids, branch.relationship_ends(ids))
         return _union(unwanted, rivalled), left_out
@@ -374,7 +377,7 @@ class _Merger:
         wanted = self._gone(False, relationships, self._incident(branch, nodes))
         ends = branch.relationship_ends(wanted)
         missing = _without(self._gone(True, *ends), nodes)
-        for ids in pages(wanted[~np.isin(ends, missing).any(axis=0)]):
+        for ids in pages(wanted[~np.isin(ends, missing).any(axis=0)], _RELATIONSHIPS_PER_STEP):
             copies.create_relationships(data, branch, ids, ids, branch.relationship_ends(ids))
             copies.copy_properties(data, branch, ids, ids, False)
             data.restores_relationships = True
@@ -432,7 +435,8 @@ class _Merger:
             stays = np.isin(nodes, needed)
             held = _union(held, self._incident(parent, nodes[stays]))
             nodes, relationships = nodes[~stays], _without(relationships, held)
-        for ids in pages(_union(relationships, self._incident(parent, nodes))):
+        deleted = _union(relationships, self._incident(parent, nodes))
+        for ids in pages(deleted, _RELATIONSHIPS_PER_STEP):
             self._data.delete_relationships(ids)
         for ids in pages(nodes):
             self._data.delete_nodes(ids)

@@ -33,7 +33,7 @@ from rayft.graph.storage.adjacency.runs import (
     taken,
 )
 from rayft.graph.storage.base.copies import COPIES
-from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.storage.cells.chunk_index import CHUNK_IDS
 from rayft.graph.storage.cells.chunked import Epoch
 from rayft.graph.storage.cells.relationships import RelationshipTable
@@ -49,8 +49,6 @@ _MERGE_RATIO = 3  # drawn: 1..8
 # them once, and a batch that is spread over thousands of groups sorts nothing.
 _UNSORTED_MAX = 8_192  # drawn: 4..64
 _DEAD_SPARE = 256  # drawn: 0..4
-# For more nodes than this, whole runs are searched for dead entries, and not each node's list.
-_SEARCHED_NODES_MAX = 16  # drawn: 0..2
 # A node's list, merged from several runs, is cached only if it is longer than this.
 _JOINED_MIN = 256  # drawn: 0..4
 # The memory for each entry while a list is merged, and its dead entries are removed.
@@ -236,20 +234,16 @@ class AdjacencyGroup:
         elif 2 * self.dead > self.size + _DEAD_SPARE:
             self._set_runs((AdjacencyRun.of(self.entries(None, table)),), self.dead)
 
-    def revive(self, local: IntArray, relationships: IntArray) -> BoolArray:
+    def revive(self, keys: IntArray, relationships: IntArray) -> BoolArray:
         """Count the dead entries of these new relationships as live, and return which had one.
 
-        ``local`` has the node of each. An id always stands for the same type and ends.
+        ``keys`` has the key of each entry. An id always stands for the same type and ends.
         """
-        nodes = distinct(local)
-        if len(nodes) <= _SEARCHED_NODES_MAX:
-            listed = [part[1] for node in nodes.tolist() for part in self._parts(node, None)]
-        else:
-            listed = [run.arrays().relationships for run in self.runs]
-            listed.append(self.latest_entries()[1])
         found = np.zeros(len(relationships), dtype=np.bool_)
-        for ids in listed:
-            found |= np.isin(relationships, ids)
+        if self.latest_count:
+            found |= among(relationships, distinct(self.latest_entries()[1]))
+        for run in self.runs:
+            found |= run.arrays().contains(keys, relationships)
         self._joined = None
         self.dead -= int(np.count_nonzero(found))
         if not self.dead:

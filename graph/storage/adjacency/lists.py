@@ -161,12 +161,13 @@ class Adjacency:
         """Let new relationships take their dead entries again, and return which had one."""
         found = np.zeros(len(ids), dtype=np.bool_)
         slots = self.packing.slots(nodes)
+        keys = (slots & CHUNK_MASK) << TYPE_BITS | numbers
         groups = self.unbuffered()[0]  # a buffered entry is never dead
         for number, rows, _, _ in pieces(slots):
             group = groups.get(number)
             local = slots[rows] & CHUNK_MASK
             if group is not None and group.dead and group.nodes_with_dead & node_bits(local):
-                found[rows] = self._own(number).revive(local, ids[rows])
+                found[rows] = self._own(number).revive(keys[rows], ids[rows])
         if self._copies and found.any():
             self._mark(nodes[found], numbers)
         return found

@@ -192,6 +192,28 @@ class RunArrays(NamedTuple):
     def size_bytes(self) -> int:
         return sum([array.nbytes for array in self[:4]])
 
+    def contains(self, keys: IntArray, relationships: IntArray) -> BoolArray:
+        """Whether the run has an entry for each relationship. ``keys`` has their own keys.
+
+        All are searched for at once by bisection, so the cost hardly depends on the run's size.
+        """
+        if self.only_type == ANY_TYPE:
+            wanted = keys.astype(self.keys.dtype)  # otherwise NumPy would convert the whole run
+            low = self.keys.searchsorted(wanted)
+            high = self.keys.searchsorted(wanted, "right")
+        else:
+            local = keys >> TYPE_BITS
+            low = self.offsets[local].astype(np.int64)
+            high = self.offsets[local + 1].astype(np.int64)
+        # ``low`` moves to the last entry that is not after the wanted one.
+        for bit in reversed(range(int((high - low).max() - 1).bit_length())):
+            probed = low + (1 << bit)
+            is_reached = self.relationships.take(probed, mode="clip") <= relationships
+            low = np.where(is_reached & (probed < high), probed, low)
+        is_equal = self.relationships.take(low, mode="clip") == relationships
+        found: BoolArray = is_equal & (low < high)
+        return found
+
 
 def merged_runs(runs: Sequence[RunArrays]) -> RunArrays:
     """Merge runs, given the oldest first.

@@ -415,3 +415,26 @@ def test_a_nodes_offset_is_the_number_of_entries_before_it(size, low, high) -> N
     offsets = runs.offsets_of((nodes << runs.TYPE_BITS | 7).astype(np.int32))
     assert offsets.dtype == runs.offsets_type(size)
     assert offsets.tolist() == nodes.searchsorted(np.arange(4_097)).tolist()
+
+
+@pytest.mark.parametrize("type_count", [1, 3])
+def test_a_run_is_searched_for_restored_relationships_without_a_scan(type_count: int) -> None:
+    read = []
+
+    class Counted(np.ndarray):
+        def take(self, places, **options):
+            read.append(len(places))
+            return np.asarray(self).take(places, **options)
+
+        def __array_function__(self, *_):
+            pytest.fail("the whole run is read")
+
+    def keys_of(ids):
+        return np.where(ids % 8, 0, ids % 4_093) << runs.TYPE_BITS | ids % type_count
+
+    stored = np.arange(0, 400_000, 2)  # most of them are at one hub
+    run = runs.RunArrays.of(runs.ordered((keys_of(stored), stored, stored), merges=False))
+    run = run._replace(relationships=run.relationships.view(Counted))
+    wanted = np.array([*range(100), *range(399_900, 400_100)])
+    assert run.contains(keys_of(wanted), wanted).tolist() == np.isin(wanted, stored).tolist()
+    assert 0 < sum(read) <= 20 * len(wanted)
