@@ -12,7 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from rayft.actors.base.config import PORT_MAX, Coordination, refuse_flag
-from rayft.actors.launch.hint_files import read_hints, write_hints
+from rayft.actors.database.hosts.hint_files import read_hints, write_hints
 from rayft.actors.launch.server_plan import ServerPlan
 
 DISTANCE = 10_000

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from rayft.actors.launch.hint_files import read_hints, write_hints
+from rayft.actors.database.hosts.hint_files import read_hints, write_hints
 
 
 @dataclass(frozen=True, slots=True)

@@ -25,6 +25,8 @@ from ray.exceptions import RayError
 from rayft.actors.base.addresses import write_host_port
 from rayft.actors.base.config import Member
 from rayft.actors.base.errors import RayftError
+from rayft.actors.database.hosts.directories import is_member
+from rayft.actors.database.hosts.hint_files import known_members, remember_members
 from rayft.actors.database.rpc.bridge import RemoteActor
 from rayft.actors.database.rpc.host_secrets import goes_by_name
 from rayft.actors.database.rpc.ray_registry import ray_token, uses_tls
@@ -41,12 +43,10 @@ from rayft.actors.launch.head_probe import (
 )
 from rayft.actors.launch.head_tables import HeadTables
 from rayft.actors.launch.head_watch import POLL_SECONDS, HeadWatch
-from rayft.actors.launch.hint_files import known_members, remember_members
 from rayft.actors.launch.options import LaunchPlan
 from rayft.actors.launch.port_relay import PortRelay
 from rayft.actors.launch.ray_token import keep_token
 from rayft.actors.launch.relocation import Relocation
-from rayft.actors.launch.successor import is_member
 
 # How long a host waits for a head while no other server runs, since all hosts may be booting. The
 # hosts of a new cluster wait longer: they are started by hand, or are still fetching an image.

@@ -1,7 +1,7 @@
 """Gathers the facts for ``start_decision.decide``, and carries out its decision.
 
-Until its server starts, a host answers at its channel port (``rpc/vacancy.py``). So hosts that boot
-together learn of one another's data, and an empty host hears from members that its file lacks.
+Until its server starts, a host answers at its channel port (``hosts/vacancy.py``). So hosts that
+boot together learn of one another's data, and an empty host hears from members that its file lacks.
 Servers on loopback addresses have no such port, and decide from their directories alone.
 """
 
@@ -19,21 +19,9 @@ from rayft.actors.base.addresses import parse_address, write_host_port
 from rayft.actors.base.config import Member
 from rayft.actors.base.errors import DirectoryRefused, RayftError
 from rayft.actors.base.group_places import group_directory
-from rayft.actors.database.rpc.bridge import RemoteActor
-from rayft.actors.database.rpc.host_secrets import check_certificate
-from rayft.actors.database.rpc.vacancy import Vacancy
-from rayft.actors.database.storage.start_records import store_refusal
-from rayft.actors.launch import ray_node
-from rayft.actors.launch.hint_files import remember_holders, remember_members
-from rayft.actors.launch.options import LaunchPlan
-from rayft.actors.launch.peer_survey import (
-    ANSWER_SECONDS_MAX,
-    endpoints_of,
-    own_answer,
-    result_of,
-    survey,
-)
-from rayft.actors.launch.start_decision import (
+from rayft.actors.database.hosts.directories import WAITS
+from rayft.actors.database.hosts.hint_files import remember_holders, remember_members
+from rayft.actors.database.hosts.start_decision import (
     LISTEN_SECONDS,
     AskLeader,
     Decision,
@@ -46,7 +34,19 @@ from rayft.actors.launch.start_decision import (
     decide,
     holders_after,
 )
-from rayft.actors.launch.successor import WAITS
+from rayft.actors.database.hosts.vacancy import Vacancy
+from rayft.actors.database.rpc.bridge import RemoteActor
+from rayft.actors.database.rpc.host_secrets import check_certificate
+from rayft.actors.database.storage.start_records import store_refusal
+from rayft.actors.launch import ray_node
+from rayft.actors.launch.options import LaunchPlan
+from rayft.actors.launch.peer_survey import (
+    ANSWER_SECONDS_MAX,
+    endpoints_of,
+    own_answer,
+    result_of,
+    survey,
+)
 
 ROUND_SECONDS = 0.5
 # The shorter timeout of the second survey, which delays each start while a host is down.

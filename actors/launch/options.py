@@ -62,6 +62,17 @@ from rayft.actors.base.errors import DirectoryRefused, IdentityDamaged
 from rayft.actors.base.formats import installed_version
 from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES, QuerySettings
 from rayft.actors.database.gateway.bolt_settings import DEFAULT_BOLT, BoltSettings
+from rayft.actors.database.hosts.directories import (
+    Listing,
+    ids_of_directories,
+    is_member,
+    read_directories,
+    with_current_ids,
+    with_unlisted,
+)
+from rayft.actors.database.hosts.hint_files import known_holders, known_members
+from rayft.actors.database.hosts.start_decision import Host, Start, current_directory, may_bootstrap
+from rayft.actors.database.hosts.volumes import missing_volume
 from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.launch.authentication_options import (
     access_warnings,
@@ -73,7 +84,6 @@ from rayft.actors.launch.bolt_options import BOLT_FLAGS, bolt_warnings, read_bol
 from rayft.actors.launch.channel_ports import PeerPorts, channel_port, with_channel_ports
 from rayft.actors.launch.flags import Flag, flags, number, read_directory, read_file, read_flags
 from rayft.actors.launch.help_page import GroupedHelp, program_name
-from rayft.actors.launch.hint_files import known_holders, known_members
 from rayft.actors.launch.in_process.stored_settings import stored_settings
 from rayft.actors.launch.query_options import (
     QUERY_FLAGS,
@@ -81,16 +91,6 @@ from rayft.actors.launch.query_options import (
     read_query_options,
 )
 from rayft.actors.launch.server_plan import ServerPlan
-from rayft.actors.launch.start_decision import Host, Start, current_directory, may_bootstrap
-from rayft.actors.launch.successor import (
-    Listing,
-    ids_of_directories,
-    is_member,
-    read_directories,
-    with_current_ids,
-    with_unlisted,
-)
-from rayft.actors.launch.volumes import missing_volume
 from rayft.actors.launch.zone_options import NO_ZONES, Zones, read_preferred_leaders, read_zones
 
 Mode = Literal["local-default", "all", "one"]

@@ -10,15 +10,15 @@ from rayft.actors.base.addresses import member_address, parse_address, write_hos
 from rayft.actors.base.config import Member
 from rayft.actors.base.host_report import CLUSTER_NAME, HOLDERS
 from rayft.actors.database.databases.catalog import NO_GROUPS, Catalog
+from rayft.actors.database.hosts.hint_files import known_members
+from rayft.actors.database.hosts.start_decision import Host, Peer, as_peer, current_directory
+from rayft.actors.database.hosts.vacancy import UNNAMED
 from rayft.actors.database.rpc.bridge import RemoteActor, is_answered
-from rayft.actors.database.rpc.vacancy import UNNAMED
 from rayft.actors.launch import ray_node
 from rayft.actors.launch.head_choice import other_hosts
 from rayft.actors.launch.head_probe import is_listening
-from rayft.actors.launch.hint_files import known_members
 from rayft.actors.launch.options import LaunchPlan
 from rayft.actors.launch.relocation import Relocation, is_same_place
-from rayft.actors.launch.start_decision import Host, Peer, as_peer, current_directory
 
 ANSWER_SECONDS_MAX = 3.0
 

@@ -12,9 +12,14 @@ from pathlib import Path
 from rayft.actors.base.addresses import join_host_port, member_address, parse_address
 from rayft.actors.base.config import Member
 from rayft.actors.base.errors import RayftError
+from rayft.actors.database.hosts.hint_files import (
+    known_members,
+    members_in,
+    read_hints,
+    write_hints,
+)
 from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.launch import ray_node
-from rayft.actors.launch.hint_files import known_members, members_in, read_hints, write_hints
 
 
 class Relocation:

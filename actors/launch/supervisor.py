@@ -49,6 +49,8 @@ from rayft.actors.base.logs import log
 from rayft.actors.database.databases.catalog import NO_GROUPS, Catalog
 from rayft.actors.database.gateway.bolt_settings import BoltSettings
 from rayft.actors.database.gateway.gateway_actor import GatewayActor
+from rayft.actors.database.hosts.directories import is_member
+from rayft.actors.database.hosts.hint_files import known_holders
 from rayft.actors.database.readers.sizing import gateways_afforded, gateways_wanted, usable_cores
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.server.secrets_watch import SecretsWatch
@@ -60,7 +62,6 @@ from rayft.actors.launch import ray_node
 from rayft.actors.launch.child import Child, process_of
 from rayft.actors.launch.discovery import Discovery
 from rayft.actors.launch.group_plans import group_plans
-from rayft.actors.launch.hint_files import known_holders
 from rayft.actors.launch.host_ray import HostRay
 from rayft.actors.launch.leftovers import wait_until_gone
 from rayft.actors.launch.options import LaunchPlan
@@ -68,7 +69,6 @@ from rayft.actors.launch.ray_renewal import Renewals
 from rayft.actors.launch.readiness import OPEN_SECONDS_MAX, wait_until_applied
 from rayft.actors.launch.server_plan import ServerPlan
 from rayft.actors.launch.start_check import StartCheck
-from rayft.actors.launch.successor import is_member
 from rayft.actors.platform.placement import on_node
 from rayft.actors.platform.process_memory import machine_bytes
 

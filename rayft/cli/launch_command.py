@@ -19,6 +19,14 @@ from msgspec import structs
 from rayft.actors.base.addresses import write_host_port
 from rayft.actors.base.config import is_loopback
 from rayft.actors.base.errors import DirectoryRefused, DirectoryUnfit, RayftError
+from rayft.actors.database.hosts.start_decision import (
+    Refuse,
+    Start,
+    current_directory,
+    decide,
+    replaced_text,
+)
+from rayft.actors.database.hosts.volumes import remember_volume
 from rayft.actors.database.readers.sizing import CORES_VARIABLE, usable_cores
 from rayft.actors.launch.help_page import program_name
 from rayft.actors.launch.leftovers import end_descendants, reap_children
@@ -33,14 +41,6 @@ from rayft.actors.launch.start_check import (
     STARTED_ANEW,
     StartCheck,
 )
-from rayft.actors.launch.start_decision import (
-    Refuse,
-    Start,
-    current_directory,
-    decide,
-    replaced_text,
-)
-from rayft.actors.launch.volumes import remember_volume
 from rayft.actors.platform.prctl import adopt_orphans
 from rayft.cli.subcommand import PROGRAM
 

@@ -12,6 +12,7 @@ from rayft.actors.base.addresses import ServerLocation, parse_address, write_hos
 from rayft.actors.base.config import is_loopback
 from rayft.actors.base.errors import DirectoryRefused
 from rayft.actors.base.group_places import first_directory
+from rayft.actors.database.hosts.hint_files import known_members
 from rayft.actors.database.rpc.bridge import RemoteActor, as_seen_from_afar, is_answered
 from rayft.actors.database.rpc.cluster_name import ClusterName, speaks_for
 from rayft.actors.database.state_machine.recovery import Findings
@@ -19,7 +20,6 @@ from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.launch import ray_node
 from rayft.actors.launch.channel_ports import PeerPorts
 from rayft.actors.launch.head_probe import is_listening
-from rayft.actors.launch.hint_files import known_members
 from rayft.actors.raft.quorum import majority
 
 ANSWER_SECONDS_MAX = 5.0

@@ -11,11 +11,11 @@ import click
 
 from rayft.actors.base.errors import DirectoryRefused
 from rayft.actors.base.group_places import group_directories
+from rayft.actors.database.hosts.directories import ids_of_directories
+from rayft.actors.database.hosts.hint_files import HOLDERS_FILE
 from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.database.storage.disk import sync_directory
 from rayft.actors.database.storage.start_records import NAME_FILE, REFUSAL_FILE
-from rayft.actors.launch.hint_files import HOLDERS_FILE
-from rayft.actors.launch.successor import ids_of_directories
 from rayft.cli.subcommand import Subcommand
 
 _SUBJECTS = {

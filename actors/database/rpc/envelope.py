@@ -11,7 +11,7 @@ A server accepts no message
 
 * from an older incarnation of a peer than the newest that it has heard of, so two incarnations of
   one server cannot both take part;
-* from a directory that may have been rolled back (``server/rollbacks.py``);
+* from a directory that may have been rolled back (``hosts/rollbacks.py``);
 * from a member of another cluster (``cluster_name.py``). A server that has no cluster yet keeps to
   the first that writes to it, and only servers that have it as a member listen to it;
 * from a release before the last one (``formats.OLDEST_PEER``);

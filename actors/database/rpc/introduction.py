@@ -48,8 +48,8 @@ class Introduction:
     group: int = 0  # server: the number of its Raft group
     zone: str = ""  # server: see ``base/zones.py``
     installation: dict[str, str] = field(default_factory=dict, compare=False)  # server: versions
-    starts: tuple[tuple[int, str, int | None], ...] = ()  # server: see ``server/rollbacks.py``
-    cluster_size: int = 0  # server: unless 0, it is a successor (``server/succession.py``)
+    starts: tuple[tuple[int, str, int | None], ...] = ()  # server: see ``hosts/rollbacks.py``
+    cluster_size: int = 0  # server: unless 0, it is a successor (``hosts/succession.py``)
     recovered_from: tuple[str, ...] = ()
     family: tuple[str, ...] = ()
     provisional: bool = False  # gateway: it requires logins, but knows of nobody who can log on

@@ -16,9 +16,9 @@ identifies its type::
     0xDB repair        MessagePack (``repair_messages.py``)
     0xDC views wanted  of each view: database i64, index u64
     0xDD health        MessagePack (``health/figures.py``)
-    0xDE sightings     MessagePack (``server/rollbacks.py``)
+    0xDE sightings     MessagePack (``hosts/rollbacks.py``)
     0xDF parts         MessagePack (``part_notes.py``)
-    0xE0 history       MessagePack (``server/rollbacks.py``)
+    0xE0 history       MessagePack (``hosts/rollbacks.py``)
 
 Like all messages between servers, notes may be lost, duplicated or delayed, so requests are
 retried.

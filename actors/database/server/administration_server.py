@@ -34,17 +34,17 @@ from rayft.actors.base.formats import installed_version
 from rayft.actors.base.installation import installation
 from rayft.actors.base.logs import log
 from rayft.actors.base.server_notes import ServerNote
-from rayft.actors.database.rpc.peer_messages import Connected, KindWanted, Note
-from rayft.actors.database.rpc.replies import Reply, Status
-from rayft.actors.database.rpc.requests import Administer
-from rayft.actors.database.server.administration_table import PeerRecord, refusal_text, server_rows
-from rayft.actors.database.server.health_monitor import HealthMonitor, MonitorPorts, MonitorSettings
-from rayft.actors.database.server.succession import (
+from rayft.actors.database.hosts.succession import (
     Offers,
     Successor,
     displaced_successor,
     next_change,
 )
+from rayft.actors.database.rpc.peer_messages import Connected, KindWanted, Note
+from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.actors.database.rpc.requests import Administer
+from rayft.actors.database.server.administration_table import PeerRecord, refusal_text, server_rows
+from rayft.actors.database.server.health_monitor import HealthMonitor, MonitorPorts, MonitorSettings
 from rayft.actors.database.state_machine.events import FIRST_TOKEN
 from rayft.actors.database.statements.administration import parse_server_action
 from rayft.actors.raft.core import RaftCore

@@ -5,6 +5,7 @@ from typing import Any
 
 from rayft.actors.base.confinement import LOOP, any_thread, confined_to
 from rayft.actors.base.logs import log
+from rayft.actors.database.hosts.rollbacks import RollbackGuard, committed_terms
 from rayft.actors.database.rpc.envelope import EnvelopeSealer
 from rayft.actors.database.rpc.peer_messages import (
     Connected,
@@ -20,7 +21,6 @@ from rayft.actors.database.server.environment import (
     ServerLinks,
 )
 from rayft.actors.database.server.health_monitor import HealthMonitor
-from rayft.actors.database.server.rollbacks import RollbackGuard, committed_terms
 from rayft.actors.database.storage.starts_file import Sighting
 from rayft.actors.raft.core import RaftCore
 from rayft.actors.raft.ready import Role

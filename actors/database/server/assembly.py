@@ -16,6 +16,7 @@ from rayft.actors.base.errors import Restart
 from rayft.actors.base.logs import log
 from rayft.actors.base.server_notes import NoteKind, ServerNote
 from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.hosts.rollbacks import RollbackGuard
 from rayft.actors.database.parts.assembly import server_exchange
 from rayft.actors.database.parts.exchange import Exchange
 from rayft.actors.database.parts.relay import Relay
@@ -51,7 +52,6 @@ from rayft.actors.database.server.mailbox import Finish, Lane, Mailbox, RunStep
 from rayft.actors.database.server.opening import OpenedState, other_members
 from rayft.actors.database.server.reclaimer import Reclaimer, servers_on_host
 from rayft.actors.database.server.repair.upkeep import Upkeep
-from rayft.actors.database.server.rollbacks import RollbackGuard
 from rayft.actors.database.server.scrubber import Scrubber
 from rayft.actors.database.server.server_host import ServerHost
 from rayft.actors.database.server.server_settings import ServerSettings

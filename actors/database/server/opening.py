@@ -6,13 +6,13 @@ from typing import Any
 from rayft.actors.base import limits
 from rayft.actors.base.errors import DAMAGED, DirectoryRefused
 from rayft.actors.base.logs import log
+from rayft.actors.database.hosts.rollbacks import RollbackGuard
 from rayft.actors.database.rpc.traffic import RAY_FETCH_ROUND_TRIPS
 from rayft.actors.database.server.environment import (
     OpenDataDirectory,
     ServerEnvironment,
 )
 from rayft.actors.database.server.keeper import ServerKeeper
-from rayft.actors.database.server.rollbacks import RollbackGuard
 from rayft.actors.database.server.server_settings import ServerSettings
 from rayft.actors.database.state_machine.divergence import Divergence
 from rayft.actors.database.state_machine.failed_entry import take_awaits_leader

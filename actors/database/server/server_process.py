@@ -59,6 +59,8 @@ from rayft.actors.base.logs import configure_logs, event_file, log
 from rayft.actors.database.databases.catalog import Catalog
 from rayft.actors.database.execution.algorithms import engine_with_tasks
 from rayft.actors.database.execution.query_threads import SWITCH_INTERVAL_SECONDS, QueryThreads
+from rayft.actors.database.hosts.gatekeeper import SILENT_SWEEPS_MAX, Gatekeeper, foreign_text
+from rayft.actors.database.hosts.succession import Successor
 from rayft.actors.database.parts.threads import PartThreads
 from rayft.actors.database.readers.sizing import usable_cores
 from rayft.actors.database.rpc import requests
@@ -66,7 +68,6 @@ from rayft.actors.database.rpc.bridge import Switchboard, bridge_secrets
 from rayft.actors.database.rpc.channels import Channels
 from rayft.actors.database.rpc.cluster_name import NO_NAME, ClusterName, speaks_for
 from rayft.actors.database.rpc.envelope import lost_directory_text
-from rayft.actors.database.rpc.gatekeeper import SILENT_SWEEPS_MAX, Gatekeeper, foreign_text
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.poller import Poller
 from rayft.actors.database.rpc.pulse import Pulse
@@ -97,7 +98,6 @@ from rayft.actors.database.server.reader_launcher import ActorLauncher
 from rayft.actors.database.server.secrets_watch import SecretsReport, SecretsWatch
 from rayft.actors.database.server.server_loop import ServerLoop
 from rayft.actors.database.server.server_settings import ServerSettings
-from rayft.actors.database.server.succession import Successor
 from rayft.actors.database.server.warm_up import warm_up
 from rayft.actors.database.state_machine.events import NOBODYS_TOKEN
 from rayft.actors.database.state_machine.without_graph.quarantine import repetition_text

@@ -56,7 +56,7 @@ CLUSTER_DIGITS = 32
 COPY_MARK = "-copy"  # in the name of a folder ``before-recovery-*`` that ``--copy`` has made
 
 _IDENTITY = "identity.json"
-ROLLED_BACK_FILE = "rolled-back"  # see ``server/rollbacks.py``
+ROLLED_BACK_FILE = "rolled-back"  # see ``hosts/rollbacks.py``
 _LOCK = "lock"
 _PID = "server.pid"
 _RESTART = "restart"

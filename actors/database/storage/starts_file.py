@@ -1,6 +1,6 @@
 """The file in which a server lists its own starts, and those of its peers that it has accepted.
 
-The server writes it (``server/rollbacks.py``). The host's gateway and its next start read it, too.
+The server writes it (``hosts/rollbacks.py``). The host's gateway and its next start read it, too.
 """
 
 import zlib

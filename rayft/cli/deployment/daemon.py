@@ -35,14 +35,14 @@ import click
 import psutil
 
 from rayft.actors.base.config import ConfigurationError, is_loopback, load_coordination
+from rayft.actors.database.hosts.directories import WAITS
+from rayft.actors.database.hosts.hint_files import read_hints
+from rayft.actors.database.hosts.start_decision import current_directory
 from rayft.actors.launch.help_page import program_name
-from rayft.actors.launch.hint_files import read_hints
 from rayft.actors.launch.log_relay import as_text
 from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, check, parse
 from rayft.actors.launch.preflight import check_room
 from rayft.actors.launch.ray_token import put_token_back
-from rayft.actors.launch.start_decision import current_directory
-from rayft.actors.launch.successor import WAITS
 from rayft.actors.platform.prctl import end_with_parent, set_name
 from rayft.cli.deployment import at_boot, last_start
 from rayft.cli.deployment.host_probe import is_of_this_host

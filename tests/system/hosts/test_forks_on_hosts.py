@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 
-from rayft.actors.launch.hint_files import read_hints
+from rayft.actors.database.hosts.hint_files import read_hints
 from tests.project.manual.examples import examples
 from tests.system.cluster.running import ROOT, eventually
 from tests.system.hosts import Rig, why_not

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 from little_cluster import LittleCluster
 
-from rayft.actors.database.rpc.vacancy import Vacancy
+from rayft.actors.database.hosts.vacancy import Vacancy
 from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.database.storage.disk import FileDisk
 from rayft.cli import recovery_command, recovery_peers

@@ -19,17 +19,9 @@ from msgspec import structs
 from rayft.actors.base.config import Coordination, Member
 from rayft.actors.base.errors import RolledBack
 from rayft.actors.database.databases.catalog import NO_GROUPS, Catalog, GroupRecord
-from rayft.actors.database.rpc.cluster_name import ClusterName, is_foreign
-from rayft.actors.database.rpc.introduction import Introduction
-from rayft.actors.database.rpc.verdicts import Verdicts
-from rayft.actors.database.server.rollbacks import RollbackGuard
-from rayft.actors.database.server.succession import Offers, Successor, next_change
-from rayft.actors.database.storage.data_directory import ROLLED_BACK_FILE
-from rayft.actors.database.storage.starts_file import Sighting
-from rayft.actors.launch import start_decision
-from rayft.actors.launch.group_plans import group_plans
-from rayft.actors.launch.server_plan import ServerPlan
-from rayft.actors.launch.start_decision import (
+from rayft.actors.database.hosts import start_decision
+from rayft.actors.database.hosts.rollbacks import RollbackGuard
+from rayft.actors.database.hosts.start_decision import (
     AskLeader,
     Directory,
     Host,
@@ -40,6 +32,14 @@ from rayft.actors.launch.start_decision import (
     current_directory,
     decide,
 )
+from rayft.actors.database.hosts.succession import Offers, Successor, next_change
+from rayft.actors.database.rpc.cluster_name import ClusterName, is_foreign
+from rayft.actors.database.rpc.introduction import Introduction
+from rayft.actors.database.rpc.verdicts import Verdicts
+from rayft.actors.database.storage.data_directory import ROLLED_BACK_FILE
+from rayft.actors.database.storage.starts_file import Sighting
+from rayft.actors.launch.group_plans import group_plans
+from rayft.actors.launch.server_plan import ServerPlan
 from rayft.actors.raft.membership import MemberEntry, MemberRole, Membership
 from rayft.actors.raft.messages import AddMember
 

@@ -22,8 +22,9 @@ from msgspec import structs
 
 from rayft.actors.base.config import Coordination, Member
 from rayft.actors.database.gateway.cluster.roster import Roster
-from rayft.actors.launch import group_plans, start_decision
-from rayft.actors.launch.start_decision import Refuse, Start, decide
+from rayft.actors.database.hosts import start_decision
+from rayft.actors.database.hosts.start_decision import Refuse, Start, decide
+from rayft.actors.launch import group_plans
 
 pytestmark = pytest.mark.extended(needs="generated cases")
 

@@ -9,12 +9,12 @@ import pytest
 from rayft.actors.base.config import ConfigurationError, Member, parse_coordination
 from rayft.actors.base.errors import RayftError
 from rayft.actors.base.host_report import hosts_apart
+from rayft.actors.database.hosts.hint_files import remember_members
 from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.launch import host_ray, ray_node
 from rayft.actors.launch.head_choice import other_hosts
 from rayft.actors.launch.head_probe import HeadAnswer, NoHead, obstacle, own_versions
 from rayft.actors.launch.head_tables import HeadTables
-from rayft.actors.launch.hint_files import remember_members
 from rayft.actors.launch.host_ray import HostRay
 from rayft.actors.launch.options import LaunchPlan, parse, plan_launch
 from rayft.cli.deployment.launcher_file import cluster_yaml

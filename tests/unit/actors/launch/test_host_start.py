@@ -15,15 +15,23 @@ from click.testing import CliRunner
 from msgspec import structs
 
 from rayft.actors.base.errors import DirectoryRefused
-from rayft.actors.database.rpc import vacancy
+from rayft.actors.database.hosts import start_decision, vacancy, volumes
+from rayft.actors.database.hosts.hint_files import remember_members
+from rayft.actors.database.hosts.start_decision import (
+    AskLeader,
+    Peer,
+    Refuse,
+    Start,
+    Wait,
+    as_peer,
+    decide,
+)
 from rayft.actors.database.rpc.bridge import RemoteActor
 from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.database.storage.start_records import store_name
-from rayft.actors.launch import host_start, ray_node, start_decision, volumes
-from rayft.actors.launch.hint_files import remember_members
+from rayft.actors.launch import host_start, ray_node
 from rayft.actors.launch.host_start import HostStart
 from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, plan_launch, read_options
-from rayft.actors.launch.start_decision import AskLeader, Peer, Refuse, Start, Wait, as_peer, decide
 from rayft.cli.launch_command import NextStart, Shutdown, _decide_start
 from rayft.cli.refusal_command import forget_refusal
 

@@ -20,6 +20,7 @@ from rayft.actors.base.config import Coordination, Member
 from rayft.actors.base.errors import RayftError
 from rayft.actors.database.gateway.cluster.server_channel import ServerChannel
 from rayft.actors.database.gateway.connections.scrape import Scrape, ServerReport
+from rayft.actors.database.hosts.start_decision import Host
 from rayft.actors.database.rpc import channels, connection
 from rayft.actors.database.rpc.bridge import RemoteActor, Switchboard, bridge_secrets
 from rayft.actors.database.rpc.dial import _dial, dial
@@ -33,7 +34,6 @@ from rayft.actors.database.rpc.host_secrets import (
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.server.secrets_watch import SecretsWatch
 from rayft.actors.launch import host_start, ray_node, ray_renewal
-from rayft.actors.launch.start_decision import Host
 from rayft.cli.cluster_status import status_of
 
 ADDRESS = "127.0.0.1"

@@ -3,8 +3,8 @@
 import pytest
 
 from rayft.actors.base.addresses import ServerLocation
+from rayft.actors.database.hosts.succession import OFFER_SECONDS, Successor, displaced_successor
 from rayft.actors.database.server.administration_server import PeerMet
-from rayft.actors.database.server.succession import OFFER_SECONDS, Successor, displaced_successor
 from rayft.actors.raft.membership import MemberEntry, MemberRole, Membership
 from rayft.actors.raft.messages import RemoveMember
 from tests.unit.actors.database.server.test_administrator import Cluster, Node, directory, place

@@ -5,8 +5,8 @@ import json
 import pytest
 
 from rayft.actors.base.config import ConfigurationError, Member
+from rayft.actors.database.hosts.hint_files import remember_members
 from rayft.actors.database.storage.data_directory import DataDirectory
-from rayft.actors.launch.hint_files import remember_members
 from rayft.actors.launch.options import plan_launch, read_options
 
 

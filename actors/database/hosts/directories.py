@@ -13,6 +13,8 @@ from rayft.actors.base.addresses import member_address
 from rayft.actors.base.config import Coordination, Member, host_key
 from rayft.actors.base.errors import DirectoryRefused
 from rayft.actors.base.group_places import group_directories
+from rayft.actors.database.hosts.hint_files import known_members
+from rayft.actors.database.hosts.start_decision import Directory
 from rayft.actors.database.storage.data_directory import (
     DataDirectory,
     ServerIdentity,
@@ -20,8 +22,6 @@ from rayft.actors.database.storage.data_directory import (
 )
 from rayft.actors.database.storage.start_records import stored_name, stored_refusal
 from rayft.actors.database.storage.starts_file import stored_sightings
-from rayft.actors.launch.hint_files import known_members
-from rayft.actors.launch.start_decision import Directory
 
 # The beginning of a waiting host's line, for which ``rayft start`` waits if it cannot get ready.
 WAITS = "warning: this host waits"

@@ -12,9 +12,9 @@ from pathlib import Path
 import psutil
 
 from rayft.actors.base.errors import DirectoryRefused
+from rayft.actors.database.hosts.directories import ids_of_directories, is_member
+from rayft.actors.database.hosts.hint_files import read_hints, write_hints
 from rayft.actors.database.storage.data_directory import DataDirectory
-from rayft.actors.launch.hint_files import read_hints, write_hints
-from rayft.actors.launch.successor import ids_of_directories, is_member
 
 # Maps each durability directory to its mount point, and to the latest start from that volume.
 _RECORD = "~/.rayft_volumes"

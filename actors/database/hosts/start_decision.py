@@ -7,7 +7,7 @@ and the test that draws operators' sequences call the same function, ``decide``.
   outdated. A silent peer never keeps it from starting.
 * An empty host cannot know by itself whether its cluster is new, or its disk. It founds a cluster
   only if nothing hints at an earlier one. Otherwise it waits to be called, or with
-  ``--replace_if_empty`` asks the leader for a new id (``server/succession.py``).
+  ``--replace_if_empty`` asks the leader for a new id (``hosts/succession.py``).
 * What a host has learnt stays: a refusal of its directory, and which hosts have had data.
 """
 
@@ -32,7 +32,7 @@ _EMPTY_IT = (
 )
 
 
-# The fields of a ``Sighting``, as they travel between hosts (``server/rollbacks.py``).
+# The fields of a ``Sighting``, as they travel between hosts (``hosts/rollbacks.py``).
 type Seen = tuple[int, str, int, str, int]
 
 

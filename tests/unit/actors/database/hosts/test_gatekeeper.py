@@ -5,8 +5,8 @@ from dataclasses import asdict, replace
 import pytest
 from ray.exceptions import ActorDiedError
 
+from rayft.actors.database.hosts.gatekeeper import SILENT_SWEEPS_MAX, Gatekeeper, foreign_text
 from rayft.actors.database.rpc.cluster_name import NO_NAME, ClusterName
-from rayft.actors.database.rpc.gatekeeper import SILENT_SWEEPS_MAX, Gatekeeper, foreign_text
 from rayft.actors.database.rpc.introduction import Introduction
 from tests.unit.actors.database.gateway.cluster.test_other_clusters import OLD, RECOVERED, UNRELATED
 from tests.unit.actors.database.gateway.cluster.test_out_of_sight import Handle
