@@ -11,7 +11,7 @@ import shutil
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import redirect_stdout, suppress
+from contextlib import redirect_stderr, redirect_stdout, suppress
 from urllib.error import HTTPError
 from urllib.request import ProxyHandler, build_opener
 
@@ -27,6 +27,7 @@ from rayft.backup.locations import location_of
 from rayft.cli import administration_commands
 from rayft.cli.administration_commands import replace_server, servers
 from rayft.cli.backup_commands import backup, restore
+from rayft.cli.jobs_command import jobs
 from tests.system.cluster.running import connect, eventually
 from tests.system.hosts import Rig, why_not
 from tests.system.hosts.database import RPC_PORT, START_SECONDS, HostedDatabase
@@ -57,6 +58,37 @@ NEED_A_LEADER = (
     "ALTER DATABASE sales SET GROUP 0",
     "DENY ACCESS ON DATABASE sales TO clerk",
 )
+
+
+def expect(command, *arguments, statuses=(0,)):
+    """Run a subcommand in this process. Another exit status fails with the command's error."""
+    with redirect_stderr(io.StringIO()) as errors:
+        status = command(arguments)
+    typed = " ".join(["rayft", command.name, *arguments])
+    assert status in statuses, f"{typed} has ended with {status}: {errors.getvalue()}"
+
+
+def until_it_passes(check):
+    """Repeat a check that needs a leader of each group, and raise its last failure at the deadline.
+
+    On a busy machine, a group of three can have an election at any moment. Commands that look only
+    once then end with 1, and rightly so.
+    """
+    failures = []
+
+    def attempt():
+        try:
+            check()
+        except AssertionError as failure:
+            print(f"to be repeated: {failure}", file=sys.stderr)
+            failures.append(failure)
+            return False
+        return True
+
+    try:
+        eventually(attempt, "a check passes")
+    except AssertionError:
+        raise failures[-1] from None
 
 
 class Operator:
@@ -121,8 +153,16 @@ class Operator:
 
     def forget_jobs(self):
         """A scheduled backup that was stopped is a problem, until it is forgotten."""
-        for job, *_ in self.run("CALL rayft.cluster.jobs()"):
-            assert self.start("jobs", f"--forget={job}", self.flag).wait() == 0
+
+        def forget_all():
+            for job, *_ in self.run("CALL rayft.cluster.jobs()"):
+                expect(jobs, f"--forget={job}", self.flag)
+
+        until_it_passes(forget_all)
+
+    def expect_count(self, name, count, **options):
+        found = self.run(COUNT, name, **options)
+        assert found == [[count]], f"{name} must have {count} nodes, and has {found}"
 
     def check(self, name, status):
         """Check statements, commands and monitoring while group 1 has a status."""
@@ -139,28 +179,33 @@ class Operator:
                 eventually(lambda p=path: self.page(f"/health/{p}")[0] == 200, path)
             needing = NEED_ROOM if has_leader else NEED_A_LEADER
             failing = {text: pool.submit(self.run, text.format(name=name)) for text in needing}
-            saved = pool.submit(backup, [f"{self.folder}/", self.flag])
+            statuses = (0,) if has_leader else (0, 3)  # a follower may answer
+            saved = pool.submit(expect, backup, f"{self.folder}/", self.flag, statuses=statuses)
             commands = pool.submit(self.check_commands, has_leader)
             healthy.result()
             unerased = [row[:2] for row in self.run("ERASE DELETED DATA")]
-            assert has_leader or ["group", "1"] in unerased
+            assert has_leader or ["group", "1"] in unerased, f"group 1 is not named in {unerased}"
             commands.result()
             for text, future in failing.items():
-                assert "group 1" in str(future.exception()).lower(), text
-            assert saved.result() in ((0,) if has_leader else (0, 3))  # a follower may answer
+                error = future.exception()
+                assert "group 1" in str(error).lower(), f"{text} must name group 1: {error}"
+            saved.result()
         self.run("CREATE (:Mistake)", "kept")
         newest = max(self.folder.glob("*.backup"))
-        assert restore([str(newest), "--database=kept", "--replace", self.flag]) == 0
-        assert self.run(COUNT, "kept", default_access_mode=neo4j.READ_ACCESS) == [[7]]
-        assert servers([self.flag]) == (0 if has_leader else 1)
+        expect(restore, str(newest), "--database=kept", "--replace", self.flag)
+        self.expect_count("kept", 7, default_access_mode=neo4j.READ_ACCESS)
+        until_it_passes(lambda: expect(servers, self.flag, statuses=[0 if has_leader else 1]))
         self.await_standby("moved")
 
     def check_commands(self, has_leader):
+        restart = None if has_leader else self.start("restart", "--rolling", self.flag)
+        until_it_passes(lambda: self.check_ping(has_leader))
+        if restart is not None:
+            assert restart.wait() == 1, restart.output
+            assert "group 1" in restart.output, restart.output
+
+    def check_ping(self, has_leader):
         ping = self.start("ping", self.flag)
-        if not has_leader:
-            restart = self.start("restart", "--rolling", self.flag)
-            assert restart.wait() == 1
-            assert "group 1" in restart.output
         assert ping.wait() == (0 if has_leader else 1), ping.output
         assert ping.output.count(" leader  ") == (3 if has_leader else 2), ping.output
 
@@ -197,7 +242,8 @@ def create_groups(operator):
     link.symlink_to("../../other_disk")
     hosts = "SHOW SERVERS YIELD bolt_address WHERE bolt_address IS NOT NULL"
     eventually(lambda: len(operator.until_it_works(hosts)) == 3, "all hosts run", START_SECONDS)
-    assert operator.until_it_works("CREATE GROUP ON SERVERS 1, 2, 3") == [[1, [1, 2, 3]]]
+    created = operator.until_it_works("CREATE GROUP ON SERVERS 1, 2, 3")
+    assert created == [[1, [1, 2, 3]]], f"CREATE GROUP has answered {created}"
     operator.run("CREATE GROUP ON SERVERS 2")
     for name in ("sales", "moved"):
         operator.run(f"CREATE DATABASE {name} OPTIONS {{group: 1}}")
@@ -205,9 +251,9 @@ def create_groups(operator):
     operator.run("CREATE DATABASE kept OPTIONS {group: 2}")
     operator.run("UNWIND range(1, 7) AS i CREATE ()", "kept")
     place = f"{operator.rig[1].address}:{RPC_PORT}"
-    assert replace_server(["2", "1", place, "--group=2", "--wait", operator.flag]) == 0
+    expect(replace_server, "2", "1", place, "--group=2", "--wait", operator.flag)
     eventually(lambda: operator.run("SHOW GROUPS")[2][1:3] == [[1], 1], "host 1 has taken over")
-    assert operator.run(COUNT, "kept") == [[7]]
+    operator.expect_count("kept", 7)
 
 
 def fill_disk(host):
@@ -276,14 +322,15 @@ def test_a_group_is_paused_cut_off_filled_and_destroyed(tmp_path):
             host.cut_power()
         shutil.rmtree(operator.directory(2, 1))
         operator.check("destroyed", "no leader")
-        assert restore([str(archive), "--lost_group=1", operator.flag]) == 0
+        expect(restore, str(archive), "--lost_group=1", operator.flag)
         operator.run("CREATE ()", "sales")
-        assert operator.run(COUNT, "sales") == [[51]]
+        operator.expect_count("sales", 51)
         operator.forget_jobs()  # the restored group may remember its archive
         eventually(lambda: not operator.problems(), "all is well")
         linked = rig[1].disk / "rayft" / "other_disk"
         eventually(lambda: not any(linked.iterdir()), "the linked directory is emptied")
 
         operator.database.switch_on(rig[3])  # with its old catalog, and its copy of group 1
-        assert operator.until_it_works(COUNT, "sales", host=3) == [[51]]
+        count = operator.until_it_works(COUNT, "sales", host=3)
+        assert count == [[51]], f"host 3 must serve the restored graph, and counts {count}"
         eventually(lambda: not operator.directory(3, 1).exists(), "host 3 has deleted its copy")
