@@ -9,7 +9,7 @@ SECONDS ?= 60
 RELEASE_CHECKS = fuzz-bolt fuzz tck drawn writes restricted simulate life installations \
 	conformance macos regression mutations slow
 
-.PHONY: help verify lint fix reference site test release-check release libraries referee nemesis \
+.PHONY: help verify lint fix lock reference site test release-check release libraries referee nemesis \
 	soak churn bad-neighbours hosts upkeep power-loss kubernetes manifests screenshots bench bench-functions \
 	$(RELEASE_CHECKS)
 
@@ -30,6 +30,12 @@ lint:  ## check format, lint rules, types, imports and dead code
 fix:  ## format the code, and repair what the linter can
 	$(PYTHON) -m ruff check --fix .
 	$(PYTHON) -m ruff format .
+
+# `make lock UPGRADE=` changes only the versions that pyproject.toml no longer allows.
+UPGRADE ?= --upgrade
+lock:  ## pin the newest releases in .ci/requirements.lock, from which CI installs
+	$(PYTHON) -m uv pip compile --quiet --universal --no-annotate --extra dev $(UPGRADE) \
+		--custom-compile-command 'make lock' --output-file .ci/requirements.lock pyproject.toml
 
 reference:  ## generate the manual's pages on commands, functions, metrics, the Python API and error codes
 	$(PYTHON) -m tests.project.manual.reference

@@ -1,4 +1,4 @@
-# Runs the steps of .ci/run as parallel jobs. It has not run on GitHub yet.
+# Runs the steps of .ci/run as parallel jobs.
 name: CI
 
 on:
@@ -17,11 +17,11 @@ jobs:
   check:
     name: ${{ matrix.step }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 35
     strategy:
       fail-fast: false
       matrix:
-        step: [readme, extended, lint, kubernetes]
+        step: [readme, clusters, large-host, extended, kubernetes, lint]
     steps:
       - uses: actions/checkout@v4
         with:
@@ -46,6 +46,10 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 26
+      - uses: actions/setup-go@v5
+        with:
+          go-version: "1.27"
+          cache: false
       - if: matrix.step == 'kubernetes'
         uses: mamba-org/setup-micromamba@v2
       - name: Run the step as root
@@ -54,3 +58,9 @@ jobs:
         run: |
           sudo git config --system --add safe.directory "$PWD"
           sudo env "PATH=$PATH" "RAYFT_TEST_DATA=$PWD/build/test-data" .ci/run "$STEP"
+      - name: Keep the durations
+        if: always()
+        uses: actions/upload-artifact@v4
+        with:
+          name: durations-${{ matrix.step }}
+          path: build/ci/*.tsv
