@@ -18,7 +18,17 @@ from rayft.graph.branches.diff import Rule, values
 from rayft.graph.storage import entity_changes as one
 from rayft.graph.storage import write_set as w
 from rayft.graph.storage.base.distinct import among, distinct
-from rayft.graph.storage.confirmations import Confirmation, Finding, Identity, Match, rule_target
+from rayft.graph.storage.confirmations import (
+    OTHER_NAMES,
+    Confirmation,
+    Finding,
+    Identity,
+    Match,
+    all_rules,
+    element_type_rules,
+    rule_target,
+)
+from rayft.graph.storage.schema import ConstraintInfo
 from rayft.graph.storage.store import Root
 from rayft.graph.values.vector import BoolArray, IntArray
 
@@ -168,6 +178,10 @@ class Assignments:
     def in_column(self, root: Root, ids: IntArray, column: Column) -> BoolArray:
         """Whether each entity's cell in a column was assigned. ``root`` has the entities."""
         found = among(ids, self._of(column))
+        # A replacement leaves alone what is hidden from its user, so only absent names count.
+        replaced = self._of(Column(column.of_nodes, column.kind, *OTHER_NAMES))
+        if len(rows := np.flatnonzero(among(ids, replaced) & ~found)):
+            found[rows] = ~_holds(root, ids[rows], column)
         for each, ranges in self._confirmed.items():
             names = (each.name,) if column.kind == "label" else each.keys
             if each.of_nodes == column.of_nodes and column.name in names:
@@ -183,12 +197,7 @@ class Assignments:
             rows = np.flatnonzero(among(ids, assigned) & ~found)
             if not len(rows):
                 continue
-            if column.kind == "matched":
-                found[rows] = True
-            elif column.kind == "label":
-                found[rows] = root.has_label(ids[rows], column.name)
-            else:
-                found[rows] = ~values(root, ids[rows], column.name, of_nodes).null_mask()
+            found[rows] = column.kind == "matched" or _holds(root, ids[rows], column)
         for each, ranges in self._confirmed.items():
             if each.of_nodes == of_nodes:
                 found |= ranges.cover(ids) & _has_name(root, ids, each)
@@ -207,7 +216,11 @@ class Assignments:
 
     def names_rule(self, rule: Rule) -> bool:
         """Whether the commits may have asked for an index or constraint, or for its absence."""
-        names = rule.name, rule_target(rule.label, rule.properties)
+        target = "constraint" if isinstance(rule, ConstraintInfo) else "index"
+        names = [rule.name, rule_target(rule.label, rule.properties)]
+        names += [all_rules(target), all_rules(target, rule.kind)]
+        if isinstance(rule, ConstraintInfo) and rule.is_dependent:
+            names.append(element_type_rules(rule.label))
         return self.is_incomplete or not self.rules.isdisjoint(names)
 
     def may_concern(self, write_sets: Sequence[w.WriteSet]) -> bool:
@@ -234,6 +247,13 @@ def _append(gathered: array[int], ids: IntArray | list[int] | array[int] | int) 
         gathered.extend(ids)
     else:
         gathered.append(ids)
+
+
+def _holds(root: Root, ids: IntArray, column: Column) -> BoolArray:
+    """Whether each entity has the label of a column, or a value of its property."""
+    if column.kind == "label":
+        return root.has_label(ids, column.name)
+    return ~values(root, ids, column.name, column.of_nodes).null_mask()
 
 
 def _has_name(root: Root, ids: IntArray, confirmation: Confirmation) -> BoolArray:

@@ -16,6 +16,9 @@ from rayft.graph.values.vector import IntArray
 # Ids are named by at most this many ranges. The closest are joined, which only confirms more.
 RANGES_MAX: Final = 50_000
 
+# Stands for all keys, or all labels, that an entity lacks. No real name is empty.
+OTHER_NAMES: Final = ("",)
+
 # The estimated memory of a distinct finding, and of one of its bounds.
 _FINDING_BYTES: Final = 256
 _BOUND_BYTES: Final = 40
@@ -36,7 +39,10 @@ class Confirmation(Struct, frozen=True, array_like=True):
 
 
 class Match(NamedTuple):
-    """The entities that a MERGE has found by some labels and keys."""
+    """The entities that a MERGE has found by some labels and keys.
+
+    With ``OTHER_NAMES``, they are those whose labels or properties were replaced as a whole.
+    """
 
     of_nodes: bool
     labels: tuple[str, ...]
@@ -56,7 +62,8 @@ class Identity(NamedTuple):
     keys: tuple[str, ...] = ()
 
 
-# A string is the name or the ``rule_target`` of an index or constraint that was to exist, or not.
+# A string names indexes or constraints that were to exist, or not. It is the name of one, or the
+# result of ``rule_target``, ``all_rules`` or ``element_type_rules``.
 type Finding = Confirmation | Match | Identity | str
 
 
@@ -97,8 +104,24 @@ class Findings(Struct, eq=False):
         ]
 
 
+def replaced_properties(of_nodes: bool, ids: IntArray | int) -> Match:
+    """The finding that some entities are to have no properties but those that were just set."""
+    return Match(of_nodes, (), OTHER_NAMES, ids)
+
+
 def rule_target(label: str, keys: tuple[str, ...]) -> str:
+    """Name the indexes and constraints on these keys of a label or type."""
     return f":{label}({', '.join(keys)})"
+
+
+def all_rules(target: str, kind: str = "") -> str:
+    """Name every "index" or every "constraint", or only those of one kind."""
+    return f":*{target} {kind}"
+
+
+def element_type_rules(label: str) -> str:
+    """Name the constraints that belong to an element type of the graph type."""
+    return f":{label} =>"
 
 
 def bounds_of(ids: IntArray) -> tuple[int, ...]:

@@ -551,7 +551,9 @@ class Transaction:
                 command.action, given, root.schema, execution.context.now
             )
         elif command.target == GRAPH_TYPE:
-            step = graph_types.graph_type_write_set(command, root.schema, nested)
+            step = graph_types.graph_type_write_set(
+                command, root.schema, nested, self.limits.findings
+            )
         else:
             step = schema_commands.schema_write_set(
                 command,

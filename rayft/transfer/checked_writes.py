@@ -69,9 +69,21 @@ def key_rule(batch: Batch, name: str) -> KeyRule:
 def confirm(database: ImportTarget, confirmations: Sequence[Confirmation], name: str = "") -> None:
     """Name the entities that an input has, so that no revert of earlier commits drops them."""
     if confirmations:
-        check = msgspec.to_builtins(KeyCheck(True, (), (), tuple(confirmations)))
-        text = f"CALL {MERGE_ROWS}($rows, $check) YIELD first RETURN first"
-        database.run(text, {"rows": encode(WriteSet()), "check": check}, name)
+        _send_alone(database, KeyCheck(True, (), (), tuple(confirmations)), name)
+
+
+def confirm_keys(database: ImportTarget, keys: Sequence[tuple[str, tuple[str, ...]]]) -> None:
+    """Name the labels and keys whose constraints a load needs, so that no revert drops those."""
+    try:
+        _send_alone(database, KeyCheck(True, (), (), constrained=tuple(keys)))
+    except QueryError as error:
+        if error.code != FORBIDDEN:  # a user may only be allowed ``rayft.import.create``
+            raise
+
+
+def _send_alone(database: ImportTarget, check: KeyCheck, name: str = "") -> None:
+    text = f"CALL {MERGE_ROWS}($rows, $check) YIELD first RETURN first"
+    database.run(text, {"rows": encode(WriteSet()), "check": msgspec.to_builtins(check)}, name)
 
 
 class CheckedWrites:

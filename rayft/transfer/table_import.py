@@ -11,11 +11,18 @@ from msgspec import json
 from rayft.client.errors import QueryError
 from rayft.graph.cypher.syntax.literals import literal, quoted_name, shown
 from rayft.graph.storage.base.names import MERGED, ROWS
+from rayft.transfer.checked_writes import confirm_keys
 from rayft.transfer.constraints import key_constraint_name, read_constraints
 from rayft.transfer.declared_schema import fitted_to_graph_type
 from rayft.transfer.entities import FileProblem, Skipped
 from rayft.transfer.entity_batches import Batch, ImportInput
-from rayft.transfer.import_target import ImportStopped, ImportTarget, has_any, rows_if_allowed
+from rayft.transfer.import_target import (
+    ImportStopped,
+    ImportTarget,
+    has_any,
+    keeps_past,
+    rows_if_allowed,
+)
 from rayft.transfer.importer import Importer, ImportReport, check, unwritable
 from rayft.transfer.keyed_rows import KeyedRows
 from rayft.transfer.mapping.mapped_table import MappedTable
@@ -193,8 +200,12 @@ def check_kept_keys(
                 )
 
 
+def _keys_to_constrain(tables: Sequence[MappedTable]) -> list[Key]:
+    return [key for key, table in _keys_of(tables).items() if not table or table.mapping.unique]
+
+
 def _unconstrained_keys(database: ImportTarget, tables: Sequence[MappedTable]) -> list[Key]:
-    keys = [key for key, table in _keys_of(tables).items() if not table or table.mapping.unique]
+    keys = _keys_to_constrain(tables)
     known = unique_keys(database) if keys else {}
     return [key for key in keys if key not in known]
 
@@ -221,6 +232,7 @@ def constrain_keys(database: ImportTarget, tables: Sequence[MappedTable]) -> Non
     """
     keys = _unconstrained_keys(database, tables)
     rules = read_constraints(database) if keys else []
+    existing = [key for key in _keys_to_constrain(tables) if key not in keys]
     for label, key in keys:
         table = _keys_of(tables)[label, key]
         source = table.table.source_table if table else ""
@@ -245,3 +257,6 @@ def constrain_keys(database: ImportTarget, tables: Sequence[MappedTable]) -> Non
                     f"{', '.join(key)} cannot be the key of :{label}: {error.message} Choose "
                     "another key (--id, or key= in Python). No rows were imported"
                 ) from None
+            existing.append((label, key))
+    if existing and keeps_past(database, with_parent=True):
+        confirm_keys(database, existing)

@@ -19,7 +19,7 @@ from rayft.graph.cypher.operators.writes.create import one_type
 from rayft.graph.cypher.operators.writes.statement_writer import map_of
 from rayft.graph.cypher.syntax import Expression, MapLiteral
 from rayft.graph.storage.base.nested_values import has_null_inside
-from rayft.graph.storage.confirmations import Identity, Match
+from rayft.graph.storage.confirmations import Identity, Match, replaced_properties
 from rayft.graph.storage.overlay import Overlay
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
@@ -203,6 +203,8 @@ def _update_row(g: Generator, items: tuple[p.UpdateItem, ...], row: Row) -> None
             maps = [_new_values(g, item, row) for item in group]
             of_node, owner = _owner(g, subject)
             if group[0].action == "replace":
+                with g.where(f"{g.hoisted('run.findings')} is not None"):
+                    g.line(f"run.note_finding({g.call(replaced_properties, of_node, owner)})")
                 maps = [g.call(_replacing, "graph", of_node, owner, maps[0])]
             elif _keys_differ(group):
                 maps = [f"{{{', '.join([values[1:-1] for values in maps])}}}"]

@@ -21,6 +21,7 @@ from rayft.graph.library.procedures.schema_commands import (
     stored_types,
 )
 from rayft.graph.storage.base.names import similar_names
+from rayft.graph.storage.confirmations import Findings, all_rules, element_type_rules
 from rayft.graph.storage.schema import (
     CLOSED_SCHEMA,
     DECLARED,
@@ -43,7 +44,9 @@ _EXISTS: Final = "Neo.ClientError.Schema.ConstraintAlreadyExists"
 _DROP_FAILED: Final = "Neo.DatabaseError.Schema.ConstraintDropFailed"
 
 
-def graph_type_write_set(command: SchemaCommand, schema: Schema, allows_nested: bool) -> WriteSet:
+def graph_type_write_set(
+    command: SchemaCommand, schema: Schema, allows_nested: bool, findings: Findings | None = None
+) -> WriteSet:
     """Translate a graph type command to a write set, which is empty if nothing changes.
 
     Raises ``SchemaError`` if the command is invalid.
@@ -62,6 +65,11 @@ def graph_type_write_set(command: SchemaCommand, schema: Schema, allows_nested: 
         wanted = [rule.spec for element in body.elements for rule in _constraints_of(element)]
         wanted += map(constraint_of, body.constraints)
         _write_difference(_replaced(action, body, schema), wanted, schema, write_set)
+        if findings is not None:  # the write set leaves out what is there already
+            if action == "set":
+                findings.add(all_rules("constraint"))
+            for element in body.elements:
+                findings.add(element_type_rules(element.label))
     return write_set
 
 

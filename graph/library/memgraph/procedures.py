@@ -371,7 +371,8 @@ def drop_schema(call: Call) -> None:
         call.changes.apply(WriteSet([DropConstraint(CLOSED_SCHEMA.name, True)]))
     for target in ("constraint", "index"):
         command = SchemaCommand("drop", target, EVERY, None, None, ())
-        call.changes.apply(schema_write_set(command, call.changes.root))
+        step = schema_write_set(command, call.changes.root, findings=call.budget.findings)
+        call.changes.apply(step)
 
 
 MEMGRAPH_PROCEDURES: Procedures = {**PROCEDURES.procedures, **SCHEMAS.procedures, **SEARCHING}

@@ -12,7 +12,11 @@ from rayft.graph.library.procedures.graph_schema import SchemaGroup, survey
 from rayft.graph.library.procedures.schema_commands import schema_write_set
 from rayft.graph.library.procedures.schema_procedures import joined_labels
 from rayft.graph.storage.base.nested_values import dotted
+from rayft.graph.storage.confirmations import all_rules
 from rayft.graph.storage.schema import EXISTS, LABEL, NODE, RANGE, UNIQUE
+
+# The kinds of indexes and constraints that ``schema.assert`` creates and drops.
+_ASSERTED_KINDS = {"index": (LABEL, RANGE), "constraint": (EXISTS, UNIQUE)}
 
 SCHEMAS = Namespace()
 # Maps the value types of ``property_types.py`` to Python's names for them.
@@ -130,15 +134,19 @@ def assert_schema(
         _SchemaRule(target, info.kind, info.label, info.properties)
         for target, found in (("index", own), ("constraint", constraints))
         for info in found
-        if info.entity == NODE and info.kind in (LABEL, RANGE, EXISTS, UNIQUE)
+        if info.entity == NODE and info.kind in _ASSERTED_KINDS[target]
     ]
     # Drop before creating, because an existing index may conflict with a new constraint.
     for rule in there if drop else ():
         if rule not in wanted:
             call.changes.apply(schema_write_set(rule.command("drop"), call.changes.root))
             yield rule.row("Dropped")
+    for target, kinds in _ASSERTED_KINDS.items() if drop else ():
+        for kind in kinds:
+            call.budget.note_finding(all_rules(target, kind))
     for rule in wanted:
-        step = schema_write_set(rule.command("create"), call.changes.root)
+        command = rule.command("create")
+        step = schema_write_set(command, call.changes.root, findings=call.budget.findings)
         call.changes.apply(step)
         yield rule.row("Kept" if step.empty else "Created")
 

@@ -18,7 +18,7 @@ import numpy as np
 from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures
 from rayft.graph.errors import CorruptionError, CypherArgumentError, GraphError
 from rayft.graph.library.procedures.key_checks import KeyCheck, index_ranks, outdated
-from rayft.graph.storage.confirmations import Confirmation, Finding, Match
+from rayft.graph.storage.confirmations import Confirmation, Finding, Match, rule_target
 from rayft.graph.storage.entity_changes import NewNode, NewRelationship
 from rayft.graph.storage.write_set import (
     AddLabel,
@@ -65,6 +65,8 @@ def _merge(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
         _check_lookups(call, check, given)
         for each in check.confirmations:
             call.budget.note_finding(_finding(each, given))
+        for label, keys in check.constrained:
+            call.budget.note_finding(rule_target(label, keys))
     first = _add_nodes(call, given, step)
     first_relationship = _add_relationships(call, given, step)
     for op in _updates(given):

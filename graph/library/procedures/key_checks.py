@@ -62,6 +62,8 @@ class KeyCheck(msgspec.Struct, frozen=True):
     confirmations: tuple[Confirmation, ...] = ()  # the rows that need no write
     # The id, part and rows (``listings.py``) of the entities whose listings the batch changes.
     listed: tuple[tuple[_Id, Any, Any], ...] = ()
+    # The labels and keys that the load would have given a constraint if they had none.
+    constrained: tuple[tuple[str, tuple[str, ...]], ...] = ()
 
     @staticmethod
     def parse(argument: Any) -> KeyCheck:

@@ -21,7 +21,7 @@ from rayft.graph.cypher.syntax import EVERY, Parameter, SchemaCommand, ValueType
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, SchemaError
 from rayft.graph.library.procedures.index_options import index_options
 from rayft.graph.storage.base.property_types import joined_types
-from rayft.graph.storage.confirmations import Findings, rule_target
+from rayft.graph.storage.confirmations import Findings, all_rules, rule_target
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import (
     KEY,
@@ -69,6 +69,8 @@ def schema_write_set(
     if command.action == "create":
         _create(command, root, write_set, options)
     elif command.kind == EVERY:
+        if findings is not None:
+            findings.add(all_rules(command.target))
         constraints = root.constraints() if command.target == "constraint" else []
         for constraint in sorted(constraints, key=lambda rule: not rule.is_dependent):
             write_set.drop_constraint(constraint.name, True)

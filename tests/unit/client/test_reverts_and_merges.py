@@ -309,6 +309,130 @@ def test_an_import_protects_the_key_by_which_it_has_found_a_node(db):
     assert conflicts(db, span) == ["property"]
 
 
+@pytest.mark.parametrize("entity", ["(e:C)", "()-[e:R]->()"])
+@pytest.mark.parametrize(
+    ("later", "kinds"),
+    [
+        ("SET e = {id: 1}", ["property"]),
+        ("SET e = {}", ["property"]),
+        ("SET e = properties(e)", ["property"]),
+        ("SET e = e", ["property"]),
+        ("SET e += {secret: null}", ["property"]),
+        ("SET e.secret = null", ["property"]),
+        ("REMOVE e.secret", ["property"]),
+        ("REMOVE e['sec' + 'ret']", ["property"]),
+        ("SET e += {id: 1}", []),
+        ("WITH e MATCH (d:D) SET d = {id: 2}", []),
+    ],
+)
+def test_a_property_that_was_ruled_out_later_does_not_return(db, prefix, entity, later, kinds):
+    db.query("CREATE (:C {id: 1, secret: 's'})-[:R {id: 1, secret: 's'}]->(:D)")
+    span = span_of(db, f"MATCH {entity} REMOVE e.secret")
+    db.query(f"{prefix} MATCH {entity} {later}")
+    assert conflicts(db, span) == kinds
+    db.query(f"{REVERT} ON CONFLICT KEEP PRESENT", span)
+    assert rows(db, f"MATCH {entity} RETURN e.secret") == [[None if kinds else "s"]]
+
+
+@pytest.mark.parametrize(
+    "later",
+    [
+        "MERGE (c:C {id: 1}) ON MATCH SET c = {id: 1}",
+        "MATCH (c:C) FOREACH (e IN [c] | SET e = {id: 1})",
+        "MATCH (c:C) CALL (c) { SET c = {id: 1} } IN TRANSACTIONS",
+        "MATCH (c:C) CALL apoc.create.removeProperties(c, ['mail']) YIELD node RETURN 1",
+        "CALL apoc.merge.node(['C'], {id: 1}, {}, {mail: null})",
+    ],
+)
+@pytest.mark.parametrize("is_in_branch", [False, True])
+def test_an_absence_counts_on_each_way(db, later, is_in_branch):
+    db.query(GRAPH)
+    span = span_of(db, ENDS + "REMOVE c.mail")
+    in_branch(db, later) if is_in_branch else db.query(later)
+    assert conflicts(db, span) == ["property"]
+
+
+@pytest.mark.parametrize(
+    ("later", "labels"),
+    [
+        ("CALL apoc.create.setLabels(c, ['C']) YIELD node RETURN 1", ["C"]),
+        ("REMOVE c:Admin", ["C"]),
+        ("SET c = {id: 1}", ["Admin", "C"]),
+    ],
+)
+def test_a_label_that_was_ruled_out_later_does_not_return(db, later, labels):
+    db.query("CREATE (:C:Admin)")
+    span = span_of(db, "MATCH (c:C) REMOVE c:Admin")
+    db.query(f"MATCH (c:C) {later}")
+    db.query(REVERT, span)
+    assert sorted(rows(db, "MATCH (c:C) RETURN labels(c)")[0][0]) == labels
+
+
+UNIQUE = "CREATE CONSTRAINT u FOR (n:C) REQUIRE n.id IS UNIQUE"
+SET_TYPE = "ALTER CURRENT GRAPH TYPE SET { (:C => {id :: INTEGER}) }"
+ALTER_TYPE = SET_TYPE.replace("SET", "ALTER")
+OTHER_TYPE = "ALTER CURRENT GRAPH TYPE ADD { (:D => {id :: INTEGER}) }"
+
+
+@pytest.mark.parametrize(
+    ("first", "bad", "later", "is_conflict"),
+    [
+        (GRAPH, INDEX, "CALL apoc.schema.assert({C: ['id']}, {}, false)", True),
+        (GRAPH, INDEX, "CALL apoc.schema.assert({D: ['id']}, {}, false)", False),
+        (GRAPH, UNIQUE, "CALL schema.assert({}, {C: [['id']]}, {}, false)", True),
+        (GRAPH, UNIQUE, "CALL schema.assert({D: ['id']}, {}, {}, false)", False),
+        (INDEX, DROP, "CALL apoc.schema.assert({}, {})", True),
+        (INDEX, DROP, "CALL schema.assert({}, {}, {})", True),
+        (INDEX, DROP, "DROP ALL INDEXES", True),
+        (INDEX, DROP, "DROP ALL CONSTRAINTS", False),
+        (UNIQUE, "DROP CONSTRAINT u", SET_TYPE, True),
+        (GRAPH, SET_TYPE, SET_TYPE, True),
+        (GRAPH, SET_TYPE, ALTER_TYPE, True),
+        (GRAPH, SET_TYPE, OTHER_TYPE, False),
+        (GRAPH, UNIQUE, "MERGE (:C {id: 7})", False),
+    ],
+)
+def test_a_schema_that_was_asked_for_as_a_whole_stays(db, first, bad, later, is_conflict):
+    def schema():
+        return rows(db, "SHOW INDEXES YIELD name") + rows(db, "SHOW CONSTRAINTS YIELD name")
+
+    db.query(first)
+    span = span_of(db, bad)
+    db.query(later)
+    asked = schema()
+    assert conflicts(db, span) == ["schema"] * is_conflict
+    db.query(f"{REVERT} ON CONFLICT KEEP PRESENT", span)
+    assert (schema() == asked) == is_conflict
+
+
+LOADS = {
+    "import": lambda db: db.import_nodes([{"id": 2}], "C", key="id"),
+    "refresh of a part": lambda db: db.refresh_nodes([{"id": 2}], "C", key="id", part="b"),
+}
+
+
+@pytest.mark.parametrize("is_in_branch", [False, True])
+@pytest.mark.parametrize("load", LOADS)
+def test_the_constraint_of_a_key_stays_for_a_later_load(db, load, is_in_branch):
+    first = span_of(db, lambda: db.import_nodes([{"id": 1}], "C", key="id"))
+    db.import_nodes([{"id": 1}], "D", key="id")
+    assert conflicts(db, first) == []
+    with db.branch("work") as branch:
+        LOADS[load](branch if is_in_branch else db)
+        branch.merge()
+    assert conflicts(db, first) == ["schema"]
+    db.query(f"{REVERT} ON CONFLICT KEEP PRESENT", first)
+    assert rows(db, "MATCH (c:C) RETURN c.id") == [[2]]
+    assert len(rows(db, "SHOW CONSTRAINTS WHERE labelsOrTypes = ['C']")) == 1
+
+
+def test_the_constraint_goes_once_both_imports_are_reverted(db):
+    spans = [span_of(db, lambda id=id: db.import_nodes([{"id": id}], "C", key="id")) for id in "ab"]
+    for span in reversed(spans):
+        db.query(REVERT, span)
+    assert rows(db, "SHOW CONSTRAINTS") == rows(db, "MATCH (n) RETURN n") == []
+
+
 # --------------------------------------------------------------------- false merges of duplicates
 
 PEOPLE = [{"id": id, "name": name} for id, name in enumerate(["Ada", "Ada L.", "Bob"])]
