@@ -7,6 +7,9 @@ Where ``--server_id`` is not given, the server is the one that the coordination 
 address of this host, so that one line will do for all hosts. Without flags, both commands
 refer to the host's last start (``last_start.py``).
 
+A start is recorded, for later starts and in the crontab, only once its server has started or is
+left starting. A start that fails leaves those records as they were, and leaves no daemon behind.
+
 Two files beside the data directory of server N record its state: ``server_N.keeper`` is locked for
 as long as the daemon lives (so neither a crash nor a reboot leaves a stale lock) and holds its
 process id and flags; ``server_N.log`` has the command's output, and ``server_N.log.old`` that of
@@ -25,9 +28,10 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from enum import Enum, auto
 from pathlib import Path
 from typing import Any
 
@@ -35,13 +39,14 @@ import click
 import psutil
 
 from rayft.actors.base.config import ConfigurationError, is_loopback, load_coordination
+from rayft.actors.base.errors import RayftError
 from rayft.actors.database.hosts.directories import WAITS
 from rayft.actors.database.hosts.hint_files import read_hints
 from rayft.actors.database.hosts.start_decision import current_directory
 from rayft.actors.launch.help_page import program_name
 from rayft.actors.launch.log_relay import as_text
-from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, check, parse
-from rayft.actors.launch.preflight import check_room
+from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, LaunchPlan, check, parse
+from rayft.actors.launch.preflight import check_host, check_room
 from rayft.actors.launch.ray_token import put_token_back
 from rayft.actors.platform.prctl import end_with_parent, set_name
 from rayft.cli.deployment import at_boot, last_start
@@ -53,6 +58,8 @@ from rayft.cli.subcommand import NOT_DONE_STATUS, PASSES_FLAGS, PROGRAM, Subcomm
 START_SECONDS_MAX = 300.0
 # The time for a server to transfer leadership and finish its requests before it is killed.
 STOP_SECONDS_MAX = 45.0
+# How much longer than that a daemon may take to end.
+STOP_MARGIN_SECONDS = 15.0
 # The shorter stop timeout after ``ray stop``, which kills the remaining processes after about 5 s.
 STOP_WITHOUT_RAY_SECONDS = 2.0
 # The delays before successive restarts of a command that keeps exiting early.
@@ -63,9 +70,21 @@ STABLE_UPTIME_SECONDS = 60.0
 WAKE_SECONDS = 1.0
 POLL_SECONDS = 0.1
 _MAY_RUN = "Stopped waiting. The server may go on starting; rayft stop ends it."
+_TAKEN_BACK = (
+    "rayft start: the server has failed, and is not started again. What this host starts at boot, "
+    "and with a plain rayft start, has not changed."
+)
 NAME = b"ray::rayft"  # the process name (at most 15 characters). ``ray stop`` matches its prefix
 ENDED = "the server's command has ended"
 _HEARD = {signal.SIGTERM, signal.SIGINT, signal.SIGCHLD}
+
+
+class _Progress(Enum):
+    """How far a server has come when ``start`` stops waiting for it."""
+
+    STARTED = auto()
+    STARTING = auto()
+    FAILED = auto()
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,6 +97,14 @@ class DaemonFiles:
     @staticmethod
     def of(root: Path, server_id: int) -> DaemonFiles:
         return DaemonFiles(root / f"server_{server_id}.keeper", root / f"server_{server_id}.log")
+
+    @property
+    def previous_log(self) -> Path:
+        return self.log.with_name(self.log.name + ".old")
+
+    def all(self) -> tuple[Path, ...]:
+        """All files that the daemon itself writes."""
+        return self.record, self.log, self.previous_log
 
     def lock(self) -> int | None:
         """Lock the daemon's record, and return its descriptor; None if a daemon holds it."""
@@ -141,7 +168,7 @@ def start(always: bool, given: Sequence[str]) -> int:
     Python are saved, and those listed in RAYFT_SAVE_VARIABLES.
 
     Exit status: 0 if the server has started or was already running, 1 if it has failed or is still
-    starting.
+    starting. A start that fails does not change what the host starts later.
     """
     arguments = _with_last_flags(given)
     always = always or at_boot.FLAG in arguments
@@ -154,7 +181,7 @@ def start(always: bool, given: Sequence[str]) -> int:
             file=sys.stderr,
         )
         return BAD_CONFIGURATION_STATUS
-    # Checked before the flags are saved, or a running server would not return from its next boot.
+    # A running server would not return from its next boot if these flags were saved.
     directory = current_directory(plan.read_host())
     stored = directory.cluster_name if directory and directory.has_data else ""
     if directory and plan.cluster_name and stored not in ("", plan.cluster_name):
@@ -165,42 +192,136 @@ def start(always: bool, given: Sequence[str]) -> int:
             file=sys.stderr,
         )
         return BAD_CONFIGURATION_STATUS
-    server_id = plan.listed_id
-    files = DaemonFiles.of(plan.durability_directory, server_id)
-    flags = [*[at_boot.FLAG] * always, *arguments]
-    if dropped := last_start.remember(flags, plan.durability_directory):
-        print(
-            f"warning: these variables are no longer saved for later starts: {', '.join(dropped)}. "
-            f"If your functions need some, list them in {last_start.NAMED_VARIABLES}, set them, "
-            "and run rayft start again."
-        )
-    if always and (problem := at_boot.remember(arguments, plan.durability_directory)):
-        print(f"warning: it will not start when this host boots: {problem}")
-    if put_token_back(plan.durability_directory):
-        print(
-            "~/.ray/auth_token had the token of another cluster, so it was overwritten with this "
-            "cluster's token"
-        )
-    new = files.clear()
-    if not new:
-        _compare(files, server_id, arguments)
-    else:
-        check_room(plan.durability_directory)  # check here, since the daemon cannot print an error
-        daemon = [*PROGRAM, "keep", *arguments]
-        subprocess.Popen(  # noqa: S603  # our own argument list, no shell
-            daemon,
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.DEVNULL,
-            stderr=subprocess.DEVNULL,
-            start_new_session=True,
-        )
-    # ``ray up`` starts the other servers only after the first one. So wait only until the first
-    # server listens, not until the cluster is ready.
-    first = plan.servers[0].member == plan.coordination.members[0]
-    there: tuple[str, ...] = (
-        (f"server {plan.servers[0].member.server_id}: Bolt on ",) if first else ("ready: ",)
+    request = _StartRequest(plan, arguments, is_at_boot=always)
+    files = DaemonFiles.of(plan.durability_directory, plan.listed_id)
+    if not files.is_kept():
+        return _start_daemon(request, files)
+    _compare(files, plan.listed_id, arguments)
+    return _wait_and_record(request, files)
+
+
+@dataclass(frozen=True, slots=True)
+class _StartRequest:
+    """One call of ``rayft start``. ``arguments`` are the server's flags, without ``--at-boot``."""
+
+    plan: LaunchPlan
+    arguments: list[str]
+    is_at_boot: bool
+
+    @property
+    def flags(self) -> list[str]:
+        """All flags of the call, as the scripts of ``last_start.py`` have them."""
+        return [at_boot.FLAG, *self.arguments] if self.is_at_boot else self.arguments
+
+    def is_recorded(self) -> bool:
+        """Whether the host's records name this very start already, as they do when cron runs it."""
+        root = self.plan.durability_directory
+        if self.is_at_boot:
+            directory = at_boot.boot_directory()
+            recorded = last_start.read_boot_start(root)
+        else:
+            directory = last_start.last_directory()
+            recorded = last_start.read_start(root)
+        return directory == root and recorded is not None and recorded.arguments == self.flags
+
+    def record(self) -> None:
+        """Make this the start that a boot and a plain ``rayft start`` repeat."""
+        root = self.plan.durability_directory
+        dropped = last_start.remember(self.flags, root)
+        problem = at_boot.remember(self.arguments, root) if self.is_at_boot else ""
+        is_token_restored = put_token_back(root)
+        if dropped:
+            print(
+                "warning: these variables are no longer saved for later starts: "
+                f"{', '.join(dropped)}. If your functions need some, list them in "
+                f"{last_start.NAMED_VARIABLES}, set them, and run rayft start again."
+            )
+        if problem:
+            print(f"warning: it will not start when this host boots: {problem}")
+        if is_token_restored:
+            print(
+                "~/.ray/auth_token had the token of another cluster, so it was overwritten with "
+                "this cluster's token"
+            )
+
+
+def _start_daemon(request: _StartRequest, files: DaemonFiles) -> int:
+    """Start a daemon, and return the exit status. If its server fails, the start is taken back.
+
+    A start that is recorded already keeps trying instead, because an address or a volume may appear
+    late during a boot.
+    """
+    root = request.plan.durability_directory
+    keeps_trying = request.is_recorded()
+    if not keeps_trying:
+        _check_ports(request.plan)
+    new_folders = [folder for folder in (root, *root.parents) if not folder.exists()]
+    # The room is checked here, since the daemon cannot print an error.
+    check_room(new_folders[-1].parent if new_folders else root)
+    new_files = [file for file in files.all() if not file.exists()]
+    if not files.clear():  # another start has come first
+        return _wait_and_record(request, files)
+    daemon = subprocess.Popen(  # noqa: S603  # our own argument list, no shell
+        [*PROGRAM, "keep", *request.arguments],
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.DEVNULL,
+        stderr=subprocess.DEVNULL,
+        start_new_session=True,
     )
-    return _wait_until_there(files, (*there, "ready: ", WAITS), show=new)
+
+    def take_back() -> None:
+        daemon.terminate()
+        with suppress(subprocess.TimeoutExpired):
+            daemon.wait(STOP_SECONDS_MAX + STOP_MARGIN_SECONDS)
+        if files.is_kept():
+            return
+        for file in new_files:
+            file.unlink(missing_ok=True)
+        for folder in new_folders:
+            with suppress(OSError):  # whatever the server has written there stays
+                folder.rmdir()
+        print(_TAKEN_BACK, file=sys.stderr)
+
+    return _wait_and_record(request, files, daemon, on_failure=None if keeps_trying else take_back)
+
+
+def _check_ports(plan: LaunchPlan) -> None:
+    """Raise ``RayftError`` if the server's ports are in use, and name a server that runs here."""
+    try:
+        check_host(plan)
+    except RayftError as error:
+        running = [
+            f" Server {server_id} runs on this host with the directory {root}; rayft stop ends it."
+            for root in dict.fromkeys((last_start.last_directory(), at_boot.boot_directory()))
+            if root is not None
+            for server_id, files in _daemons(root).items()
+            if files.is_kept()
+        ]
+        raise RayftError(f"{error}{''.join(running)} Nothing was changed.") from None
+
+
+def _wait_and_record(
+    request: _StartRequest,
+    files: DaemonFiles,
+    new_daemon: subprocess.Popen[bytes] | None = None,
+    on_failure: Callable[[], None] | None = None,
+) -> int:
+    """Wait for a daemon's server, and record the start unless it fails. Returns the exit status."""
+    member = request.plan.servers[0].member
+    there = ["ready: ", WAITS]
+    if member == request.plan.coordination.members[0]:
+        # ``ray up`` starts the other servers only after the first one. So wait only until the first
+        # server listens, not until the cluster is ready.
+        there.append(f"server {member.server_id}: Bolt on ")
+    progress = _Progress.STARTING  # an interrupted wait leaves the daemon running
+    try:
+        progress = _wait_until_there(files, tuple(there), new_daemon)
+    finally:
+        if progress is not _Progress.FAILED:
+            request.record()
+        elif on_failure is not None:
+            on_failure()
+    return 0 if progress is _Progress.STARTED else NOT_DONE_STATUS
 
 
 def _with_last_flags(arguments: Sequence[str]) -> list[str]:
@@ -278,39 +399,41 @@ def _with_own_id(arguments: Sequence[str]) -> list[str]:
 def _compare(files: DaemonFiles, server_id: int, arguments: Sequence[str]) -> None:
     """Print that a server is already running, and whether its flags differ."""
     record = files.read()
-    print(
-        f"server {server_id} is already running (process {record.get('pid')}): nothing was changed"
-    )
-    if record.get("arguments", list(arguments)) != list(arguments):
-        print(
-            "  It was started with other flags. To use the new ones, run rayft stop and then start."
-        )
+    running = f"server {server_id} is already running (process {record.get('pid')})"
+    if record.get("arguments", list(arguments)) == list(arguments):
+        print(f"{running}: nothing was changed")
+    else:
+        print(f"{running}, and keeps the other flags with which it was started.")
+        print("  To use the new ones now, run rayft stop, and then this command again.")
 
 
-def _wait_until_there(files: DaemonFiles, there: tuple[str, ...], *, show: bool) -> int:
-    """Wait until the command prints one of ``there`` or fails. ``show`` echoes its output."""
+def _wait_until_there(
+    files: DaemonFiles, there: tuple[str, ...], new_daemon: subprocess.Popen[bytes] | None
+) -> _Progress:
+    """Wait until the command prints one of ``there`` or fails. A new daemon's output is echoed."""
     deadline = time.monotonic() + START_SECONDS_MAX
     shown = 0
     while True:
         begun = bool(files.read())
         # Test the lock only once the daemon has written its record. The test takes the lock
         # briefly, which could make a starting daemon give up.
-        gone = begun and not files.is_kept()
+        has_exited = new_daemon is not None and new_daemon.poll() is not None
+        gone = (begun or has_exited) and not files.is_kept()
         lines = files.said().splitlines() if begun else []
-        for line in lines[shown:] if show else ():
+        for line in lines[shown:] if new_daemon is not None else ():
             print(line, flush=True)
         shown = len(lines)
         if any(as_text(line).startswith(there) for line in lines):
-            return 0
+            return _Progress.STARTED
         if any(line.startswith(ENDED) for line in lines) or gone:
-            return NOT_DONE_STATUS
+            return _Progress.FAILED
         if time.monotonic() > deadline:
             print(
                 f"the server has not started within {START_SECONDS_MAX:.0f} s. It is still "
                 f"starting in the background: see {files.log}. To end it, run rayft stop.",
                 file=sys.stderr,
             )
-            return NOT_DONE_STATUS
+            return _Progress.STARTING
         time.sleep(POLL_SECONDS)
 
 
@@ -336,7 +459,7 @@ def stop(arguments: Sequence[str]) -> int:
             print(f"server {server_id} is not running")
             continue
         os.kill(int(files.read()["pid"]), signal.SIGTERM)
-        deadline = time.monotonic() + STOP_SECONDS_MAX + 15
+        deadline = time.monotonic() + STOP_SECONDS_MAX + STOP_MARGIN_SECONDS
         while files.is_kept() and time.monotonic() < deadline:
             time.sleep(POLL_SECONDS)
         if files.is_kept():
@@ -380,7 +503,7 @@ class _Daemon:
         log = self._files.log
         try:
             if log.exists():
-                os.replace(log, log.with_name(log.name + ".old"))
+                os.replace(log, self._files.previous_log)
             output = log.open("wb")
         except OSError:  # the disk is full; the command must run again when there is room
             output = open(os.devnull, "wb")  # noqa: SIM115

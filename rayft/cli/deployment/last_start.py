@@ -104,6 +104,11 @@ def read_start(directory: Path) -> LastStart | None:
     return _read(directory / _SCRIPT) or _read(directory / BOOT_SCRIPT)
 
 
+def read_boot_start(directory: Path) -> LastStart | None:
+    """The last start with ``--at-boot`` in a durability directory; None if there was none."""
+    return _read(directory / BOOT_SCRIPT)
+
+
 def _read(script: Path) -> LastStart | None:
     try:
         words = shlex.split(os.fsdecode(script.read_bytes()))
@@ -121,8 +126,10 @@ def point_to(directory: Path) -> None:
     """Make this the durability directory of a plain ``start`` or ``stop``, if there is a home."""
     link = Path(os.path.expanduser(_LINK))
     with suppress(OSError):
-        link.unlink(missing_ok=True)
-        link.symlink_to(directory)
+        # The new link replaces the old one in one step, so a full disk cannot leave none.
+        new = link.with_name(f"{link.name}.{os.getpid()}")
+        new.symlink_to(directory)
+        new.replace(link)
 
 
 def last_directory() -> Path | None:

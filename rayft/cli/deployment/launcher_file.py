@@ -10,6 +10,7 @@ so a file that is written anew keeps it.
 import json
 import secrets
 import shlex
+import shutil
 from contextlib import suppress
 from pathlib import Path
 
@@ -23,7 +24,7 @@ from rayft.actors.base.config import (
     load_raft,
 )
 from rayft.actors.base.errors import RayftError
-from rayft.actors.base.output_paths import check_no_database
+from rayft.actors.base.output_paths import check_no_database, unfinished_name
 from rayft.actors.launch.options import parse
 from rayft.cli.deployment.host_check import start_flags
 from rayft.cli.deployment.host_environment import PYTHON_VERSION
@@ -218,13 +219,31 @@ def config(
         check_no_database(Path(output))
     except FileExistsError as error:
         raise click.ClickException(str(error)) from None
-    Path(output).write_text(text, "utf-8")
+    _write_whole(Path(output), text)
     click.echo(f"{output}: {len(found.members)} hosts. Start them: ray up {output}")
     if found.is_changed:
         click.echo(
             "These ids are those of an existing cluster, so a new server waits until it is added. "
             "For a new cluster, number the servers from 1 on."
         )
+
+
+def _write_whole(file: Path, text: str) -> None:
+    """Write a file. If that fails, an earlier one stays as it was, with its cluster's name."""
+    if file.exists() and not file.is_file():  # such as /dev/stdout
+        file.write_text(text, "utf-8")
+        return
+    target = file.resolve()
+    new = target.with_name(unfinished_name(target.name))
+    try:
+        new.write_text(text, "utf-8")
+        if target.exists():
+            shutil.copymode(target, new)
+        new.replace(target)
+    except OSError as error:
+        raise OSError(error.errno, error.strerror, str(file)) from None
+    finally:
+        new.unlink(missing_ok=True)
 
 
 def _default_name(coordination: Coordination, earlier: Path) -> str:

@@ -1,5 +1,6 @@
 """``rayft config``: a file that Ray takes, for hosts that can form a cluster."""
 
+import errno
 import json
 import shutil
 from pathlib import Path
@@ -133,3 +134,19 @@ def test_a_file_that_windows_saved_is_read(encoding, tmp_path):
     file = tmp_path / "cluster.yaml"
     file.write_text(cluster_yaml(THREE), encoding, newline="\r\n")
     assert (schema_problem(file), Launch.read(file).head) == ("", "10.0.0.1")
+
+
+def test_a_write_that_fails_leaves_the_earlier_file_with_its_name(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    shutil.copy(ROOT / "raft.json", tmp_path)
+    Path("coordination.json").write_text(json.dumps(HOSTS))
+    assert config(["--name=shop"]) == 0
+    before = {file: file.read_bytes() for file in tmp_path.iterdir()}
+
+    def write_to_full_disk(file: Path, *_: str) -> None:
+        file.write_bytes(b"")
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    monkeypatch.setattr(Path, "write_text", write_to_full_disk)
+    assert config(["--force", "--ssh-user=other"]) == 1
+    assert {file: file.read_bytes() for file in tmp_path.iterdir()} == before
