@@ -3,11 +3,9 @@
     python3 - '{"addresses": ["10.0.0.2"], "directory": "~/rayft/data"}' < host_probe.py
 
 It prints one JSON object; ``host_facts.py`` sends it to other hosts and reads what comes back. It
-runs under the host's own ``python3``, which may be older than the one that Rayft needs. It changes
+runs under the host's own ``python3``, which may be as old as 3.6. It changes
 nothing and never fails: a fact that cannot be found is "".
 """
-
-from __future__ import annotations
 
 import hashlib
 import json
@@ -24,7 +22,7 @@ CONNECT_SECONDS_MAX = 2.0
 PYTHON_SECONDS_MAX = 20.0
 
 
-def facts(asked: dict[str, Any]) -> dict[str, Any]:
+def facts(asked: "dict[str, Any]") -> "dict[str, Any]":
     """Collect this host's facts.
 
     ``asked`` has the ``addresses`` to look for on this host, the servers' data ``directory``, the
@@ -45,10 +43,10 @@ def facts(asked: dict[str, Any]) -> dict[str, Any]:
     }
 
 
-def _unreachable(ports: list[list[Any]]) -> list[str]:
+def _unreachable(ports: "list[list[Any]]") -> "list[str]":
     """The [host, port] pairs that do not answer at all, as behind a firewall."""
 
-    def silent(place: list[Any]) -> str:
+    def silent(place: "list[Any]") -> str:
         try:
             socket.create_connection((place[0], place[1]), CONNECT_SECONDS_MAX).close()
         except ConnectionRefusedError:
@@ -112,7 +110,7 @@ def is_of_this_host(host: str) -> bool:
     return False
 
 
-def _directories(root: str) -> dict[str, str]:
+def _directories(root: str) -> "dict[str, str]":
     """The cluster id of each server's data directory below ``root``."""
     found = {}
     try:

@@ -9,7 +9,8 @@ and it restarts and drains hosts that it considers unhealthy, which is unsafe fo
 
 The command is idempotent: a host that runs is left alone, and setup is skipped where neither the
 files nor the commands have changed. A host that cannot be reached, or must not be started
-(``host_facts.py``), does not prevent the others from starting.
+(``host_facts.py``), does not prevent the others from starting. A new host gets the head's versions
+of Python and Ray, however much later it is added.
 
 Ray copies files over those of an earlier copy, and a server would import the modules that a release
 has removed. So Ray copies into ``UPLOAD``, which the first command moves into ``FILES``. That move
@@ -40,6 +41,7 @@ import yaml
 from msgspec import Struct, ValidationError, convert
 
 from rayft.actors.base.errors import RayftError
+from rayft.cli.deployment.host_environment import RELEASE_VARIABLE
 from rayft.cli.deployment.host_facts import HostFacts, differences
 from rayft.cli.deployment.host_probe import is_of_this_host
 from rayft.cli.subcommand import NOT_DONE_STATUS, PROGRAM, Subcommand
@@ -53,6 +55,8 @@ COMMAND_SECONDS_MAX = 1800.0
 SHOWN_LINES_MAX = 12
 # A file on each worker with the hash of its last setup commands, beside the files from ``ray up``.
 MARK = "~/.rayft_setup"
+# A file on a new worker that tells pip which version of Ray to install. Setup removes it again.
+CONSTRAINTS = "~/.rayft_constraints.txt"
 LOCK = "~/.rayft_workers.lock"  # on the head's host
 TOKEN = "~/.ray/auth_token"  # noqa: S105  # a path
 UPLOAD = "~/rayft/upload"
@@ -176,18 +180,21 @@ class Shell:
         self,
         command: str,
         *,
+        exports: str = "",
         given: str | None = None,
         report: Callable[[str], None] | None = None,
         seconds: float = COMMAND_SECONDS_MAX,
     ) -> str:
         """Run a command with the input ``given``, and return its output.
 
+        ``exports`` are shell commands that set variables first. Each ends with a semicolon.
+
         Raises:
             HostFailed: the host is unreachable, or the command fails. Includes its last output.
         """
         # Use an interactive shell, because .bashrc often applies only to those. Without a terminal,
         # bash then prints warnings, which are filtered out (``_NOISE``).
-        inner = f"source ~/.bashrc; exec 2>&1; {command}"
+        inner = f"source ~/.bashrc; exec 2>&1; {exports}{command}"
         shell = f"bash -l -i -c {shlex.quote(inner)} 2>&1"
         process = subprocess.Popen(  # noqa: S603  # our own argument list, no shell here
             [_program("ssh"), *self.options(), self.place, shell],
@@ -300,7 +307,7 @@ def _start(launch: Launch, host: str, here: HostFacts) -> str:
 
     shell = Shell(host, launch.user, launch.key)
     try:
-        _set_up(launch, shell, report)
+        _set_up(launch, shell, here, report)
         there = HostFacts.ask(lambda command, program: shell.run(command, given=program))
         problems = differences(here, there)
         for problem in problems:
@@ -315,7 +322,7 @@ def _start(launch: Launch, host: str, here: HostFacts) -> str:
     return ""
 
 
-def _set_up(launch: Launch, shell: Shell, report: Callable[[str], None]) -> None:
+def _set_up(launch: Launch, shell: Shell, head: HostFacts, report: Callable[[str], None]) -> None:
     """Copy the files and run the setup commands, if there is anything new in either."""
     commands = hashlib.sha256(json.dumps(launch.setup).encode()).hexdigest()
     parents = {shlex.quote(os.path.dirname(p).replace("~", ".", 1)) for p in launch.file_mounts}
@@ -330,10 +337,26 @@ def _set_up(launch: Launch, shell: Shell, report: Callable[[str], None]) -> None
     if commands in done and not any(changed):
         return
     shell.run(f"rm -f {MARK}")
+    exports = _versions_for_new_host(shell, head)
     for command in launch.setup:
         report(command)
-        shell.run(command)
-    shell.run(f"echo {commands} > {MARK}")
+        shell.run(command, exports=exports)
+    shell.run(f"rm -f {CONSTRAINTS}; echo {commands} > {MARK}")
+
+
+def _versions_for_new_host(shell: Shell, head: HostFacts) -> str:
+    """The shell commands that make a host's setup install the head's versions of Python and Ray.
+
+    A host with other versions could not join the Ray cluster. A host that has Rayft already keeps
+    its versions, because its server may be running.
+    """
+    if shell.run("if command -v rayft; then echo yes; else echo no; fi").endswith("yes"):
+        return ""
+    shell.run(f"echo {shlex.quote(f'ray=={head.ray}')} > {CONSTRAINTS}")
+    return (
+        f"export {RELEASE_VARIABLE}={shlex.quote(head.python)}; "
+        f'export PIP_CONSTRAINT="$PIP_CONSTRAINT "{CONSTRAINTS.replace("~", "$HOME")}; '
+    )
 
 
 # --- stop-workers ---------------------------------------------------------------------------------
