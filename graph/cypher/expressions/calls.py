@@ -10,6 +10,7 @@ from typing import Any
 
 import numpy as np
 
+from rayft.graph.cypher.expressions.basic import has_nulls
 from rayft.graph.cypher.expressions.texts import for_dictionaries, for_each_text, in_case, is_coded
 from rayft.graph.cypher.functions.definition import Function
 from rayft.graph.cypher.functions.lazy_kernels import kernels
@@ -106,6 +107,8 @@ class CallNode(Compiled):
             return found.coded() if isinstance(found, ArrowTexts) else found
 
         column = vectors[self.varying]
+        if self.function.nulls and has_nulls(column):
+            return None  # a dictionary has no entry for null, whose result need not be null here
         is_suited = is_for_kernels(column) and not context.may_hold_entities(self.parameters)
         found = is_suited and for_dictionaries(self, [column], computed, context)
         return found[0] if found else None
