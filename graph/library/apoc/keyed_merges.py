@@ -24,32 +24,74 @@ KEYED_MERGES = Namespace()
     writes=True,
 )
 def merge_nodes(call: Call, nodes: Sequence[Any] | None, keys: Any) -> Iterator[Any]:
+    changes = call.changes
     # An earlier row may have merged a node away, as in the pairs (a, b) and (b, c).
-    survivors: dict[int, int] = call.memo.setdefault("survivors", {})
-    ids = list(dict.fromkeys(_survivor(survivors, node.id) for node in nodes or () if node))
+    ids = list(dict.fromkeys(changes.survivor_of(node.id) for node in nodes or () if node))
     if not ids:
         return
-    root = call.changes.root_at(ids)
-    first, *others = ids
-    if not all(map(root.has_node, ids)):
+    if not all(map(changes.root_at(ids).has_node, ids)):
         raise ValueError("a node has been deleted in this transaction.")
+    first, *others = ids
     if others:
-        check_nothing_hidden(call, ids, of_nodes=True)
-        listings = [one for id in ids for one in _keyed_listings(root, id, keys or ())]
+        if "merges" not in call.memo:
+            call.memo["merges"] = _PlannedMerges(call)
+            changes.defer(call.memo["merges"].carry_out)
+        call.memo["merges"].add(first, others, keys or ())
+    yield (NodeRef(first),)
+
+
+class _PlannedMerges:
+    """Collects the merges of all rows of one CALL, so that each group of nodes is merged only once.
+
+    Merging row by row would rewrite a node's listings, and move its relationships, for each row
+    that shares the node.
+    """
+
+    def __init__(self, call: Call) -> None:
+        self._call = call
+        self._absorbed: dict[int, list[int]] = {}  # a node -> those merged directly into it
+        self._listings: dict[int, list[Listing]] = {}  # of each node that takes part
+
+    def add(self, first: int, others: Sequence[int], keys: Sequence[str]) -> None:
+        """Plan to merge nodes into ``first``. Raises ``ValueError`` if one of them has no key."""
+        root = self._call.changes.root
+        new = [id for id in (first, *others) if id not in self._listings]
+        check_nothing_hidden(self._call, new, of_nodes=True)
+        for id in new:
+            self._listings[id] = _keyed_listings(root, id, keys)
+        self._absorbed.setdefault(first, []).extend(others)
+        self._call.changes.note_merge(first, others)
+
+    def carry_out(self) -> None:
+        """Merge each group of nodes into its survivor."""
+        changes = self._call.changes
+        for node in self._absorbed:
+            if changes.survivor_of(node) == node:
+                self._call.budget.check()
+                changes.begin_row()
+                self._merge(self._group_of(node))
+
+    def _group_of(self, survivor: int) -> list[int]:
+        """A survivor and all nodes that go into it, in the order in which their values win."""
+        group = []
+        waiting = [survivor]
+        while waiting:
+            node = waiting.pop()
+            group.append(node)
+            waiting += reversed(self._absorbed.get(node, ()))
+        return group
+
+    def _merge(self, ids: Sequence[int]) -> None:
+        call = self._call
+        root = call.changes.root_at(ids)
+        first, *others = ids
+        listings = [one for id in ids for one in self._listings.pop(id)]
         values = {key: v for id in reversed(ids) for key, v in root.node_properties(id).items()}
         held = root.node_properties(first)
         filled = {key: value for key, value in values.items() if key not in held}
         filled |= dict.fromkeys(_taken_keys(call, listings, values)) | recorded(listings)
         merge_into(call, NodeRef(first), others, filled, MergeOptions.of(None))
         call.changes.add_labels(NodeRef(first), [MERGED] * is_merged(listings))
-        survivors |= dict.fromkeys(others, first)
-    yield (NodeRef(first),)
-
-
-def _survivor(survivors: Mapping[int, int], id: int) -> int:
-    while id in survivors:
-        id = survivors[id]
-    return id
 
 
 def _unique_keys(root: GraphReads, labels: Iterable[str]) -> list[tuple[str, tuple[str, ...]]]:

@@ -144,9 +144,11 @@ def _put(
 )
 def merge_nodes(call: Call, nodes: Sequence[Any] | None, config: Map | None) -> Iterator[Any]:
     options = MergeOptions.of(config)
-    chosen = list(dict.fromkeys(node.id for node in nodes or () if node is not None))
-    if not chosen:
+    given = [node.id for node in nodes or () if node is not None]
+    if not given:
         return
+    # An earlier row may have merged the first node away. As in APOC, other such nodes are skipped.
+    chosen = list(dict.fromkeys([call.changes.survivor_of(given[0]), *given[1:]]))
     root = call.changes.root_at(chosen)
     first = NodeRef(chosen[0])
     if others := list(filter(root.has_node, chosen[1:])):
@@ -159,6 +161,7 @@ def merge_nodes(call: Call, nodes: Sequence[Any] | None, config: Map | None) -> 
             held |= merged
             changed |= merged
         merge_into(call, first, others, changed, options)
+        call.changes.note_merge(first.id, others)
     yield (first,)
 
 

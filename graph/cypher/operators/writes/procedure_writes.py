@@ -9,7 +9,7 @@ deletion of a node touches its relationships and neighbours. The pending changes
 a touched entity is read or deleted, so rows that do not overlap form one batch.
 """
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from itertools import chain
 from typing import Any
 
@@ -51,6 +51,8 @@ class ProcedureWrites:
         self._is_merge = False
         self._accesses: dict[_Key, list[Access]] = {}  # for each kind of pending change
         self.log = AccessLog(stored_root(self._writer.root))  # of the pending changes
+        self._survivors: dict[int, int] = {}  # a node that was merged away -> the node it went into
+        self._deferred: list[Callable[[], None]] = []
 
     @property
     def root(self) -> Any:
@@ -148,6 +150,34 @@ class ProcedureWrites:
         for id in nodes:
             attached, neighbours = root.expander("both", None)(id)
             self._add(_DELETION, (id, [id], attached), [id, *neighbours], attached)
+
+    def note_merge(self, survivor: int, others: Iterable[int]) -> None:
+        """Record that nodes are merged into another one, which the CALL yields in their place."""
+        self._survivors.update(dict.fromkeys(others, survivor))
+
+    @property
+    def has_merged(self) -> bool:
+        return bool(self._survivors)
+
+    def survivor_of(self, node: int) -> int:
+        """The node into which this CALL has merged a node, or else that node itself."""
+        path = []
+        while node in self._survivors:
+            path.append(node)
+            node = self._survivors[node]
+        self.note_merge(node, path)  # shortens the path, so that a long chain is walked only once
+        return node
+
+    def defer(self, work: Callable[[], None]) -> None:
+        """Run ``work`` after the procedure was called for the last row."""
+        self._deferred.append(work)
+
+    def finish(self) -> None:
+        """Run the deferred work, and apply all pending writes. Raises ``GraphError``."""
+        for work in self._deferred:
+            work()
+        self._deferred.clear()
+        self.flush()
 
     def apply(self, step: WriteSet) -> None:
         """Flush the pending writes, and then apply a write set."""
