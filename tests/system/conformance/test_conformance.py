@@ -2,7 +2,7 @@
 
 The newest line of each driver plays all of them. Older lines, and old versions of Bolt, play one in
 five here, each column other ones; ``make conformance`` has them play all.
-CI runs the drivers for Python, JavaScript and Java, and ``make slow`` runs the others.
+CI runs every driver. ``make slow`` adds line 5.28, and the JavaScript driver in a browser.
 """
 
 from collections.abc import Iterator
@@ -19,16 +19,16 @@ pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
 
 ALL = [scenario for scenarios in SCENARIOS.values() for scenario in scenarios]
 PART = 5
-# Each line of a driver takes its time to install, and Go compiles for over a minute.
+# Each line of a driver takes its time to install.
 SLOW_LINE = "5.28"
-QUICK_DRIVERS = ("Python", "JavaScript", "Java")
+SLOW_DRIVER = "Chromium"  # in CI, tests/system/cluster/test_transport.py tries a browser
 CELLS = [
     pytest.param(
         column,
         scenario,
         id=f"{column.name}-{scenario.name}",
         marks=[pytest.mark.slow]
-        if column.line == SLOW_LINE or column.driver not in QUICK_DRIVERS
+        if column.line == SLOW_LINE or column.driver == SLOW_DRIVER
         else [],
     )
     for number, column in enumerate(COLUMNS)
