@@ -23,7 +23,7 @@ import pytest
 from hypothesis import settings
 from hypothesis.internal.conjecture import providers
 
-pytest_plugins = ["pytester", "tests.support.tiers"]
+pytest_plugins = ["pytester", "tests.support.sampling", "tests.support.tiers"]
 
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 sys.dont_write_bytecode = False

@@ -117,3 +117,29 @@ def test_what_runs(pytester, monkeypatch, arguments, expected, tier) -> None:
     )
     if not arguments:
         assert not (pytester.path / "imported").exists()
+
+
+SAMPLED = """
+    import pytest
+    @pytest.mark.sampled(3)
+    @pytest.mark.parametrize("size", [1, 2, 3, pytest.param(4, marks=pytest.mark.slow)])
+    @pytest.mark.parametrize("kind", ["a", "b", "c"])
+    def test_cases(kind, size): ...
+    """
+
+
+def test_a_sample_has_each_value_and_leaves_the_rest_to_the_slow_tier(pytester, monkeypatch):
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+    pytester.makeini("[pytest]\nmarkers =\n  sampled\n  slow")
+    pytester.makepyfile(test_of_samples=textwrap.dedent(SAMPLED))
+
+    def cases(*arguments: str) -> set[tuple[str, str]]:
+        plugins = "-p", "tests.support.sampling", "-p", "tests.support.tiers"
+        output = pytester.runpytest_inprocess(*plugins, "-v", *arguments).stdout.str()
+        return set(re.findall(r"\[(\w)-(\d)\] PASSED", output))
+
+    sample = cases()
+    whole = cases("test_of_samples.py")
+    assert [sorted(values) for values in zip(*sample, strict=True)] == [[*"abc"], [*"123"]]
+    assert len(whole) == 12
+    assert cases("-m", "slow") == whole - sample
