@@ -120,7 +120,8 @@ referee:
 # Spoiled statements, and the property-based tests with many new examples.
 fuzz:
 	$(PYTHON) -m tests.queries.fuzz --count 100000
-	$(PYTHON) -m pytest -q -n $(JOBS) -m "hypothesis and not slow" --hypothesis-profile=fuzz --timeout=1800
+	$(PYTHON) -m pytest -q -n $(JOBS) -m "hypothesis and not slow" --hypothesis-profile=fuzz --timeout=1800 \
+		-p no:tests.support.sampling
 
 # What no driver would say to a gateway, for SECONDS.
 fuzz-bolt:

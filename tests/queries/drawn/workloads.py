@@ -99,6 +99,7 @@ def _cases(seed, settings, case=None):
     marked = [path for path in paths if "pytest.mark.drawn" in path.read_text("utf-8")]
     command = [sys.executable, "-m", "pytest", "-qx", "--tb=short", f"--hypothesis-seed={seed}"]
     command += ["--hypothesis-profile=drawn", "-m", "not (undrawn or slow)"]
+    command += ["-p", "no:tests.support.sampling"]
     path = Random(seed).choice(marked)
     left_out = ["statistics", "spilling"]
     if "mark.fixed_ids" in path.read_text("utf-8"):

@@ -54,6 +54,7 @@ def _recorded_by(files):
         path = Path(directory, "statements")
         command = [sys.executable, "-m", "pytest", "-q", "-p", "tests.queries.regression.recorder"]
         command += ["-m", "not slow and not undrawn and not hypothesis"]
+        command += ["-p", "no:tests.support.sampling"]
         command += [f"--record_statements={path}", *files]
         tests = subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
         assert tests.returncode == 0, tests.stdout + tests.stderr

@@ -31,7 +31,7 @@ from running import (
 from tests.support.live_directory import remove_live_directory
 from tests.system.cluster.writers import GRAPH, Writers, check
 
-pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
+pytestmark = [pytest.mark.slow, pytest.mark.cluster]
 
 IDS_MAX = 6  # as many servers as one of these clusters ever sees
 HEAD = 1
@@ -308,7 +308,6 @@ def own() -> Iterator[OwnCommands]:
                 assert command.stop() == 0, command.output
 
 
-@pytest.mark.slow
 def test_a_leader_that_is_stopped_hands_over_and_costs_no_error(own: OwnCommands) -> None:
     leader = own.wait_for_voters(1, 2, 3)
     if leader == HEAD:  # whose gateway the clients use
@@ -380,7 +379,6 @@ def test_a_server_that_lost_its_directory_is_replaced(own: OwnCommands) -> None:
     own.compare(writers, (1, 4, 5))
 
 
-@pytest.mark.slow
 def test_the_first_server_can_be_removed_and_its_host_stays_rays_head(own: OwnCommands) -> None:
     one, other = sorted(own.running.keys() - {HEAD})  # which the tests above may have replaced
     own.do("REMOVE SERVER 1", one)

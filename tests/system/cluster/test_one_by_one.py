@@ -20,7 +20,7 @@ from running import (
 
 from rayft.actors.launch.ray_node import LOOPBACK
 
-pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
+pytestmark = [pytest.mark.slow, pytest.mark.cluster]
 
 HEAD = 1  # server 1's host is the head of the Ray cluster
 
@@ -89,7 +89,6 @@ print(ray.get(task.remote(sys.argv[2])))
 """
 
 
-@pytest.mark.slow
 def test_a_users_task_gets_a_driver_that_knows_pandas(commands: Commands) -> None:
     """Workers are forks of a process that has imported the servers' modules."""
     addresses = f"{LOOPBACK}:{commands.rpc_port}", f"bolt://{commands.address(1)}"
@@ -136,7 +135,7 @@ def test_the_others_go_on_without_the_head_and_it_catches_up(commands: Commands)
         assert "the head is back" in names(commands, server, bookmarks)
 
 
-@pytest.mark.parametrize("victim", [pytest.param(3, marks=pytest.mark.slow), HEAD])
+@pytest.mark.parametrize("victim", [3, HEAD])
 def test_what_a_killed_command_started_ends_with_it(commands: Commands, victim: int) -> None:
     commands.wait_until_whole()
     os.kill(commands.running[victim].process.pid, signal.SIGKILL)
@@ -164,7 +163,6 @@ def test_a_killed_server_is_started_again_by_its_own_command(commands: Commands)
     assert all("after a kill" in names(commands, server, bookmarks) for server in SERVERS)
 
 
-@pytest.mark.slow
 def test_a_paused_server_gets_no_duplicate_and_is_watched_again(commands: Commands) -> None:
     commands.wait_until_whole()
     command, paused = commands.running[2], commands.pid(2)
@@ -178,7 +176,6 @@ def test_a_paused_server_gets_no_duplicate_and_is_watched_again(commands: Comman
     commands.wait_until_whole()
 
 
-@pytest.mark.slow
 def test_a_command_starts_itself_anew(commands: Commands) -> None:
     """As after an upgrade: it is another program then, in the same process."""
     commands.wait_until_whole()
@@ -192,7 +189,6 @@ def test_a_command_starts_itself_anew(commands: Commands) -> None:
         assert "before the restart" in names(commands, server, bookmarks)
 
 
-@pytest.mark.slow
 def test_a_command_whose_ray_node_dies_starts_anew(commands: Commands) -> None:
     commands.wait_until_whole()
     before = commands.pid(HEAD)

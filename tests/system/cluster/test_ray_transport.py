@@ -5,7 +5,7 @@ import pytest
 from neo4j import Bookmarks
 from running import SERVERS, Cluster, Place, eventually
 
-pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
+pytestmark = [pytest.mark.slow, pytest.mark.cluster]
 
 COUNT = "MATCH (n:Kept) RETURN count(n), sum(size(n.text))"
 

@@ -10,13 +10,13 @@ from running import ROOT, free_ports, new_place
 
 import rayft
 from tests.project.released.record import SEARCHES, answers
+from tests.queries.regression.versions import LAST_RELEASE
 
 pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
 
-# CI tries the oldest and the newest of these archives, and ``make slow`` those in between.
-IN_BETWEEN = ("c253b57c", "71248172")
+# CI tries the newest of these archives, and ``make slow`` the earlier ones.
 ARCHIVES = [
-    pytest.param(path, marks=[pytest.mark.slow] if path.parent.name in IN_BETWEEN else [])
+    pytest.param(path, marks=[] if path.parent.name == LAST_RELEASE else [pytest.mark.slow])
     for path in sorted(ROOT.glob("tests/project/released/*/tenants.tar.xz"))
 ]
 
@@ -54,6 +54,7 @@ def test_databases_branches_past_rights_and_backups(archive: Path) -> None:
             assert server.stop() == 0, server.output
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     "archive",
     sorted(ROOT.glob("tests/project/released/*/groups.tar.xz")),

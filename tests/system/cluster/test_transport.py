@@ -162,6 +162,7 @@ def javascript_driver(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return directory / "driver.js"
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("scheme", ["bolt", "neo4j"])
 def test_a_page_in_a_browser_reads_and_writes(
     cluster: Cluster, javascript_driver: Path, tmp_path: Path, scheme: str

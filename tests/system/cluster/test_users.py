@@ -16,7 +16,7 @@ from running import SERVERS, Cluster, Place, eventually, values, write_configura
 from tests.support.live_directory import read_live_files
 from tests.unit.actors.database.gateway.security.token_issuer import AUDIENCE, Issuer
 
-pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
+pytestmark = [pytest.mark.slow, pytest.mark.cluster]
 
 # Long enough to be found, if it stands anywhere.
 FIRST, SECOND, LOST = "first-secret-8271", "second-secret-5519", "lost-secret-6602"
@@ -160,7 +160,6 @@ def test_an_http_transaction_goes_on_with_a_renewed_token(cluster: Cluster, issu
     assert ask("/metrics", None)[0] == 200
 
 
-@pytest.mark.slow
 def test_a_lost_password_and_a_restart(cluster: Cluster) -> None:
     """As docs/guides/users.md says: a missing flag opens nothing, and another one resets."""
     with cluster.driver() as driver:

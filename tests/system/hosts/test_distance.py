@@ -17,7 +17,7 @@ from tests.system.nemesis.network import CUT
 from tests.system.nemesis.workloads import Append, clients_of, new_rng
 
 pytestmark = [
-    pytest.mark.extended(needs="a real cluster"),
+    pytest.mark.slow,
     pytest.mark.cluster,
     pytest.mark.timeout(900),
     pytest.mark.skipif(bool(why_not()), reason=f"no hosts here: {why_not()}"),
@@ -47,7 +47,6 @@ def test_a_large_write_on_a_long_and_thin_link_causes_no_election(database):
     assert database.term() == term
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("database", [["--transport=ray"]], indirect=True)
 def test_a_large_write_by_rays_calls_causes_no_election(database):
     """Ray needs ten round trips for the first large argument, and heartbeats must not wait."""
@@ -69,7 +68,6 @@ class HotAppend(Append):
     STEPS_MAX = 2
 
 
-@pytest.mark.slow
 def test_histories_with_hot_keys_and_lost_leaders_are_valid(database):
     rig, recorder, workload, stopped = database.rig, Recorder(), HotAppend(), threading.Event()
     doors = Doors(lambda: {host.number: database.address(host.number) for host in rig.hosts})

@@ -33,7 +33,7 @@ from tests.system.hosts import Rig, why_not
 from tests.system.hosts.database import RPC_PORT, START_SECONDS, HostedDatabase
 
 pytestmark = [
-    pytest.mark.extended(needs="a real cluster"),
+    pytest.mark.slow,
     pytest.mark.cluster,
     pytest.mark.timeout(1200),
     pytest.mark.skipif(bool(why_not()), reason=f"no hosts here: {why_not()}"),

@@ -20,7 +20,7 @@ import pytest
 from neo4j.exceptions import DriverError, Neo4jError
 from running import SERVERS, Cluster, eventually, raft_info, values
 
-pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
+pytestmark = [pytest.mark.slow, pytest.mark.cluster]
 
 NODES = 250_000
 RELATIONSHIPS = 1_000_000
@@ -28,7 +28,6 @@ OUTCOME_UNKNOWN = "Neo.DatabaseError.Transaction.TransactionCommitFailed"
 MEMORY_BYTES_MAX = 3 * 2**30
 PARTS = 5  # statements of an explicit transaction
 MUCH = 8 * 2**20  # bytes of one
-SLOW = pytest.mark.slow
 
 CREATE_NODES = (
     "UNWIND range(0, $count - 1) AS i "
@@ -197,10 +196,10 @@ def executing(cluster: Cluster, follower: int) -> None:
 @pytest.mark.parametrize(
     ("number", "moment", "explicit"),
     [
-        pytest.param(1, executing, False, id="while it is executed", marks=SLOW),
-        pytest.param(2, follower_has(1), False, id="when the first piece has arrived", marks=SLOW),
-        pytest.param(3, follower_has(MUCH), False, id="when much of it has arrived", marks=SLOW),
-        pytest.param(4, executing, True, id="after COMMIT of many statements", marks=SLOW),
+        pytest.param(1, executing, False, id="while it is executed"),
+        pytest.param(2, follower_has(1), False, id="when the first piece has arrived"),
+        pytest.param(3, follower_has(MUCH), False, id="when much of it has arrived"),
+        pytest.param(4, executing, True, id="after COMMIT of many statements"),
         pytest.param(5, follower_has(MUCH), True, id="when much of a COMMIT has arrived"),
     ],
 )

@@ -27,6 +27,7 @@ def db(tmp_path: Path) -> Iterator[rayft.Database]:
         yield db
 
 
+@pytest.mark.parametrize("earlier_runs", [0, 12], ids=["operators", "generated"])
 @pytest.mark.parametrize(
     ("first", "second", "calls"),
     [
@@ -37,17 +38,21 @@ def db(tmp_path: Path) -> Iterator[rayft.Database]:
     ],
 )
 def test_such_a_transaction_does_not_move(
-    db: rayft.Database, tmp_path: Path, first: str, second: str, calls: int
+    db: rayft.Database, tmp_path: Path, first: str, second: str, calls: int, earlier_runs: int
 ) -> None:
-    for _ in range(13):  # also as generated code
-        with (
-            pytest.raises(rayft.QueryError, match="must not run twice"),
-            db.independent().transaction() as tx,
-        ):
+    for _ in range(earlier_runs):  # without a conflict, after which each round would await a lock
+        with db.independent().transaction() as tx:
             list(tx.query(first))
-            db.query(ADD)
             tx.query(second)
-    assert (tmp_path / "calls.csv").read_text().count("!") == 13 * calls
+    (tmp_path / "calls.csv").write_text("x")
+    with (
+        pytest.raises(rayft.QueryError, match="must not run twice"),
+        db.independent().transaction() as tx,
+    ):
+        list(tx.query(first))
+        db.query(ADD)
+        tx.query(second)
+    assert (tmp_path / "calls.csv").read_text().count("!") == calls
 
 
 @pytest.mark.parametrize("first", ["RETURN 1", "MATCH (t:Tag) RETURN count(t)", "CREATE (:Own)"])
