@@ -11,7 +11,7 @@ from itertools import chain
 from typing import Any, Final, Literal, NamedTuple
 
 import numpy as np
-from msgspec import msgpack, structs
+from msgspec import Struct, msgpack, structs
 from zlib_ng import zlib_ng
 
 from rayft.graph.branches.diff import Rule, values
@@ -55,14 +55,15 @@ class Column(NamedTuple):
     name: str = ""
 
 
-class _Record(NamedTuple):
-    """The form in which ``Assignments`` are stored."""
+class _Record(Struct, array_like=True):
+    """The form in which ``Assignments`` are stored. Format 14 lacks the last field."""
 
     columns: list[tuple[Column, list[int] | bytes]]  # the ids, or their compressed differences
     confirmed: list[tuple[Confirmation, list[int]]]  # each with its bounds
     identities: set[Identity]
     rules: set[str]
     is_incomplete: bool = False
+    unknown_until: set[str] = set()
 
 
 _RECORDS: Final = msgpack.Decoder(_Record)
@@ -87,10 +88,14 @@ class _Ranges:
 
 
 class Assignments:
-    """The cells that some commits have named. ``is_incomplete`` says that there may be others."""
+    """The cells that some commits have named. ``is_incomplete`` says that there may be others.
+
+    So does each bookmark in ``unknown_until``, but only for reverts of commits up to that state.
+    """
 
     def __init__(self, write_sets: Iterable[w.WriteSet] = ()) -> None:
         self.is_incomplete = False
+        self.unknown_until: set[str] = set()
         self.identities: set[Identity] = set()
         self.rules: set[str] = set()  # the names or targets of indexes and constraints
         self._confirmed = defaultdict[Confirmation, _Ranges](_Ranges)  # the keys have no bounds
@@ -102,7 +107,8 @@ class Assignments:
     @property
     def is_empty(self) -> bool:
         has_cells = self._gathered or self._ids or self._confirmed
-        return not (has_cells or self.identities or self.rules or self.is_incomplete)
+        has_gaps = self.is_incomplete or self.unknown_until
+        return not (has_cells or self.identities or self.rules or has_gaps)
 
     def add(self, write_set: w.WriteSet) -> None:
         if write_set.confirmed:
@@ -138,8 +144,8 @@ class Assignments:
         """Encode the assignments. Ids that follow one another take hardly any space."""
         columns = [(column, self._encoded(column)) for column in self._ids | self._gathered]
         confirmed = [(each, ranges.bounds.tolist()) for each, ranges in self._confirmed.items()]
-        record = _Record(columns, confirmed, self.identities, self.rules, self.is_incomplete)
-        return msgpack.encode(record)
+        fields = columns, confirmed, self.identities, self.rules, self.is_incomplete
+        return msgpack.encode((*fields, self.unknown_until) if self.unknown_until else fields)
 
     def _encoded(self, column: Column) -> list[int] | bytes:
         if column not in self._ids and len(self._gathered[column]) <= _PLAIN_IDS_MAX:
@@ -158,6 +164,7 @@ class Assignments:
         self.identities |= record.identities
         self.rules |= record.rules
         self.is_incomplete |= record.is_incomplete
+        self.unknown_until |= record.unknown_until
 
     def assign(self, column: Column, ids: IntArray | list[int] | array[int]) -> None:
         if not len(ids):

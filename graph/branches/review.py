@@ -11,9 +11,11 @@ from typing import Final, NamedTuple
 
 from rayft.graph.authorization.privileges import Restrictions
 from rayft.graph.branches.cells import Check
-from rayft.graph.branches.diff import Diff, DiffRow, Rule, rules_of
+from rayft.graph.branches.diff import Diff, DiffRow, Rule, diff, rules_of
+from rayft.graph.storage.base.distinct import without
 from rayft.graph.storage.base.value_codec import write_value
-from rayft.graph.storage.progress_notes import is_bookkeeping, note_count
+from rayft.graph.storage.progress_notes import NOTE_LABELS, is_bookkeeping, note_count
+from rayft.graph.storage.store import Root
 from rayft.graph.values import Node, Relationship
 
 # The state of a diff without rows.
@@ -46,6 +48,23 @@ class Reviewer(NamedTuple):
         before, after = map(rules_of, (changed.old, changed.new))
         rules = sum(before.get(name) != after.get(name) for name in before | after)
         return rules + len(changed.nodes.ids()) + len(changed.relationships.ids())
+
+    def count_made_in(self, parent: Root, changed: Diff) -> int:
+        """The number of ``rows`` whose entity, index or constraint is the same in ``parent``.
+
+        It is 0 for a user from whom anything is hidden, since hidden values would decide it.
+        """
+        if self.restrictions is not None and self.restrictions.hides:
+            return 0
+        rest = diff(parent, changed.new, self.check)
+        before, after, present = map(rules_of, (changed.old, changed.new, parent))
+        names = before | after if self.sees_schema else {}
+        rules = sum(before.get(name) != after.get(name) == present.get(name) for name in names)
+        nodes = without(changed.nodes.ids(), rest.nodes.ids())
+        relationships = without(changed.relationships.ids(), rest.relationships.ids())
+        for label in NOTE_LABELS:
+            nodes = nodes[~changed.old.has_label(nodes, label)]
+        return rules + len(nodes) + len(relationships)
 
     def state(self, changed: Diff) -> str:
         """The digest of ``rows`` in hexadecimal digits, or ``UNCHANGED``."""

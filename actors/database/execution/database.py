@@ -57,7 +57,6 @@ from rayft.graph.storage.writes.repacking import Repacker
 
 if TYPE_CHECKING:
     from rayft.actors.database.execution.databases import Databases
-    from rayft.graph.branches.assignments import Assignments
 
 
 READ_ONLY = "Neo.ClientError.General.WriteOnReadOnlyAccessDatabase"
@@ -165,10 +164,6 @@ class ServerDatabase:
     # Of a branch: the log index of a state of its parent, and the users from whom that state hides
     # nothing that the base shows (``older_branches.py``). Any thread may replace it.
     checked_users: tuple[int, frozenset[Restrictions]] = (0, frozenset())
-    # Of a branch whose parent keeps its past: what this leader's commits have set or found there.
-    # That is all of it only in ``first_term``, in which this leader has created the branch.
-    assigned: Assignments | None = None
-    first_term = 0
     # The first node id and relationship id that no branch of this database has ever committed.
     branch_ids = (0, 0)
     dropped = False
@@ -591,4 +586,4 @@ class ServerDatabase:
         if self.version != self.view_version:
             self.head, self.view_version = self.view().fork(), self.version
         self.leader_view = self.proposed = self.ids = self._term_ids = self._quota = None
-        self.missed = self.assigned = None
+        self.missed = None

@@ -218,6 +218,7 @@ class Databases:
             self.unswept.pop(one, None)
         self.suspended.add(database.record.number)
         self.pasts.end(database.record.number)
+        self.pasts.branches.replace(database.record.number, None)
 
     def suspend_without_past(self) -> None:
         """Suspend the databases whose time-travel history could not be loaded."""

@@ -71,7 +71,8 @@ _BYTES_PER_WORK: Final = 8
 DECODED_BYTES_MAX = 64 * 2**20
 
 # A checkpoint identifies each stored graph by a number, and each database's history has a range of
-# this many. The history uses one number for its list of periods, and two for each period.
+# this many: one for its list of periods, one for the assignments of a branch, and two for each
+# period.
 _NUMBERS_PER_DATABASE: Final = 2**28
 # The number of measured steps of the clock that a history keeps. Older ones count as unmeasured.
 _CLOCK_STEPS_MAX: Final = 64
@@ -116,11 +117,17 @@ class _StoredPast(Struct, array_like=True):
     clock_steps: tuple[Reading, ...] = ()
     old_until: int | None = UNMIGRATED
     zone_rules: dict[str, bytes] = field(default_factory=dict)
+    unrecorded_until: int | None = None
 
 
 def database_of(number: int) -> int:
     """The number of the database whose history includes the stored graph ``number``."""
     return (FIRST_NUMBER - number) // _NUMBERS_PER_DATABASE
+
+
+def assignments_number(branch: int) -> int:
+    """The number of the stored graph with a branch's assignments (``branch_assignments.py``)."""
+    return FIRST_NUMBER - branch * _NUMBERS_PER_DATABASE - 1
 
 
 def retained(root: Root, *, with_triggers: bool) -> Root:
@@ -166,7 +173,9 @@ class Past:
         # ``zone_rules`` (``old_data.py``).
         self.old_until: int | None = None
         self.zone_rules: dict[str, bytes] = {}
-        # The checks of the indexes in such states, by the log index at which their period starts.
+        # Up to this log index, releases before 0.13 made commits without recording their findings.
+        self.unrecorded_until: int | None = None
+        # The checks of the indexes in old states, by the log index at which their period starts.
         self.doubts: dict[int, dict[str, Doubt]] = {}
         self.stopwatch = Stopwatch()  # this server's measure of the time since ``aged_ms``
         self.sizes: dict[int, int] = {}  # each period's bytes, keyed by its serial (``space.py``)
@@ -182,6 +191,10 @@ class Past:
     def has_old_zones(self, index: int) -> bool:
         """Whether the state at a log index may have date-times without offsets."""
         return self.old_until is not None and index <= self.old_until
+
+    def may_lack_findings_after(self, index: int) -> bool:
+        """Whether commits of an old release may have followed the state at a log index."""
+        return self.unrecorded_until is not None and index <= self.unrecorded_until
 
     # ----------------------------------------------------------------- recording
 
@@ -316,6 +329,8 @@ class Past:
         by = -last - 1
         if self.old_until is not None and self.old_until != UNMIGRATED:
             self.old_until += by
+        if self.unrecorded_until is not None:
+            self.unrecorded_until += by
         stays = *self.stays, Stay(group, self.arrived, last, 0)
         self.stays = tuple(stay._replace(shift=stay.shift + by) for stay in stays)
         self.oldest, self.arrived = self.oldest.shifted(by), index
@@ -450,6 +465,7 @@ class Past:
             self.clock_steps,
             self.old_until,
             self.zone_rules,
+            self.unrecorded_until,
         )
         listed = msgpack.encode(stored)
         self._shelf.put(self._numbers(0)[0], as_root(ChangeLog().appended(listed)))
@@ -491,6 +507,7 @@ class Past:
             self.aged_ms, self.clock_steps = stored.aged_ms, stored.clock_steps
             self.old_until = stored.old_until
             self.zone_rules = stored.zone_rules
+            self.unrecorded_until = stored.unrecorded_until
             last = self.periods[-1]
             self._open = last.serial, in_memory(journal_in(self.roots_of(last)[1]))
         return bool(self.periods)

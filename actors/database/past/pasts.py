@@ -9,6 +9,7 @@ from msgspec import structs
 
 from rayft.actors.database.databases.directory import DatabaseRecord
 from rayft.actors.database.databases.positions import PastPosition
+from rayft.actors.database.past.branch_assignments import BranchAssignments
 from rayft.actors.database.past.journal import Mark
 from rayft.actors.database.past.old_data import OldData
 from rayft.actors.database.past.past import Past, database_of, retained
@@ -33,6 +34,7 @@ class Pasts:
     def __init__(self, old_data: OldData) -> None:
         self._old_data = old_data
         self.shelf = Shelf()
+        self.branches = BranchAssignments(self.shelf)
         self.damaged: set[int] = set()  # the databases whose histories could not be loaded
         self.lost: set[int] = set()  # the databases whose damaged histories were given up
         self._by_number: dict[int, Past] = {}
@@ -80,6 +82,7 @@ class Pasts:
         """Erase a database's history, if it has one."""
         self.lost.discard(number)
         if number in self.damaged:
+            self.branches.replace(number, None)
             self.damaged.remove(number)
             for root in self.shelf.stored:
                 if root <= FIRST_NUMBER and database_of(root) == number:
@@ -96,6 +99,12 @@ class Pasts:
             past.zone_rules = {**rules, **past.zone_rules}
             past.doubts = {}
             self._evict(past)
+
+    def note_unrecorded_findings(self) -> None:
+        """Record in all histories that no commit so far has named its findings."""
+        for past in self._by_number.values():
+            past.unrecorded_until = past.latest.log_index
+            self._unsaved[past] = None
 
     def note_clock_step(self, time_ms: int, step_ms: int) -> None:
         """Record in all histories that a step has brought the leader's clock to ``time_ms``."""
@@ -126,6 +135,7 @@ class Pasts:
         """Move a database's history here from ``others``, replacing the current one."""
         self.end(number)
         self.lost |= others.lost & {number}
+        self.branches.replace(number, others.branches.read(number))
         if (past := others._by_number.pop(number, None)) is not None:
             past.move_to(self.shelf)
             self._by_number[number], self._unsaved[past] = past, None
@@ -243,3 +253,4 @@ class Pasts:
             except CorruptionError:
                 self.damaged.add(past.number)
         self._by_number, self._unsaved, self._built = found, {}, {}
+        self.branches.forget_unsaved()

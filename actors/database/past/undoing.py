@@ -4,6 +4,7 @@ The states are visited from the newest to the oldest. A revert that is itself un
 so its range counts again after a redo.
 """
 
+from bisect import bisect_right
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Final, NamedTuple
 
@@ -35,7 +36,7 @@ class Undoings:
         metadata = [client_metadata(author.metadata) for author, _ in decode_authors(authors)]
         self._ranges = [one for one in self._ranges if not one[0].includes(*mark[:2])]
         undoers = (index for _, after, index in self._ranges if after.includes(*mark[:2]))
-        undone_by = next(undoers, None)
+        undone_by = min(undoers, default=None)  # a later one has found nothing left to undo
         own = self._window.past.bookmark(mark.log_index, self._window.group)
         ranges = [found for one in metadata for found in _ranges_in(one, own)]
         if undone_by is None:
@@ -62,6 +63,34 @@ def is_undone(window: RetentionWindow, before: int, after: int, check: Callable[
         if undoings.visit(mark, authors).undone_by is None and mark.log_index <= after:
             return False
     return True
+
+
+def not_undone[Ends: Sequence[str]](
+    window: RetentionWindow, ranges: Sequence[Ends], check: Callable[[], None]
+) -> list[Ends]:
+    """The ranges of bookmarks that may have commits in force. Raises ``CorruptionError``."""
+    past = window.past
+    bounds = {}
+    for place, ends in enumerate(ranges):
+        before, after = (past.translated(position_of(one), window.group) for one in ends)
+        if before is not None and after is not None and before.value >= past.oldest.log_index:
+            bounds[place] = before.value, after.value
+    first = min((before for before, _ in bounds.values()), default=past.latest.log_index)
+    undoings = Undoings(window)
+    in_force = []
+    for mark, authors in past.history():
+        if mark.log_index <= first:
+            break
+        check()
+        if undoings.visit(mark, authors).undone_by is None:
+            in_force.append(mark.log_index)
+    in_force.reverse()
+    undone = {
+        place
+        for place, (before, after) in bounds.items()
+        if bisect_right(in_force, before) == bisect_right(in_force, after)
+    }
+    return [ends for place, ends in enumerate(ranges) if place not in undone]
 
 
 def has_undone(window: RetentionWindow, check: Callable[[], None]) -> bool:

@@ -155,6 +155,11 @@ class Replica:
         """Whether past states recorded from now on include the pending runs of triggers."""
         return self.format >= formats.KEPT_TRIGGER_RUNS
 
+    @property
+    def logs_branch_assignments(self) -> bool:
+        """Whether every leader logs them. Until then, only those of a leader's own term count."""
+        return self.format >= formats.BRANCH_ASSIGNMENTS
+
     # ----------------------------------------------------------------- reading
 
     @property
@@ -255,6 +260,8 @@ class Replica:
             self._fragments.clear()  # discard a lost leader's unfinished command
             self.staged.clear()
             self.restore_parts.clear()
+            if not self.logs_branch_assignments:
+                self.pasts.branches.forget_unsaved()
         elif entry.kind is EntryKind.FRAGMENT:
             # Keep even this leader's own fragments: it may be deposed before the command ends.
             self._fragments.append(entry.data)
@@ -284,10 +291,11 @@ class Replica:
         if not speculation.ids:  # the entry may hold a command other than transactions
             command = log_commands.decode(speculation.payload, self.newest_format)
             self._apply_command(command, entry.index, ours=True)
-        elif self.pasts and any(self.pasts.get(one.record.number) for one in speculation.views):
+        elif any(one.keeps_findings for one in speculation.views):
             command = self._decode(speculation.payload)
             assert isinstance(command, Transactions), "only a batch has ids"
             self.record_past(command.write_sets, command.databases or repeat(0), ours=True)
+            self.pasts.branches.add(command.write_sets, command.databases)
         elif self.staged.size and log_commands.is_staged_transactions(speculation.payload):
             self.staged.clear()
         return speculation
@@ -315,6 +323,7 @@ class Replica:
         if self.pasts and any(map(self.pasts.get, command.databases or (0,))):
             self._apply_gathered()
             self.record_past(command.write_sets, numbers)
+        self.pasts.branches.add(command.write_sets, command.databases)
         self.outcomes.record(command.ids, index)
         for named in command.names:
             self.outcomes.names.record(named, index)
@@ -428,7 +437,7 @@ class Replica:
         self.databases.change(change, origin)
         for record in new:
             if record.parent is not None and (branch := self.databases.get(record.number)):
-                branch.first_term = self.leading_term
+                self._begin_assignments(branch)
                 self.upgrade.note_copied(
                     self.databases, branch, record.parent, change.as_of or None
                 )
@@ -442,6 +451,7 @@ class Replica:
             self._led.pop(database, None)
         self._written_at.pop(number, None)
         self.pasts.end(number)
+        self.pasts.branches.replace(number, None)
 
     def note_replaced(self, records: Iterable[DatabaseRecord]) -> None:
         """Record that the current entry gives these databases other graphs."""
@@ -463,6 +473,28 @@ class Replica:
                 )
             if number in self.upgrade.unmigrated:
                 self.upgrade.note_unmigrated(self.databases, [database])
+        if database is not None and database.parent is None:
+            for record in self.databases.directory.branches_of(database.record):
+                if (branch := self.databases.get(record.number)) is not None:
+                    self._begin_assignments(branch)
+
+    def _begin_assignments(self, branch: ServerDatabase) -> None:
+        """Begin the record of a branch's commits anew, if it is needed and will be complete."""
+        is_complete = self.logs_branch_assignments or self.leading_term
+        if branch.parent_keeps_past and is_complete and not branch.is_suspended:
+            self.pasts.branches.begin(branch.record.number)
+        else:
+            self.pasts.branches.replace(branch.record.number, None)
+
+    def _begin_missing_assignments(self) -> None:
+        """Record the commits of older branches from now on. Earlier ones saw no later state."""
+        directory = self.databases.directory
+        for record in directory.branches:
+            past = None if record.parent is None else self.pasts.get(record.parent)
+            is_served = (branch := self.databases.get(record.number)) and not branch.is_suspended
+            if past is not None and is_served and record.number not in self.pasts.branches:
+                latest = past.bookmark(past.latest.log_index, directory.group)
+                self.pasts.branches.begin(record.number, unknown_until=latest)
 
     def begin_pasts(self) -> None:
         """Restart every database's history at ``applied_index``, for a log replay on a backup."""
@@ -475,6 +507,10 @@ class Replica:
             raise Outdated(formats.outdated_text(self.newest_format, format))
         if self.format < formats.DATABASES <= format and self.database.view().node_count:
             self.databases.change(DirectoryChange(inherited=True))
+        if self.format < formats.FINDINGS <= format:
+            self.pasts.note_unrecorded_findings()
+        if self.format < formats.BRANCH_ASSIGNMENTS <= format:
+            self._begin_missing_assignments()
         self.format = max(self.format, format)
         self.name_graph(self.cluster_id, format)
 
@@ -624,6 +660,8 @@ class Replica:
             return None
         self.pasts.give_up_damaged(self._written_at)
         self.pasts.save()
+        if self.logs_branch_assignments:
+            self.pasts.branches.save()
         default = self.databases.directory.default
         meta = SnapshotMeta(
             self.applied_index,

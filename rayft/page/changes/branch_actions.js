@@ -1,7 +1,7 @@
 // The conflicts of a branch, and the buttons that merge, update, reset and drop it.
 
 import { perform } from "../client/actions.js";
-import { ask, ON_SYSTEM, readAll } from "../client/api.js";
+import { ask, finished, ON_SYSTEM, readAll } from "../client/api.js";
 import { choose, parentOf, refreshDatabases, reopen } from "../client/databases.js";
 import { counted, plain, text } from "../client/values.js";
 import { button, fill, h, linkButton } from "../common/dom.js";
@@ -97,11 +97,12 @@ export function branchButtons(name, { state, summary, conflicts, showsAll, behin
   const parameters = { name, state, conflicts: conflicts[0]?.state ?? "" };
   const controls = h("fieldset", { class: "bar end" });
   const offer = (verb, statement, options) => {
-    const { done, check = () => {}, next = reopen, disabled = false, ...action } = options;
+    const { done, unchanged = done, check = () => {}, next = reopen, ...rest } = options;
+    const { disabled = false, ...action } = rest;
     const work = async () => {
       await check();
-      await ask(statement, parameters, ON_SYSTEM);
-      return done;
+      const result = await finished(statement, parameters, { ...ON_SYSTEM, counters: true });
+      return result.summary.counters.containsSystemUpdates ? done : unchanged;
     };
     const after = () => {
       next();
@@ -137,6 +138,7 @@ export function branchButtons(name, { state, summary, conflicts, showsAll, behin
     question: `Merge ${name} into ${parent}?`,
     doing: `Merging ${name}`,
     done: `Merged ${name} into ${parent}. ${summary}`,
+    unchanged: `Nothing has changed in ${parent}: it already had all changes of ${name}.`,
   });
   fill(
     controls,

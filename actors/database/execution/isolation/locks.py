@@ -20,14 +20,14 @@ a write holds locks only if it had to wait, from the end of that wait until it i
 
 *Guards.* The retry of a failed transaction also guards what it is going to read (``retries.py``).
 A write that would disturb that is not committed, but asks for a key that the retry holds. It waits
-only once. So a new guard first waits for the writes that earlier ones have held up.
+only once. So a new guard first waits for those held-up writes that would disturb it, too.
 """
 
 from __future__ import annotations
 
 import threading
 from bisect import insort
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import count
 from math import inf
 from operator import attrgetter
@@ -56,8 +56,6 @@ _SEEN_TICKETS = 512
 _SURGE_WAITERS_MIN = 8
 # The waiter that is moved to the front stays ahead of this many later statements.
 _FRONT_TICKETS = 1 << 20
-# All writes that wait for guards want this key, and so does a transaction before it sets a guard.
-_BEHIND_GUARDS = guard_key(0)
 
 
 class Reservation(Struct, frozen=True, eq=False):
@@ -67,11 +65,6 @@ class Reservation(Struct, frozen=True, eq=False):
     reads: ReadSet
     failures: int  # the number of attempts that have failed
     seconds: float  # the duration of the first one
-
-    @property
-    def wanted(self) -> KeySet:
-        """The keys that the retry must acquire before it sets its guard."""
-        return KeySet(self.keys, {_BEHIND_GUARDS})
 
 
 class Owner(Protocol):
@@ -101,6 +94,8 @@ class _TransactionLocks(Struct, eq=False):
     behind: _TransactionLocks | None = None  # the entry that blocks this one
     blocks_since: float = inf
     pause_seconds: float = 0.0  # how much longer than others it may be idle while it blocks them
+    # If a guard has held up its write: a key by which a retry can wait for that, and the write.
+    held_up: tuple[int, Sequence[WriteSet]] | None = None
 
     def holds(self, keys: KeySet) -> bool:
         if self.kept is not _NO_KEYS and self.kept.meets(keys):
@@ -142,8 +137,12 @@ class WriteLocks:
         """Whether an owner holds locks, or waits for some."""
         return owner in self._entries
 
-    def acquire(self, owner: Owner, keys: KeySet, resume: Resume) -> bool:
+    def acquire(
+        self, owner: Owner, keys: KeySet, resume: Resume, held_up: Sequence[WriteSet] = ()
+    ) -> bool:
         """Lock ``keys`` for the owner's current statement, replacing the locks of its last run.
+
+        ``held_up`` is the owner's write, if the keys are those of guards that it would disturb.
 
         Returns False if the statement must wait. ``resume`` is then called once, in any thread.
         Raises ``GraphError`` for a deadlock; the caller must then ``release`` the owner.
@@ -152,6 +151,10 @@ class WriteLocks:
             entry = self._entries.get(owner)
             if entry is None:
                 entry = self._entries[owner] = _TransactionLocks(owner)
+            if held_up:
+                entry.held_up = guard_key(next(self._tickets)), held_up
+            if entry.held_up is not None:
+                keys.add({entry.held_up[0]})
             if entry.statement != owner.statements:
                 entry.statement, entry.ticket = owner.statements, next(self._tickets)
                 if self._is_surging:
@@ -183,8 +186,20 @@ class WriteLocks:
         _call(resumed)
         return is_granted
 
+    def wanted_for(self, reservation: Reservation, root: Root) -> KeySet:
+        """The keys that a retry must acquire before it sets its guard, given a recent graph."""
+        with self.mutex:
+            held_up = [entry.held_up for entry in self._entries.values() if entry.held_up]
+            own = guard_key(next(self._tickets))  # so that the retry holds a lock in any case
+        disturbing = {
+            key
+            for key, write_sets in held_up
+            if any(reservation.reads.is_disturbed_by(one, root) for one in write_sets)
+        }
+        return KeySet(reservation.keys, disturbing, {own})
+
     def guard(self, owner: Owner, reservation: Reservation) -> None:
-        """Set the guard of an owner that has acquired ``reservation.wanted``, and keep its keys."""
+        """Set the guard of an owner that has acquired ``wanted_for``, and keep its keys."""
         with self.mutex:
             entry = self._entries.get(owner)
             if entry is None:  # it has been aborted, or its time is up
@@ -203,12 +218,11 @@ class WriteLocks:
         """The keys that a write on ``root`` must wait for; none if it disturbs no guard."""
         if len(self._queue) >= limits.LOCK_WAITERS_MAX:
             return set()
-        keys = {
+        return {
             key
             for holder, (key, reads) in self.guards.items()
             if holder is not owner and reads.is_disturbed_by(write_set, root)
         }
-        return keys and keys | {_BEHIND_GUARDS}
 
     def block_autocommit(self, keys: KeySet) -> bool:
         """Whether an autocommit write of ``keys`` must wait. The caller must hold ``mutex``."""

@@ -107,7 +107,9 @@ class Refresher:
             if transaction.reservation is None:
                 return True
             context.has_queued = True  # it needs no turn, for which it would give up its locks
-            if not _lock(transaction, transaction.reservation.wanted, resume):
+            database = transaction.database
+            wanted = database.locks.wanted_for(transaction.reservation, database.recent_root())
+            if not _lock(transaction, wanted, resume):
                 return False
         if transaction.is_guarded:
             return True

@@ -13,7 +13,6 @@ from rayft.actors.database.execution.database import View
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import transaction_gone
 from rayft.actors.database.execution.isolation.conflicts import write_conflict
-from rayft.actors.database.execution.isolation.key_set import KeySet
 from rayft.actors.database.execution.isolation.refreshing import (
     has_missed_revert,
     is_crossed,
@@ -82,7 +81,7 @@ class Intake:
         self.pipeline, self.entry, self.long_writes = pipeline, pipeline.entry, pipeline.long_writes
         self.replica, self.executor, self.resubmit = replica, executor, resubmit
         self._statements: list[RequestContext] = []  # autocommit statements that have not run yet
-        self._locked: dict[RequestContext, KeySet] = {}
+        self._locked: dict[RequestContext, Locked] = {}
         # After this time, each trigger in this batch executes only one of its queued runs.
         self._backlogs_end = 0.0
 
@@ -192,8 +191,9 @@ class Intake:
                 result = finished.finished.write.results[0]
                 (self._write_parts if result.parts else self._succeed)(context, result)
         except Locked as locked:
-            self._locked[context], context.has_queued = locked.keys, True
-            if locked.by_guard and context.transaction is not None:
+            self._locked[context] = locked.with_traceback(None)
+            context.has_queued = True
+            if locked.held_up and context.transaction is not None:
                 context.transaction.has_met_guard = True
         except BlockedByLongWrite:
             self.long_writes.hold(context)
@@ -254,12 +254,15 @@ class Intake:
 
     def _change_locks(self, context: RequestContext, transaction: OpenTransaction) -> None:
         """Make a blocked statement wait for its locks, or else release the locks that it holds."""
-        locks, keys = context.database.locks, self._locked.get(context)
-        if keys is not None:
+        locks = context.database.locks
+        locked = self._locked.get(context)
+        if locked is not None:
             transaction.on(Event.WAIT)
-            if locks.acquire(transaction, keys, partial(self.resubmit, context)):
+            if locks.acquire(
+                transaction, locked.keys, partial(self.resubmit, context), locked.held_up
+            ):
                 self.resubmit(context)
-        if keys is None or transaction.aborted is not None:
+        if locked is None or transaction.aborted is not None:
             locks.release(transaction)
 
     # ----------------------------------------------------------------- long writes
@@ -310,7 +313,9 @@ class Intake:
                     return
         except Locked as locked:
             transaction.has_met_guard = True
-            self.entry.afterwards.append(partial(self._await_guards, context, locked.keys))
+            self.entry.afterwards.append(
+                partial(self._await_guards, context, locked.with_traceback(None))
+            )
         except BlockedByLongWrite:
             self.long_writes.hold(context)
         except Overran:
@@ -337,14 +342,16 @@ class Intake:
         may_try = recording.is_small or recording.serializable
         return may_try and survives_crossing(transaction, recording, self.pipeline.newest())
 
-    def _await_guards(self, context: RequestContext, keys: KeySet) -> None:
+    def _await_guards(self, context: RequestContext, locked: Locked) -> None:
         """Make a COMMIT wait for guards. It goes first if their owners wait for it in turn."""
         transaction = context.transaction
         assert transaction is not None, "it commits"
         locks = context.database.locks
         transaction.on(Event.WAIT)
         try:
-            may_go = locks.acquire(transaction, keys, partial(self.resubmit, context))
+            may_go = locks.acquire(
+                transaction, locked.keys, partial(self.resubmit, context), locked.held_up
+            )
         except GraphError:
             may_go = True
         if may_go:

@@ -15,7 +15,7 @@ followers apply them. Any other write brings a fork to which it is already appli
 here.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from itertools import chain
 from typing import TYPE_CHECKING
 
@@ -62,11 +62,11 @@ class BlockedByLongWrite(Exception):  # a signal to submit the write again later
 
 
 class Locked(Exception):  # a signal to submit the write again later
-    """A write must wait for the locks on its ``keys``."""
+    """A write must wait for the locks on its ``keys``. One that guards stop is ``held_up``."""
 
-    def __init__(self, keys: KeySet, *, by_guard: bool = False) -> None:
-        self.by_guard = by_guard
+    def __init__(self, keys: KeySet, held_up: Sequence[WriteSet] = ()) -> None:
         self.keys = keys
+        self.held_up = held_up
 
 
 class BatchLost(BaseException):
@@ -102,8 +102,8 @@ class CommitPipeline:
         self._room = room
         self.long_writes = long_writes
         self._would_stage = would_stage
-        self._keeps_findings = bool(database.record.past_seconds)
         self._findings: list[Finding] = []  # of the transactions that commit
+        self._branch_writes: list[WriteSet] = []  # those whose cells the parent's past will need
 
     def newest(self) -> Root:
         """The graph with all accepted writes. It is read-only, and valid until the next write."""
@@ -156,16 +156,10 @@ class CommitPipeline:
             return
         # Progress notes appear nowhere in the past.
         taken = [one for one in taken if not (type(one) is Match and one.labels in NOTE_KEYS)]
-        if self.database.parent_keeps_past:
-            self._assigned_in_branch().add_findings(taken)
-        if self._keeps_findings and taken:
+        if self.database.keeps_findings and taken:
             self._findings += taken
             if context not in (authors := self.entry.authors.setdefault(self.database, [])):
                 authors.append(context)
-
-    def _assigned_in_branch(self) -> assignments.Assignments:
-        self.database.assigned = self.database.assigned or assignments.Assignments()
-        return self.database.assigned
 
     def finish(self, confirmed: assignments.Assignments | None = None) -> None:
         """Make the graph with all accepted writes the database's head, and enter the findings.
@@ -174,9 +168,16 @@ class CommitPipeline:
         """
         database = self.database
         database.head = self.newest()
-        if self._keeps_findings and (self._findings or confirmed is not None):
-            confirmed = confirmed or assignments.Assignments()
-            confirmed.add_findings(self._findings)
+        if not database.record.past_seconds:
+            confirmed = None
+        if self._findings or self._branch_writes:
+            own = assignments.Assignments(self._branch_writes)
+            own.add_findings(self._findings)
+            if confirmed is not None:
+                confirmed.extend(own)
+            elif not own.is_empty:
+                confirmed = own
+        if confirmed is not None:
             record = WriteSet(confirmed=confirmed.encode())
             self.entered.append(encode(record))
             database.uncommitted.append((database.version + 1, record))
@@ -231,8 +232,8 @@ class CommitPipeline:
         if write.is_revert:
             database.reverted_version = database.version + 1
         write_sets = [part.write_set for part in write.parts]
-        for write_set in write_sets if database.parent_keeps_past else ():
-            self._assigned_in_branch().add(write_set)
+        if database.parent_keeps_past and not write.is_revert:
+            self._branch_writes += write_sets
         database.uncommitted += [(database.version + 1, each) for each in write_sets]
         if any(one.steps or one.triggers for one in write_sets):
             authors = self.entry.authors.setdefault(database, [])
@@ -265,7 +266,8 @@ class CommitPipeline:
         owner = write.author.transaction if write.author else None
         for part in write.parts:
             if keys := self.database.locks.guards_against(owner, part.write_set, self.base):
-                raise Locked(KeySet(keys, *[each.entities for each in write.parts]), by_guard=True)
+                wanted = KeySet(keys, *[each.entities for each in write.parts])
+                raise Locked(wanted, [each.write_set for each in write.parts])
 
     def _surely_fits(self, write: Write) -> bool:
         write_sets = [part.write_set for part in write.parts]

@@ -105,6 +105,7 @@ else:
 
 _P: Final = PrivilegeAction
 _PACKER: Final = Packer()
+_UNCHANGED: Final = _PACKER.pack("unchanged")
 # The statements that plan a merge.
 _Merging = MergeBranch | UpdateBranch | BranchConflicts
 
@@ -248,10 +249,16 @@ class Branching:
             check = self._side_work.limits_check(context)
             reviewer = self._reviewer(context.request, parent.record, check)
             start = base.recent_root()
-            changes = reviewer.count(diff.diff(start, theirs, check))
+            own = diff.diff(start, theirs, check)
+            changes = reviewer.count(own)
             behind = reviewer.count(diff.diff(start, ours, check))
             behind += len(automation.differing_triggers(start, ours))
             warnings = automation.warnings(ours, theirs, with_names=with_names)
+            if changes and behind and (count := reviewer.count_made_in(ours, own)):
+                warnings.append(
+                    f"The parent already has {count:,} of the {changes:,} changes in this branch, "
+                    "so a merge does not make those."
+                )
             self._answer(context, [changes, behind, warnings, is_of_past])
 
         if _is_large(parent, branch):
@@ -286,7 +293,7 @@ class Branching:
             attempts = earlier.number
             if earlier.premises == premises:
                 state = None  # that attempt has checked it
-                if earlier.commit(parent.head, propose):
+                if earlier.commit(parent.head, partial(propose, earlier.later)):
                     return
             later = earlier.later if earlier.premises[-1] == reverts else None
         is_beside = attempts < ATTEMPTS_BESIDE_MAX and _is_large(parent, branch)
@@ -333,7 +340,7 @@ class Branching:
             premises = branch, branch.view_version, *premises[2:]
             self._beside(context, work, partial(MergeAttempt, attempts + 1, premises, later))
         elif (prepared := work()) is not None:
-            propose(prepared)
+            propose(later, prepared)
 
     def _lead_both(self, change: _Merging, branch: ServerDatabase) -> ServerDatabase:
         """Make a branch and its parent ready for a merge, and return the parent."""
@@ -398,13 +405,15 @@ class Branching:
         branch: ServerDatabase,
         restrictions: Restrictions | None,
         renewal: DirectoryChange,
+        later: later_commits.LaterCommits | None,
         prepared: PreparedMerge,
     ) -> None:
         parent = branch.parent
         assert parent is not None, "it is a branch"
         window = self._states.window_of(parent)
         reverts = branch.record.reverts
-        ranges = () if reverts is None else later_commits.kept_ranges(window, reverts)
+        is_kept = reverts is not None and later_commits.kept_ranges(window, reverts)
+        ranges = later.ranges_in_force if later is not None and is_kept else ()
         if isinstance(change, UpdateBranch) and reverts is not None and window is not None:
             checked = later_commits.checked_now(window, ranges)
             record = structs.replace(renewal.stored[0], reverts=checked)
@@ -419,14 +428,26 @@ class Branching:
             context.add_metadata({REVERTS: [list(ends) for ends in ranges]})
         write = write_of(context, prepared, restrictions)
         if window is not None:  # a diff does not show what the branch's commits have only found
-            confirmed = write.confirmed or assignments.Assignments()
-            confirmed.extend(branch.assigned or assignments.Assignments())
-            confirmed.is_incomplete |= branch.first_term != self._replica.leading_term
-            write.confirmed = None if confirmed.is_empty else confirmed
+            confirmed = self._assigned_in(branch)
+            confirmed.extend(write.confirmed or assignments.Assignments())
+            write.confirmed = confirmed if ranges or not confirmed.is_empty else None
         with hidden_as_forbidden():
             encoded = self._writer.commit_alone(parent, write)
         payload = log_commands.encode(BranchMerged(changed, tuple(encoded)))
-        self._writer.propose_directory(payload, [done(context)], [parent], {parent: [context]})
+        body = b"" if write.parts or ranges else _UNCHANGED
+        answer = context, partial(context.reply, Status.DONE, body=body)
+        self._writer.propose_directory(payload, [answer], [parent], {parent: [context]})
+
+    def _assigned_in(self, branch: ServerDatabase) -> assignments.Assignments:
+        """What a branch's commits have set or found, with those that are only proposed."""
+        assigned = self._replica.pasts.branches.read(branch.record.number)
+        if assigned is None:
+            assigned = assignments.Assignments()
+            assigned.is_incomplete = True
+        for _, write_set in branch.uncommitted:
+            if write_set.confirmed:
+                assigned.add_encoded(write_set.confirmed)
+        return assigned
 
 
 def _written(change: _Merging, branch: ServerDatabase) -> DatabaseRecord:

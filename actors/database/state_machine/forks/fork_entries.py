@@ -39,11 +39,11 @@ def update_branch(replica: Replica, command: BranchUpdated, _ours: bool) -> None
     change = command.renewal.change
     old = replica.databases.get(change.dropped[0])
     has_old_zones = change.dropped[0] in replica.upgrade.unmigrated
+    assigned = replica.pasts.branches.read(change.dropped[0])
     replica.change_databases(change)
     if old is None or (branch := replica.databases.get(change.stored[0].number)) is None:
         return  # the log is replayed without branches
-    branch.assigned = old.assigned
-    branch.first_term = old.first_term
+    replica.pasts.branches.replace(branch.record.number, assigned)
     with replica.unless_damaged(branch):
         branch.head.projections = old.recent_root().projections
     replica.apply_write_sets(branch, command.write_sets)

@@ -4,7 +4,7 @@ A revert and the merge of a branch that holds one are planned in a query thread,
 past up to some state. The state machine's thread then adds what has been written since.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 
 from rayft.actors.base.confinement import MACHINE, any_thread, confined_to
 from rayft.actors.database.databases.directory import BranchReverts
@@ -13,6 +13,7 @@ from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.past.authors import is_followed
 from rayft.actors.database.past.later_writes import assigned_after
 from rayft.actors.database.past.states import RetentionWindow
+from rayft.actors.database.past.undoing import not_undone
 from rayft.graph.branches.assignments import Assignments
 from rayft.graph.branches.cells import Check
 
@@ -41,6 +42,12 @@ class LaterCommits:
         self._since = since
         self._first = (since or 0) if first is None else first
         self._reverted = () if reverts is None else kept_ranges(self._window, reverts)
+        # The log index after which the earliest of the reverted ranges begins.
+        befores = [before for before, _ in self._reverted]
+        starts = [] if self._window is None else _indexes(self._window, befores)
+        self._earliest = min([self._first, *starts])
+        # Those of ``reverts`` that nobody has reverted in the database itself, once ``read`` knows.
+        self.ranges_in_force = self._reverted
         self._until = 0 if self._window is None else self._window.past.latest.log_index
         self._assigned = Assignments()
 
@@ -50,12 +57,16 @@ class LaterCommits:
         if self._window is None or self._since is None:
             self._assigned.is_incomplete = True
         else:
-            first = min([self._first, *_starts(self._window, self._reverted)])
-            self._assigned = assigned_after(self._window, self._since, check, self._reverted, first)
+            window = self._window
+            reverted = self._reverted
+            self._assigned = assigned_after(window, self._since, check, reverted, self._earliest)
+            self._settle_gaps(self._assigned, window)
+            self.ranges_in_force = tuple(not_undone(window, reverted, check))
             if self._first < self._since:
+                self._assigned.is_incomplete |= window.past.may_lack_findings_after(self._since)
                 # A standby's states precede all others. Even its last one may have been followed by
                 # commits of the source that have made no state here.
-                _, authors = next(self._window.past.history(self._since), (None, b""))
+                _, authors = next(window.past.history(self._since), (None, b""))
                 self._assigned.is_incomplete |= is_followed(authors)
         return self._assigned
 
@@ -70,7 +81,16 @@ class LaterCommits:
         for _, write_set in self._database.uncommitted:
             missed.add(write_set)
         missed.identities -= self._assigned.identities
+        if window is not None:
+            self._settle_gaps(missed, window)
         return missed
+
+    @any_thread
+    def _settle_gaps(self, assigned: Assignments, window: RetentionWindow) -> None:
+        """Decide whether the unrecorded commits of merged branches can have seen the ranges."""
+        ends = _indexes(window, assigned.unknown_until)
+        assigned.is_incomplete |= any(end > self._earliest for end in ends)
+        assigned.unknown_until.clear()
 
     def up_to_head(self) -> Assignments:
         """What all later commits have assigned. ``read`` must have returned."""
@@ -78,9 +98,9 @@ class LaterCommits:
         return self._assigned
 
 
-def _starts(window: RetentionWindow, ranges: Ranges) -> list[int]:
-    """The log indexes after which some ranges begin."""
-    positions = (window.past.translated(position_of(one), window.group) for one, _ in ranges)
+def _indexes(window: RetentionWindow, bookmarks: Iterable[str]) -> list[int]:
+    """The log indexes of some bookmarks, without those of groups that the past has forgotten."""
+    positions = (window.past.translated(position_of(one), window.group) for one in bookmarks)
     return [position.value for position in positions if position is not None]
 
 

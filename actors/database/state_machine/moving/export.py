@@ -126,6 +126,8 @@ def _roots(replica: Replica, family: list[ServerDatabase]) -> Roots:
             roots[one.record.number] = one.committed() or one.view()
         if (past := replica.pasts.get(database.record.number)) is not None:
             roots |= past.saved_roots()
+        if replica.logs_branch_assignments:
+            roots |= replica.pasts.branches.saved_roots(database.record.number)
     return roots
 
 

@@ -228,6 +228,19 @@ def test_the_past_keeps_its_bookmarks(cluster):
     assert (cluster.run(VALUES, name), cluster.run(VALUES, f"{name}@old")) == ([[0]], [[0], [1]])
 
 
+def test_what_a_branch_has_matched_moves_along(cluster):
+    name = cluster.create(1, ", pastRetention: '1 day'")
+    cluster.run("CREATE ()", name)
+    before = cluster.bookmark
+    cluster.run("CREATE (:N {i: 1}), (:N {i: 2})", name)
+    span = f"'{before}' AND '{cluster.bookmark}'"
+    cluster.run(f"CREATE BRANCH trial FROM {name}")
+    cluster.run("MERGE (:N {i: 1})", f"{name}@trial")
+    cluster.move(name, 2)
+    cluster.run(f"MERGE BRANCH trial INTO {name}")
+    assert cluster.run(f"SHOW REVERT CONFLICTS {name} BETWEEN {span} YIELD kind") == [["usedLater"]]
+
+
 def test_an_open_read_ends_on_its_state_and_an_open_write_is_retried(cluster):
     name = cluster.create()
     cluster.run("CREATE (:N {i: 1})", name)

@@ -111,17 +111,40 @@ def test_a_commit_goes_first_if_the_retry_waits_for_it(bench):
     assert bench.answer(waiting) == "Outdated"
 
 
-def test_retries_do_not_starve_the_writer(bench):
+@pytest.mark.parametrize("is_autocommit", [False, True])
+def test_retries_do_not_starve_the_writer(bench, is_autocommit):
     fail(bench, connection=1)
     bench.do("CREATE (:Tag)")
     fail(bench, "MATCH (r:Rate) RETURN r.v AS other", connection=2)
+    writer = None if is_autocommit else bench.open(TICK)
     first = bench.open(RATE, connection=1)
-    tick = bench.write(TICK)
+    tick = bench.write(TICK) if is_autocommit else send_commit(bench, writer)
     assert bench.answer(tick) == WAITS
     second = bench.send(bench.open(connection=2), "MATCH (r:Rate) RETURN r.v AS other")
     assert bench.answer(second) == WAITS
     bench.end(first, Rollback)
     assert (bench.answer(tick), bench.answer(second)) == ([], [[3]])
+
+
+@pytest.mark.parametrize("is_autocommit", [False, True])
+def test_a_retry_does_not_wait_for_the_guard_of_other_data(bench, is_autocommit):
+    stock = "MATCH (s:Stock) RETURN s.v"
+    restock = "MATCH (s:Stock) SET s.v = s.v + 1"
+    order = "MATCH (s:Stock) CREATE (:Order {stock: s.v})"
+    bench.do("CREATE (:Stock {v: 0})")
+    fail(bench, connection=1)
+    fail(bench, stock, restock, order, connection=2)
+    writer = None if is_autocommit else bench.open(TICK)
+    slow = bench.open(RATE, connection=1)
+    tick = bench.write(TICK) if is_autocommit else send_commit(bench, writer)
+    assert bench.answer(tick) == WAITS
+    other = bench.open(connection=2)
+    assert run(bench, other, stock) == [[1]]
+    assert bench.answer(restocking := bench.write(restock)) == WAITS
+    assert run(bench, other, order) == bench.end(other) == bench.answer(restocking) == []
+    assert bench.answer(tick) == WAITS
+    assert run(bench, slow, QUOTE) == bench.end(slow) == bench.answer(tick) == []
+    assert not bench.leader.database.locks.are_used
 
 
 def test_a_retry_on_changing_connections_gets_through_at_its_third_attempt(bench):

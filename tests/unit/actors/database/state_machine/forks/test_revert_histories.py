@@ -4,6 +4,7 @@ from random import Random
 
 import pytest
 
+from rayft.actors.base import formats
 from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.database.databases import changes as c
 from rayft.actors.database.past import past
@@ -13,6 +14,7 @@ from rayft.bolt.packstream import unpack
 from rayft.graph.storage.write_set_codec import CONFIRMED_PREFIX
 from tests.support.make_request import Autocommit
 from tests.unit.actors.database.state_machine.forks.test_branches import TRIAL, rows
+from tests.unit.actors.database.state_machine.forks.test_past import HOUR
 from tests.unit.actors.database.state_machine.forks.test_reverts import (
     Model,
     Reverts,
@@ -64,6 +66,10 @@ class Histories(Reverts):
         if way == "direct":
             return code(self.revert(span))
         return self.review(span) or code(self.merge())
+
+    def undoers(self):
+        listed = rows(self.query("one", "CALL rayft.past.states() YIELD bookmark, revertedBy"))
+        return {state: undoer for state, undoer in listed if undoer}
 
     def branch_conflicts(self):
         listed = unpack(self.change(c.BranchConflicts(TRIAL)).body, 0, RESULTS)[0]
@@ -174,6 +180,45 @@ def test_a_leftover_branch_restores_nothing_twice(bench):
     span = bench.span(UNLINK)
     assert (bench.review(span), code(bench.revert(span)), code(bench.merge())) == ("", "", "")
     assert bench.links() == {100} and len(bench.digests()) == 1
+
+
+@pytest.mark.parametrize("bad", [UNLINK, "MATCH (n:S) SET n.x = 1"])
+def test_a_leftover_branch_reports_no_change_and_gets_no_credit(bench, bad):
+    def warnings():
+        return unpack(bench.change(c.BranchStatus(TRIAL)).body, 0, RESULTS)[0][2]
+
+    bench.do("one", PAIRS)
+    span = bench.span(bad)
+    assert bench.review(span) == ""
+    bench.do("one", OTHER)
+    assert warnings() == []
+    before = bench.mark()
+    assert code(bench.revert(span)) == ""
+    revert = bench.mark()
+    assert "already has 100 of the 100 changes" in warnings()[0]
+    assert b"unchanged" in bench.merge().body
+    assert bench.undoers() == {span[1]: revert}
+    assert bench.one("CALL rayft.past.states() YIELD bookmark RETURN bookmark") == revert
+    assert code(bench.revert((before, revert))) == ""
+    assert bench.undoers() == {revert: bench.mark()}
+
+
+def test_a_merge_is_credited_only_with_the_ranges_that_were_still_in_force(bench):
+    first = bench.span(SET_X % 2)
+    second = bench.span(OTHER)
+    assert (bench.review(first, second), code(bench.revert(first))) == ("", "")
+    revert = bench.mark()
+    assert not bench.merge().body
+    assert bench.undoers() == {first[1]: revert, second[1]: bench.mark()}
+
+
+def test_a_wider_revert_is_not_credited_with_what_was_undone_before(bench):
+    first = bench.span(SET_X % 2)
+    second = bench.span(OTHER)
+    assert code(bench.revert(first)) == ""
+    revert = bench.mark()
+    assert code(bench.revert((first[0], second[1]))) == ""
+    assert bench.undoers() == {first[1]: revert, second[1]: bench.mark()}
 
 
 @pytest.mark.parametrize("deleted", ["r", "s, r"])
@@ -339,10 +384,7 @@ def test_a_commit_that_changed_no_value_can_be_reverted_and_redone(bench):
 
 
 def test_states_say_what_has_undone_them(bench, way):
-    def undoers():
-        listed = rows(bench.query("one", "CALL rayft.past.states() YIELD bookmark, revertedBy"))
-        return {state: undoer for state, undoer in listed if undoer}
-
+    undoers = bench.undoers
     span = bench.span(SET_X % 2)
     bench.do("one", OTHER)
     before = bench.mark()
@@ -367,16 +409,103 @@ def test_a_match_outlasts_its_leader(bench, monkeypatch, kind):
         assert bench.conflicts(span) == ["usedLater"]
 
 
-def test_what_a_branch_has_found_under_an_earlier_leader_is_unrecorded(bench):
-    span = bench.span("CREATE (:Tag)")
+TAGS = "CREATE (:Tag {name: 'found'}), (:Tag {name: 'set', x: 1}), (:Tag {name: 'other'})"
+FIND_TAG = "MERGE (:Tag {name: 'found'})"
+SET_TAG = "MATCH (t:Tag {name: 'set'}) SET t.x = 1"
+INTERRUPTIONS = {
+    "election": lambda bench: bench.lead(2),
+    "restart": lambda bench: bench.restart(),
+    "update": lambda bench: (bench.change(c.UpdateBranch(TRIAL)), bench.restart()),
+}
+
+
+def set_format(bench, number):
+    """Make all servers behave as in a cluster with a member of an older format."""
+    for server in bench.servers.values():
+        server.machine.replica.format = number
+        server.machine._raise_format = lambda: None
+
+
+def raise_format(bench):
+    for server in bench.servers.values():
+        server.machine.replica.raise_format(formats.NEWEST)
+
+
+@pytest.mark.parametrize("interruption", INTERRUPTIONS)
+def test_what_a_branch_has_found_outlasts_its_leader(bench, interruption):
+    span = bench.span(TAGS, SET_X % 2)
     bench.branch()
-    bench.do(TRIAL, "MERGE (:Tag)")
+    bench.do(TRIAL, FIND_TAG, OTHER)
+    INTERRUPTIONS[interruption](bench)
+    bench.do(TRIAL, SET_TAG)
     bench.restart()
-    assert code(bench.merge()) == ""
-    later = bench.span("CREATE (:Tag)")
+    assert (code(bench.merge()), bench.conflicts(span)) == ("", ["usedLater"] * 2)
+    assert (code(bench.revert(span, keep="present")), bench.x()) == ("", 1)
+    assert bench.one("MATCH (t:Tag) WITH t ORDER BY t.name RETURN collect(t.name)") == [
+        "found",
+        "set",
+    ]
+
+
+@pytest.mark.parametrize("is_older_than_past", [False, True])
+def test_an_unrelated_branch_from_before_a_restart_causes_no_conflict(bench, is_older_than_past):
+    if is_older_than_past:
+        bench.change(c.AlterDatabase("one", past_seconds=0))
+    bench.branch()
     bench.do(TRIAL, OTHER)
+    bench.change(c.AlterDatabase("one", past_seconds=HOUR))
+    span = bench.span(TAGS, SET_X % 2)
+    bench.restart()
+    assert (code(bench.merge()), code(bench.revert(span)), bench.x()) == ("", "", 1)
+
+
+def test_a_match_in_a_branch_that_is_only_proposed_counts_at_its_merge(bench):
+    span = bench.span(TAGS)
+    bench.branch()
+    bench.submit(bench.request(Autocommit, query=FIND_TAG, database=TRIAL))
+    bench.leader.machine.turn()
+    assert bench.leader.machine.replica.pending
+    assert (code(bench.merge()), bench.conflicts(span)) == ("", ["usedLater"])
+
+
+@pytest.mark.parametrize("ending", [c.DropBranch(TRIAL), c.AlterDatabase("one", past_seconds=0)])
+def test_the_record_of_a_branch_is_discarded_when_no_merge_needs_it(bench, ending):
+    def are_kept():
+        return {number in one.machine.replica.pasts.branches for one in bench.servers.values()}
+
+    bench.branch()
+    number = bench.leader.machine.replica.databases.named(TRIAL).record.number
+    bench.do(TRIAL, OTHER)
+    bench.restart()
+    assert (are_kept(), code(bench.change(ending)), are_kept()) == ({True}, "", {False})
+
+
+@pytest.mark.parametrize("has_election", [False, True])
+def test_a_branch_of_the_last_release_hides_only_what_it_can_have_seen(bench, has_election):
+    set_format(bench, formats.BRANCH_ASSIGNMENTS - 1)
+    earlier = bench.span("CREATE (:Tag {name: 'found'})")
+    bench.branch()
+    bench.do(TRIAL, FIND_TAG)
+    if has_election:
+        bench.lead(2)
+    raise_format(bench)
+    later = bench.span(SET_X % 2)
     assert code(bench.merge()) == ""
-    assert (bench.conflicts(span), bench.conflicts(later)) == (["unrecorded"], [])
+    kinds = ["unrecorded" if has_election else "usedLater"]
+    assert (bench.conflicts(earlier), bench.conflicts(later)) == (kinds, [])
+
+
+def test_a_commit_of_a_release_that_recorded_no_matches_may_have_used_anything(bench):
+    earlier = bench.span("CREATE (:Tag)")
+    set_format(bench, formats.FINDINGS - 1)
+    raise_format(bench)
+    later = bench.span(SET_X % 2)
+    for _ in range(2):
+        assert (bench.conflicts(earlier), bench.conflicts(later)) == (["unrecorded"], [])
+        bench.restart()
+    assert bench.review(earlier) == "MergeConflict"
+    assert (bench.review(earlier, keep="past"), code(bench.merge())) == ("", "")
+    assert bench.one("RETURN COUNT { (:Tag) }") == 0
 
 
 def test_only_a_past_puts_a_match_into_the_log(bench):
