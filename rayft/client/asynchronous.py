@@ -10,24 +10,28 @@ need a thousand threads. A ``ConcurrencyLimit`` is also called a *lane*, and a s
 
 An open transaction must not queue behind the handle's other calls, because all of them may be
 waiting for its locks. So it has one lane for its own statements, and one for the other calls that
-its block awaits. Its statements still count towards the handle's limit, which keeps new
-transactions from piling up.
+its block awaits (``blocks.py``). Its statements still count towards the handle's limit, which
+keeps new transactions from piling up.
 """
 
 from __future__ import annotations
 
 import asyncio
-import contextvars
+import time
 from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable
 from concurrent.futures import Future
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from contextvars import Context
 from functools import cached_property
+from math import inf
 from typing import Any
 from weakref import WeakKeyDictionary
 
 from rayft.actors.base.thread_pool import ThreadPool
+from rayft.client.blocks import context_of_call, running_blocks
 from rayft.client.cancellation import WORK, CancellableWork
+from rayft.client.errors import timed_out
 from rayft.client.interruption import COMMITTED, ENDING_SECONDS_MAX, UNKNOWN
 
 # The limit on one handle's concurrent calls on each event loop. Further calls are queued.
@@ -39,12 +43,6 @@ NESTED_CALLS_MAX = 16
 RETRY_QUEUE_SECONDS_MAX = 3.0
 
 
-# The concurrency limit for calls inside the block of the innermost open transaction.
-_NESTED: contextvars.ContextVar[ConcurrencyLimit | None] = contextvars.ContextVar(
-    "nested", default=None
-)
-
-
 class _Turns:
     """A first-in, first-out semaphore for one ``ConcurrencyLimit`` on one event loop."""
 
@@ -53,10 +51,17 @@ class _Turns:
         self._calls_max = calls_max
         self._waiting: deque[asyncio.Future[None]] = deque()
 
-    async def take(self) -> None:
+    async def take(self, due_at: float) -> None:
         if self.calls < self._calls_max and not self._waiting:
             self.calls += 1
             return
+        try:
+            async with asyncio.timeout(None if due_at == inf else due_at - time.monotonic()):
+                await self._wait()
+        except TimeoutError:
+            raise timed_out("the call is still queued behind others of this handle") from None
+
+    async def _wait(self) -> None:
         self._waiting.append(turn := asyncio.get_running_loop().create_future())
         try:
             await turn
@@ -89,17 +94,18 @@ class ConcurrencyLimit:
         self._calls_max = calls_max
         self._outer = outer
         self._turns: WeakKeyDictionary[asyncio.AbstractEventLoop, _Turns] = WeakKeyDictionary()
-        self._before: ConcurrencyLimit | None = None
-        self._is_closed = False
 
     @asynccontextmanager
-    async def turn(self, *, at_once: bool = False) -> AsyncIterator[None]:
-        """Hold a slot during a ``with`` block. ``at_once`` exceeds the limit instead of waiting."""
+    async def turn(self, *, at_once: bool = False, due_at: float = inf) -> AsyncIterator[None]:
+        """Hold a slot during a ``with`` block. ``at_once`` exceeds the limit instead of waiting.
+
+        Raises ``QueryError`` if no slot is free by the time ``due_at``.
+        """
         held = [self._turns_here()]
         if at_once:
             held[0].calls += 1
         else:
-            await held[0].take()
+            await held[0].take(due_at)
         if self._outer is not None:
             held.append(self._outer._turns_here())
             held[1].calls += 1
@@ -113,10 +119,13 @@ class ConcurrencyLimit:
         loop = asyncio.get_running_loop()
         return self._turns.get(loop) or self._turns.setdefault(loop, _Turns(self._calls_max))
 
-    async def aside[T](self, work: Callable[[], T], *, at_once: bool = False) -> T:
+    async def aside[T](
+        self, work: Callable[[], T], *, at_once: bool = False, due_at: float = inf
+    ) -> T:
         """Run ``work`` in a thread and return its result, without blocking the event loop."""
-        async with self.turn(at_once=at_once):
-            return await _in_thread(self.threads, work)
+        with context_of_call() as context:
+            async with self.turn(at_once=at_once, due_at=due_at):
+                return await _in_thread(self.threads, work, context)
 
     @asynccontextmanager
     async def retries(self) -> AsyncIterator[Callable[[float], Awaitable[None]]]:
@@ -149,22 +158,9 @@ class ConcurrencyLimit:
         """Create the limit that runs the statements of an admitted transaction one at a time."""
         return ConcurrencyLimit(self.threads, 1, self)
 
-    def open_nested(self) -> ConcurrencyLimit:
-        """Create a separate limit for the calling task and its children, used until ``close``."""
-        nested = ConcurrencyLimit(self.threads, NESTED_CALLS_MAX)
-        nested._before = _open_nested()
-        _NESTED.set(nested)
-        return nested
-
-    def close(self) -> None:
-        self._is_closed = True
-
-
-def _open_nested() -> ConcurrencyLimit | None:
-    lane = _NESTED.get()
-    while lane is not None and lane._is_closed:
-        lane = lane._before
-    return lane
+    def for_block(self) -> ConcurrencyLimit:
+        """Create the separate limit for the other calls that a transaction's block awaits."""
+        return ConcurrencyLimit(self.threads, NESTED_CALLS_MAX)
 
 
 class Aside:
@@ -175,7 +171,8 @@ class Aside:
 
     def lane(self) -> ConcurrencyLimit:
         """The limit that applies to the calling task's new queries and transactions."""
-        return _open_nested() or self._lane
+        own = (one.lane for one in running_blocks()[::-1] if one.lane.threads is self._lane.threads)
+        return next(own, self._lane)
 
     async def aside[T](self, work: Callable[[], T], *, at_once: bool = False) -> T:
         """Run ``work`` in a thread and return its result, without blocking the event loop."""
@@ -203,14 +200,14 @@ def _awaitable[T](running: Future[T]) -> asyncio.Future[T]:
     return wrapped
 
 
-async def _in_thread[T](threads: ThreadPool, work: Callable[[], T]) -> T:
-    doing = CancellableWork(asyncio.current_task())
+async def _in_thread[T](threads: ThreadPool, work: Callable[[], T], context: Context) -> T:
+    doing = CancellableWork()
 
     def run() -> T:
         WORK.set(doing)
         return work()
 
-    running = threads.submit(contextvars.copy_context().run, run)
+    running = threads.submit(context.run, run)
     try:
         return await _awaitable(running)
     except asyncio.CancelledError as cancellation:

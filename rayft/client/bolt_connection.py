@@ -23,7 +23,6 @@ from dataclasses import dataclass, field
 from math import inf
 from typing import Any
 
-from rayft.actors.base.errors import RayftError
 from rayft.actors.base.peer_certificates import (
     PROOF_FIELD,
     certificate_proof,
@@ -48,9 +47,10 @@ GREETING_SECONDS_MAX = 10.0
 LOGIN_SECONDS_MAX = 20.0
 # How long to wait for an answer from a server that does not announce keep-alive messages.
 ANSWER_SECONDS_MAX = 1_300.0
-# If a server is still silent ``GRACE_SECONDS`` after a request's timeout, it is probed with a
-# handshake, which it must answer within ``PROBE_SECONDS_MAX``.
-GRACE_SECONDS, PROBE_SECONDS_MAX = 0.25, 2.0
+# A server enforces a timeout itself, and only its answer tells the outcome of a write. So that
+# answer is awaited for this much longer than the timeout.
+GRACE_SECONDS = 0.5
+_WAIT_SECONDS_MIN = 0.001  # a socket with a timeout of 0 would not block at all
 
 
 # The Bolt versions offered in the handshake, newest first: 6.1 and 6.0, 5.8 to 5.6, 5.4 to 5.1. All
@@ -85,8 +85,9 @@ _COMMIT, _ROLLBACK = encode_request(RequestTag.COMMIT), encode_request(RequestTa
 class ConnectionLost(Exception):
     """The connection failed or broke. With ``sent``, a request may have been executed."""
 
-    def __init__(self, reason: str, *, sent: bool) -> None:
+    def __init__(self, reason: str, *, sent: bool, is_final: bool = False) -> None:
         super().__init__(reason)
+        self.is_final = is_final  # whether there is no point in trying another connection
         self.sent = sent
 
 
@@ -94,8 +95,11 @@ class NotBolt(ConnectionLost):
     """The server at an address does not speak Bolt."""
 
 
-class Unresponsive(ConnectionLost):
-    """A request's timeout has passed, and its server does not even answer a handshake."""
+class Overdue(ConnectionLost):
+    """The caller's deadline has passed, and the server has not answered."""
+
+    def __init__(self, endpoint: Endpoint) -> None:
+        super().__init__(f"no answer from {endpoint}", sent=True, is_final=True)
 
 
 class Refused(Exception):
@@ -159,7 +163,11 @@ class BoltConnection:
         Refused: the server rejected the login.
     """
 
-    def __init__(self, endpoint: Endpoint, seconds: float = GREETING_SECONDS_MAX) -> None:
+    def __init__(
+        self, endpoint: Endpoint, seconds: float = GREETING_SECONDS_MAX, due_at: float = inf
+    ) -> None:
+        """``seconds`` limits each step of the login, and the deadline ``due_at`` all of them."""
+        seconds = min(seconds, max(due_at - time.monotonic(), 0.0) + GRACE_SECONDS)
         self.endpoint = endpoint
         self.process = os.getpid()
         self._bodies: deque[bytes] = deque()
@@ -168,7 +176,8 @@ class BoltConnection:
         # Called before the next request is sent, to receive the rows that are still outstanding.
         self.before_sending: Callable[[], None] | None = None
         self.lost = False
-        self.due_at = inf  # the deadline of the current query or transaction
+        self.due_at = due_at  # the deadline of the current query or transaction
+        self.grace_seconds = GRACE_SECONDS
         self.user = 0  # the id of the thread that took this connection from the pool, or 0
         self._renews = False  # whether the login used a renewable token
         token, self._replaced_at = token_to_send(endpoint.token)
@@ -182,6 +191,7 @@ class BoltConnection:
         except BaseException:
             self.abort()
             raise
+        self.due_at = inf
 
     def _greet(self, token: dict[str, str], seconds: float) -> None:
         logon = encode_request(RequestTag.LOGON, _pack(token))
@@ -191,7 +201,7 @@ class BoltConnection:
             greeting = _HELLO_ASKING_PROOF if expected_proof else _HELLO + logon
             self._socket.sendall(MAGIC + _OFFERED + greeting)
             version = b""
-            while len(version) < 4 and (data := self._socket.recv(4 - len(version))):
+            while len(version) < 4 and (data := self._timed(self._socket.recv, 4 - len(version))):
                 version += data
         except OSError as error:
             raise ConnectionLost(_reason(error), sent=False) from error
@@ -307,7 +317,7 @@ class BoltConnection:
         """Treat the connection as lost after ``seconds`` of silence, from now on."""
         self.due_at = inf
         with suppress(OSError):  # the socket is closed already
-            self._socket.settimeout(max(seconds, 0.001))
+            self._socket.settimeout(max(seconds, _WAIT_SECONDS_MIN))
 
     def abort(self) -> None:
         """Close the socket at once, which wakes a thread that is reading from it."""
@@ -367,27 +377,26 @@ class BoltConnection:
             raise ConnectionLost(_reason(error), sent=True) from error
 
     def _watched[T](self, call: Callable[[Any], T], argument: Any) -> T:
-        """Send or receive, and raise ``Unresponsive`` if the server hangs past ``due_at``.
+        """Send or receive on a connection that has logged on. A subclass may give up sooner."""
+        return self._timed(call, argument)
 
-        A responsive server enforces the timeout itself. In that case the wait continues, because
-        only the server's answer tells the outcome.
-        """
+    def _timed[T](self, call: Callable[[Any], T], argument: Any) -> T:
+        """Send or receive, and raise ``Overdue`` if the server stays silent past ``due_at``."""
         if self.due_at == inf:
             return call(argument)
         usual = self._socket.gettimeout()
-        seconds = max(self.due_at - time.monotonic(), 0.0) + GRACE_SECONDS
-        if seconds < (usual or inf):
-            self._socket.settimeout(seconds)
-            try:
-                return call(argument)
-            except TimeoutError:
-                self.due_at = inf
-            finally:
+        seconds = max(self.due_at - time.monotonic(), 0.0) + self.grace_seconds
+        if seconds > (usual or inf):
+            return call(argument)
+        self._socket.settimeout(max(seconds, _WAIT_SECONDS_MIN))
+        try:
+            return call(argument)
+        except TimeoutError as error:
+            self.lost = True
+            raise Overdue(self.endpoint) from error
+        finally:
+            with suppress(OSError):  # another thread has closed the socket
                 self._socket.settimeout(usual)
-            if _hangs(self.endpoint):
-                self.lost = True
-                raise Unresponsive(f"the process that serves {self.endpoint} hangs", sent=True)
-        return call(argument)
 
     # ----------------------------------------------------------------- answers
 
@@ -445,21 +454,6 @@ class BoltConnection:
                 self.lost = True
                 raise ConnectionLost(str(self._deframer.failure), sent=True)
         return self._bodies.popleft()
-
-
-def _hangs(endpoint: Endpoint) -> bool:
-    """Whether a handshake with a gateway times out.
-
-    A refused connection does not count, because that gateway may be finishing its work.
-    """
-    try:
-        with endpoint.open(PROBE_SECONDS_MAX) as probe:
-            probe.settimeout(PROBE_SECONDS_MAX)
-            probe.sendall(MAGIC + _OFFERED)
-            probe.recv(len(MAGIC))
-    except (OSError, RayftError) as error:
-        return isinstance(error, TimeoutError)
-    return False
 
 
 def has_rows(body: bytes) -> bool:

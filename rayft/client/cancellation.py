@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import asyncio
 import threading
 from contextvars import ContextVar
-from typing import Any
 
 from rayft.client.bolt_connection import BoltConnection
 
@@ -17,8 +15,7 @@ class GivenUp(BaseException):
 class CancellableWork:
     """Blocking work that a coroutine waits for, and may cancel. Thread-safe."""
 
-    def __init__(self, task: asyncio.Task[Any] | None) -> None:
-        self.task = task
+    def __init__(self) -> None:
         self.given_up = False
         self.may_have_written = False  # if set, a cancelled coroutine waits for the outcome
         self._connection: BoltConnection | None = None

@@ -87,9 +87,7 @@ class Changes:
                 return self._more()
             except QueryError as error:
                 self._ask_anew()
-                # A truncated result has the outcome "unknown", but a read is safe to retry.
-                lost = error.retryable or error.outcome == "unknown"
-                if not lost or time.monotonic() > deadline:
+                if not error.retryable or time.monotonic() > deadline:
                     raise
                 time.sleep(POLL_SECONDS)
 

@@ -12,8 +12,9 @@ from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from math import inf
 from pathlib import Path
-from typing import Any, Protocol, runtime_checkable
+from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
 from weakref import WeakSet
 
 from rayft.actors.base.addresses import parse_address
@@ -28,10 +29,12 @@ from rayft.client.bolt_connection import (
     Refused,
 )
 from rayft.client.discovery import AnyOf, Fixed, Place, refused
-from rayft.client.enclosing import Registry
 from rayft.client.errors import NotReachable
 from rayft.client.handle_result import RowStream
 from rayft.client.seen_states import SeenStates
+
+if TYPE_CHECKING:
+    from rayft.client.transaction_session import TransactionSession
 
 IDLE_MAX = 64
 CONNECT_SECONDS_MAX = 2.0
@@ -57,19 +60,18 @@ class DirectoryPlace(Protocol):
 class ConnectionPool:
     """The connections of one handle. Threads may share it."""
 
-    fails_over = True  # whether another gateway may answer while one hangs
     connect_seconds_max = CONNECT_SECONDS_MAX
 
     def __init__(self, place: Place, first: BoltConnection | None = None) -> None:
         self.place = place
         self.closed = False
         self.seen = SeenStates()
-        self.registry = Registry()
-        self.transactions: WeakSet[object] = WeakSet()  # the open transactions
+        self.transactions: WeakSet[TransactionSession] = WeakSet()  # the open transactions
         self.handle: Callable[[], object] | None = None  # a weak reference to the pool's owner
         self._idle: deque[BoltConnection] = deque()
         self._learnt: tuple[Endpoint, ...] = ()
         self._last: Endpoint | None = None
+        self._silent: dict[Endpoint, float] = {}  # when each gateway last let a deadline pass
         # The cached result of ``portable_place``, and the gateway that supplied it.
         self._portable: tuple[Endpoint | None, Place] | None = None
         self._wanted: tuple[Endpoint, ...] = ()  # the gateways in the zone of the address's policy
@@ -77,15 +79,26 @@ class ConnectionPool:
             self._met(first)
             self._idle.append(self._in_wanted_zone(first))
 
-    def take(self, seconds: float) -> BoltConnection:
-        """Take an idle connection, or open a new one within ``seconds``.
+    def take(self, seconds: float, due_at: float = inf) -> BoltConnection:
+        """Take an idle connection, or try for ``seconds`` to open a new one.
+
+        Each gateway is tried at least once, unless the caller's deadline ``due_at`` passes first.
 
         Raises:
             NotReachable: no gateway answered in time.
             QueryError: the database rejected the login.
         """
         self.check_open()
-        return self._take_idle() or self._connect(time.monotonic() + seconds)
+        return self._take_idle() or self._connect(time.monotonic() + seconds, due_at)
+
+    def avoid(self, endpoint: Endpoint) -> None:
+        """Try the other gateways first from now on, because this one has let a deadline pass."""
+        self._silent[endpoint] = time.monotonic()
+        for connection in list(self._idle):
+            if connection.endpoint == endpoint:
+                with suppress(ValueError):  # another thread has taken it
+                    self._idle.remove(connection)
+                    connection.abort()
 
     def find_gateways(self) -> None:
         """Fetch the routing table again, since servers come and go. Raises what ``take`` raises."""
@@ -122,9 +135,14 @@ class ConnectionPool:
         self._idle.append(connection)
 
     def close(self) -> None:
-        """Close the idle connections. Those in use are closed when they are returned."""
+        """Close the idle connections. Those in use are closed when they are returned.
+
+        A transaction that no ``with`` block will end is rolled back.
+        """
         self.closed = True
-        self.registry.roll_back()
+        for session in list(self.transactions):
+            if session.needs_commit:
+                session.abandon()
         while self._idle:
             self._idle.pop().close()
 
@@ -163,21 +181,27 @@ class ConnectionPool:
         if self.closed:
             raise RayftError("this handle is closed: connect again")
 
-    def _connect(self, deadline: float) -> BoltConnection:
+    def _connect(self, deadline: float, due_at: float = inf) -> BoltConnection:
         wait = RETRY_SECONDS_MIN
         while True:
             reasons: list[str] = []
             for endpoint in self._endpoints(reasons):
                 try:
-                    connection = BoltConnection(endpoint, self.connect_seconds_max)
+                    connection = BoltConnection(endpoint, self.connect_seconds_max, due_at)
                 except ConnectionLost as error:
                     reasons.append(f"{endpoint}: {error}")
+                    if isinstance(error.__cause__, TimeoutError):
+                        self.avoid(endpoint)
+                    if time.monotonic() >= due_at:
+                        break
                 except Refused as error:
                     if not _may_pass(error, endpoint):
                         raise refused(error, endpoint) from None
                     reasons.append(f"{endpoint}: {error}")
                 else:
+                    connection.due_at = due_at
                     self._met(connection)
+                    connection.due_at = inf
                     return connection
             if time.monotonic() + wait > deadline:
                 tried = "; ".join(reasons) or "none of its gateways answers any more"
@@ -202,7 +226,7 @@ class ConnectionPool:
     def _endpoints(self, reasons: list[str]) -> list[Endpoint]:
         """Return all known endpoints, beginning with the one that answered most recently.
 
-        Errors are added to ``reasons``.
+        Those that were silent come last. Errors are added to ``reasons``.
         """
         try:
             found = list(self.place.endpoints())
@@ -210,7 +234,7 @@ class ConnectionPool:
             reasons.append(str(error))
             found = []
         found = list(dict.fromkeys((*self._wanted, *found, *self._learnt)))
-        return sorted(found, key=lambda endpoint: endpoint != self._last)
+        return sorted(found, key=lambda one: (self._silent.get(one, -inf), one != self._last))
 
     def _met(self, connection: BoltConnection) -> None:
         """Remember a new connection's endpoint.
@@ -218,6 +242,7 @@ class ConnectionPool:
         For a routed address, also fetch the routing table.
         """
         endpoint = self._last = connection.endpoint
+        self._silent.pop(endpoint, None)
         if not (isinstance(self.place, Fixed) and self.place.routed):
             return
         context = {"address": str(self.place.known[0])}
@@ -245,8 +270,8 @@ class JobPool(ConnectionPool):
         super().__init__(place, first)
         self.seen = SeenStates(follows_results=False)
 
-    def _connect(self, deadline: float) -> BoltConnection:
-        return super()._connect(0.0)
+    def _connect(self, deadline: float, due_at: float = inf) -> BoltConnection:
+        return super()._connect(0.0, due_at)
 
 
 def _gateways(table: dict[str, Any], roles: Sequence[str], like: Endpoint) -> tuple[Endpoint, ...]:

@@ -67,3 +67,12 @@ class NotReachable(RayftError):
 
 class ResultError(RayftError, ValueError):
     """A result does not have exactly one row where one was expected, or is incomplete."""
+
+
+def timed_out(cause: str) -> QueryError:
+    """The error for a call that is certainly without effect when its caller's timeout passes."""
+    return QueryError(
+        codes.TRANSACTION_TIMED_OUT,
+        f"The timeout has passed, and {cause}. Nothing was done. Try again, with a longer timeout "
+        "if the database is only busy.",
+    )

@@ -85,6 +85,7 @@ class GraphMethods:
             FrameError: the data cannot be written in this format.
             QueryError, NotReachable: the data could not be read.
         """
+        self._runner.check_read("An export")
         target = Path(os.path.abspath(Path(path).expanduser()))
         options = exporting.ExportOptions(target, query, parameters or {}, format, raw, replace)
         output = ProgramOutput({"replace": False, "format": ""}, force="replace")

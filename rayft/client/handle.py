@@ -189,11 +189,12 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
         return other
 
     def independent(self) -> Database:
-        """Return a handle whose calls stay outside this one's transactions, wherever they are made.
+        """Return a handle whose calls are not refused inside this one's transaction blocks.
 
         ::
 
-            with db.transaction():
+            with db.transaction() as tx:
+                tx.query("CREATE (:Order)")
                 db.independent().query("CREATE (:Attempt)")  # this survives a rollback
 
         Like ``use``, this call contacts no server.
@@ -210,7 +211,7 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
         user = self._runner.impersonated
         metadata = self._runner.metadata
         other._runner = QueryRunner(self._pool, self._aside, checked_name(name), user, metadata)
-        other._runner.registry = self._runner.registry
+        other._runner.family = self._runner.family
         return other
 
     def as_of(self, position: datetime | int | str) -> Database:
@@ -334,10 +335,11 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
         transaction_id: str | None = None,
         **more: Any,
     ) -> Result:
-        """Run a query in the enclosing transaction or one of its own, and return its result.
+        """Run a query in a transaction of its own, and return its result.
 
         If the connection is lost, the query is sent again to another server, and is still executed
-        only once.
+        only once. Inside the block of a transaction that may write, a write is refused, and so is a
+        read once the block has written: use the block's ``tx``, or ``independent``.
 
         Args:
             text: the query in Cypher.
@@ -349,7 +351,8 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
             max_staleness: how many seconds the server that answers a read may be behind;
                 ``math.inf`` for any. By default the servers' setting, which is 30 unless it was
                 changed.
-            timeout: the time limit in seconds.
+            timeout: the time limit in seconds. If the database does not answer, the call ends half
+                a second later.
             transaction_id: an idempotency key of 1 to 128 bytes. A second write with the same key
                 is not executed and returns no rows. ``outcome`` tells whether the write with a
                 given key was committed.
@@ -380,18 +383,22 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
         isolation: str | None = None,
         metadata: Mapping[str, Any] | None = None,
     ) -> Transaction:
-        """Return an explicit transaction, for use in a ``with`` or ``async with`` block.
+        """Return an explicit transaction, which a ``with`` block or its ``commit`` ends.
 
         Args:
             isolation: "snapshot" or "serializable"; by default the servers' ``--isolation_level``.
             metadata: as for ``with_metadata``.
-            read, max_staleness, timeout, transaction_id: as for ``query``.
+            timeout: the time limit of the whole transaction, in seconds.
+            read, max_staleness, transaction_id: as for ``query``.
         """
         self.check_open()
         runner = self._runner if metadata is None else self.with_metadata(metadata)._runner
         options = QueryOptions(read, max_staleness, timeout, transaction_id, isolation)
-        transaction = Transaction._made(runner, options)
-        transaction._encloses = True
+        return Transaction._made(runner, options)
+
+    def _managed(self, *, read: bool) -> Transaction:
+        transaction = self.transaction(read=read)
+        transaction._is_managed = True
         return transaction
 
     def execute_write[**P, T](
@@ -415,7 +422,7 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
         pauses = retry_pauses(time.monotonic() + RETRY_SECONDS_MAX)
         while True:
             try:
-                with self.transaction(read=read) as tx:
+                with self._managed(read=read) as tx:
                     returned = work(tx)
                     tx._check_has_run(returned)
                     return returned
@@ -689,6 +696,7 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
                 passwords, roles and privileges.
             keep, forget_dropped, self_contained: for a folder, as the command's flags.
         """
+        self._runner.check_read("A backup", any_database=not self._chosen_database())
         options = making.BackupOptions(
             self._chosen_database(),
             users,
@@ -746,7 +754,7 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
             QueryError: if its ``outcome`` is "not done", nothing was changed.
             PartlyRestored: the message says which databases were restored.
         """
-        self._runner.apart("A restore")
+        self._runner.check_write("A restore")
         target = self._chosen_database()
         if replace and (doubt := unclear_replacement(target, self._default)):
             remedy = f"Call restore on use({self.name!r}), or on use(None) for all databases"
@@ -807,7 +815,7 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
 
     def _register(self, name: str, registration: bytes) -> None:
         values = {"name": name, "registration": registration}
-        self._runner.apart("A change of registered functions")
+        self._runner.check_write("A change of registered functions")
         self.independent().query("CALL rayft.handle.register($name, $registration)", values)
 
     def serve(self, port: int = 0, *, password: str | None = None) -> str:
@@ -920,10 +928,8 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
             pauses = retry_pauses(time.monotonic() + RETRY_SECONDS_MAX)
         async with lane.retries() as before_retry:
             while True:
-                tx = self.transaction(read=read)
-                tx._has_turn = True
                 try:
-                    async with tx:
+                    async with self._managed(read=read) as tx:
                         returned = await tx._aside(partial(work, tx))
                         while inspect.iscoroutine(returned):
                             returned = await returned
@@ -972,7 +978,7 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
         """Render the database's name, size and address for a notebook."""
         name = self.name or "(home)"
         try:
-            result = self.query(_SIZE, read="bookmark", timeout=SHOWING_SECONDS_MAX)
+            result = self.independent().query(_SIZE, read="bookmark", timeout=SHOWING_SECONDS_MAX)
             size = "{:,} nodes, {:,} relationships".format(*result.single())
             name = result.summary.get("db", name)
         except RayftError as error:
@@ -993,7 +999,7 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
 
         Returns None if refused: only clients that connected without a password get a secret.
         """
-        home = (self._origin or self).use(None)
+        home = (self._origin or self).use(None).independent()
         try:
             row = home.query("CALL rayft.handle.access()", read=True).single()
         except QueryError:

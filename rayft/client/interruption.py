@@ -23,8 +23,10 @@ from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
 from rayft.client.bolt_connection import BoltConnection, ConnectionLost, Refused
 from rayft.client.connection_pool import ConnectionPool
-from rayft.client.enclosing import Scope
 from rayft.client.parameters import packed
+
+# The fields of a request that name its database and its user.
+Scope = dict[str, str]
 
 # How long an interrupted call may take to end its statement. A second interrupt ends the wait.
 ENDING_SECONDS_MAX = 10.0
@@ -83,7 +85,7 @@ def end_write(
 
 def _outcome(pool: ConnectionPool, scope: Scope, key: str, since: int, deadline: float) -> str:
     """Ask for a key's outcome once, without the retries and long timeouts of other queries."""
-    connection = pool.take(max(0.0, deadline - time.monotonic()))
+    connection = pool.take(max(0.0, deadline - time.monotonic()), deadline)
     try:
         connection.limit_waiting(deadline - time.monotonic())
         values = packed({"key": key, "since": bookmark_of(since)}, connection.dialect)

@@ -11,6 +11,7 @@ from collections import deque
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import partial
+from math import inf
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -124,7 +125,6 @@ class _DirectRows(RowStream):
 class DirectoryPool(ConnectionPool):
     """The connections of a handle that ``rayft.open`` has returned."""
 
-    fails_over = False
     read_only = False
 
     def __init__(self, place: Place, root: Path) -> None:
@@ -170,16 +170,18 @@ class DirectoryPool(ConnectionPool):
         """Open a socket to the database. Its session needs no login. Raises ``OSError``."""
         raise NotImplementedError
 
-    def new_connection(self, endpoint: Endpoint, seconds: float) -> DirectoryConnection:
-        return DirectoryConnection(endpoint, seconds)
+    def new_connection(
+        self, endpoint: Endpoint, seconds: float, due_at: float
+    ) -> DirectoryConnection:
+        return DirectoryConnection(endpoint, seconds, due_at)
 
-    def greet(self, seconds: float) -> BoltConnection:
+    def greet(self, seconds: float, due_at: float = inf) -> BoltConnection:
         """Open a connection. Raises ``ConnectionLost`` or ``QueryError``."""
         endpoint = _SocketPair(
             str(self.root), token=token_of(self._login), connect=self.open_socket
         )
         try:
-            connection = self.new_connection(endpoint, seconds)
+            connection = self.new_connection(endpoint, seconds, due_at)
         except Refused as error:
             raise refused(error, endpoint) from None
         connection.read_only, self._greeted = self.read_only, connection
@@ -264,13 +266,13 @@ class OpenedPool(DirectoryPool):
         self._open_again()
         return self._database.gateway.connect()
 
-    def _connect(self, deadline: float) -> BoltConnection:
+    def _connect(self, deadline: float, due_at: float = inf) -> BoltConnection:
         if self._database.process != os.getpid() and not self.read_only:
             self.place = self._served_place("fork")
-            return super()._connect(deadline)
+            return super()._connect(deadline, due_at)
         while True:
             try:
-                return self._take_idle() or self.greet(gateways.CALL_SECONDS_MAX)
+                return self._take_idle() or self.greet(gateways.CALL_SECONDS_MAX, due_at)
             except ConnectionLost as error:
                 self.check_open()
                 lacks_room = getattr(error.__cause__, "errno", 0) == errno.EMFILE

@@ -1,4 +1,4 @@
-"""Runs a handle's queries and transactions, and recovers from lost connections.
+"""Runs a handle's statements, each in a transaction of its own, and recovers from lost connections.
 
 An autocommit query that may write carries an idempotency key (``rayft.transaction_id``), and the
 database executes at most one write with each key. So a query whose connection broke is simply
@@ -6,11 +6,8 @@ resent through another gateway, and still takes effect only once. A statement th
 (statements about servers, users and backups, ``CALL { } IN TRANSACTIONS``) is sent again only if it
 never left this process.
 
-A transaction is tied to its connection. If that breaks before COMMIT, nothing of it was done; if it
-breaks during COMMIT, the handle looks up the outcome by the transaction's key.
-
-The statement BEGIN opens such a transaction, too (``enclosing.py``), so that no connection goes
-back to the pool with an open one.
+A ``timeout`` is the caller's deadline. It covers the wait for a turn and for a connection, and all
+attempts. The server gets the time that is left, and its answer is awaited a little longer.
 
 ``interruption.py`` says what happens after Ctrl-C, and when a coroutine is cancelled.
 """
@@ -24,39 +21,33 @@ import secrets
 import threading
 import time
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
 from functools import partial
-from math import inf, isinf
-from typing import Any, NamedTuple, NoReturn
+from math import ceil, inf, isinf
+from typing import Any, NamedTuple
 
 from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.base.errors import RayftError
 from rayft.actors.database.execution.query_settings import READ_LEVELS
-from rayft.actors.database.statements.classification import (
-    QueryWithTables,
-    calls_gds,
-    classify,
-    commits_in_batches,
-    rules_of,
-    use_clauses,
-)
+from rayft.actors.database.statements.classification import calls_gds, classify, use_clauses
 from rayft.bolt import status as codes
 from rayft.client.asynchronous import Aside
-from rayft.client.bolt_connection import BoltConnection, ConnectionLost, Refused, Unresponsive
+from rayft.client.blocks import refusal, refused_read, refused_write, running_blocks
+from rayft.client.bolt_connection import BoltConnection, ConnectionLost, Overdue, Refused
 from rayft.client.cancellation import attach, check_not_given_up, detach
 from rayft.client.connection_pool import ConnectionPool
-from rayft.client.enclosing import Begun, Enclosing, Place, Registry, Scope, refusal
-from rayft.client.errors import NotReachable, QueryError
-from rayft.client.handle_result import FIRST_ROWS, Result, RowStream, ThreadRunner
-from rayft.client.interruption import ROLLED_BACK, STOPPED, await_command, end_write
+from rayft.client.errors import NotReachable, QueryError, timed_out
+from rayft.client.handle_result import FIRST_ROWS, Result, RowStream
+from rayft.client.interruption import NOT_DONE, STOPPED, Scope, await_command, end_write
 from rayft.client.parameters import packed
-from rayft.graph.cypher.syntax.commands import (
-    Command,
-    ShowOutcome,
-    ShowTransactions,
-    TerminateTransactions,
-    TransactionControl,
+from rayft.client.statement_kinds import (
+    cannot_write,
+    is_changing_command,
+    is_inquiry,
+    is_reading_command,
+    takes_key,
+    transaction_keyword,
 )
+from rayft.graph.cypher.syntax.commands import Command
 from rayft.graph.errors import ErrorText
 
 # The timeout for reconnecting to a lost database. It allows for a restart of all servers.
@@ -65,10 +56,9 @@ RECONNECT_SECONDS_MAX = 60.0
 LOSSES_MIN = 3
 RESEND_PAUSE_SECONDS = 0.05
 RETRY_SECONDS_MAX = 30.0  # how long a transaction is retried after retryable errors
-# The maximum length of an awaited BEGIN, COMMIT or ROLLBACK, with its comments.
-_BEGIN_CHARS_MAX = 2_000
 
-NOT_OPEN = "the transaction is not open: use it inside its with block"
+KEEPS_BREAKING = "The database closes each connection before it answers"
+SNAPSHOT_KEY = "rayft.snapshot"  # see actors/database/gateway/session/options.py
 
 _NAME_KEY, _LEVEL_KEY = "rayft.transaction_id", "rayft.read"
 _TOO_LARGE = "Neo.ClientError.General.LimitReached"
@@ -76,7 +66,6 @@ _TURNED_AWAY = (codes.DATABASE_UNAVAILABLE, codes.NO_THREADS_AVAILABLE)
 _LEVELS = (False, True, *READ_LEVELS)
 _ISOLATION_KEY = "rayft.isolation"
 _STALENESS_KEY = "rayft.max_staleness_ms"
-_SNAPSHOT_KEY = "rayft.snapshot"  # see actors/database/gateway/session/options.py
 _PART_KEY = "rayft.part"
 
 
@@ -93,6 +82,18 @@ class QueryOptions(NamedTuple):
     snapshot: bool = False
     part: tuple[str, int, int] | None = None  # snapshot name, part number, number of parts
     first_rows: int = FIRST_ROWS  # the rows of an autocommit query that arrive before it returns
+    due_at: float = inf  # when ``timeout`` ends, on the monotonic clock; see ``started``
+
+    def started(self) -> QueryOptions:
+        """Return these options with their timeout running, unless it runs already."""
+        if self.timeout and self.due_at == inf:
+            return self._replace(due_at=time.monotonic() + self.timeout)
+        return self
+
+    @property
+    def timeout_ms(self) -> int:
+        """The milliseconds that are left of a running timeout, and at least 1; 0 without one."""
+        return 0 if self.due_at == inf else max(1, ceil((self.due_at - time.monotonic()) * 1000))
 
     @property
     def only_reads(self) -> bool:
@@ -119,7 +120,8 @@ class QueryRunner:
         metadata: Mapping[str, Any] | None = None,
     ) -> None:
         self.pool = pool
-        self.registry = pool.registry
+        # A block of one runner checks the statements of all that have the same family.
+        self.family: object = pool
         self.database = database
         self.impersonated = impersonated  # the name that the requests impersonate, if any
         self.metadata = metadata or {}  # is sent with each transaction
@@ -143,164 +145,116 @@ class QueryRunner:
         return self.pool.seen.newest(self._group)
 
     def run(self, text: str, parameters: Mapping[str, Any], options: QueryOptions) -> Result:
-        """Run a query in autocommit mode, or in the transaction that encloses the caller.
-
-        Raises ``QueryError`` or ``NotReachable``.
-        """
+        """Run a statement, which commits by itself. Raises ``QueryError`` or ``NotReachable``."""
+        options = options.started()
         command = classify(text)
-        keyword = transaction_keyword(command)
-        if options.part is not None or (self.registry.is_idle and not keyword):
-            return self._run_outside(text, parameters, options, command)
-        place = self.registry.place()
-        if not keyword:
-            return self._run_at(place, text, parameters, options)
-        with self._entering(place) as opened:
-            return self._control(place, keyword, options, opened)
+        if keyword := transaction_keyword(command):
+            raise refusal(f"{keyword} {_NO_KEYWORDS}")
+        if not self._is_in_block() or is_reading_command(command):
+            return self._run(text, parameters, options, command)
+        if is_changing_command(command):
+            raise refused_write("This command")
+        self.check_read("This statement", options, any_database=bool(use_clauses(text)))
+        if options.only_reads:
+            return self._run(text, parameters, options, command)
+        try:  # only the server knows whether a statement writes
+            reading = options._replace(read="linearizable", transaction_id=None)
+            return self._run(text, parameters, reading, command)
+        except QueryError as error:
+            if error.code != codes.STATEMENT_ACCESS_MODE:
+                raise
+        raise refused_write("This write")
 
     async def arun(self, text: str, parameters: Mapping[str, Any], options: QueryOptions) -> Result:
-        """Run a query as ``run`` does, in a thread."""
-        lane = self.asynchronous.lane()
-        # Parsing a long text would block the event loop, and no such text is a BEGIN.
-        keyword = transaction_keyword(classify(text)) if len(text) <= _BEGIN_CHARS_MAX else ""
-        if self.registry.is_idle and not keyword:
-            return await lane.aside(partial(self.run, text, parameters, options))
-        place = self.registry.place()
-        if keyword == "BEGIN" and _is_one_query(place):
-            raise refusal(_BEGIN_ALONE)
-        if (transaction := place.transaction_in(self.scope)) is not None:
-            lane = transaction.lane = transaction.lane or lane.for_transaction()
-        if not keyword:
-            is_nested = transaction is None and any(type(one) is Begun for one in place.inside)
-            work = partial(self._run_at, place, text, parameters, options)
-            return await lane.aside(work, at_once=is_nested)
-        with self._entering(place) as opened:
-            return await lane.aside(partial(self._control, place, keyword, options, opened))
-
-    @property
-    def is_in_transaction(self) -> bool:
-        """Whether the caller's statements belong to an enclosing transaction."""
-        return self.registry.place().transaction_in(self.scope) is not None
+        """Run a statement as ``run`` does, in a thread."""
+        options = options.started()
+        work = partial(self.run, text, parameters, options)
+        return await self.asynchronous.lane().aside(work, due_at=options.due_at)
 
     def independent(self) -> QueryRunner:
-        """Return a runner to which the transactions of this one mean nothing."""
+        """Return a runner whose statements are not checked by the blocks of this one."""
         other = QueryRunner(
             self.pool, self.asynchronous, self.database, self.impersonated, self.metadata
         )
-        other.registry = Registry()
+        other.family = other
         other._group = self._group
         return other
 
-    def apart(self, what: str) -> QueryRunner:
-        """Return a runner for a job that commits by itself, whatever is begun meanwhile.
+    def _is_in_block(self) -> bool:
+        blocks = running_blocks()
+        return bool(blocks) and any(one.owner is self.family for one in blocks)
 
-        Raises ``QueryError`` if the caller is, or may be, inside a transaction that writes.
+    def check_write(self, what: str) -> None:
+        """Raise ``QueryError`` if the caller is in the body of a writing block."""
+        if self._is_in_block():
+            raise refused_write(what)
+
+    def check_read(
+        self, what: str, options: QueryOptions | None = None, *, any_database: bool = False
+    ) -> None:
+        """Raise ``QueryError`` if ``what`` would miss the writes of a block that the caller is in.
+
+        ``any_database`` says that it may read another database than this runner's.
         """
-        self.registry.place().check_free(what)
-        return self.independent()
+        for block in running_blocks():
+            session = block.session
+            if block.owner is not self.family or not session.has_written:
+                continue
+            is_same = any_database or session.database == self.database
+            if is_same or session.written_database in ("", self._real_name(options)):
+                raise refused_read(what)
 
-    def _run_at(
-        self, place: Place, text: str, parameters: Mapping[str, Any], options: QueryOptions
-    ) -> Result:
-        """Run a statement other than BEGIN, COMMIT or ROLLBACK beside open transactions."""
-        command = classify(text)
-        rules = () if command is None else rules_of(command)
-        is_harmless = bool(rules) and all(rule.read_mode for rule in rules)
-        if (transaction := place.transaction_in(self.scope)) is not None:
-            session = transaction.session
-            if any(session.metadata.get(key) != value for key, value in self.metadata.items()):
-                session.fail(refusal(_OTHER_METADATA))
-            if options.transaction_id is not None:
-                session.fail(refusal(_OWN_KEY))
-            if options.only_reads and not all(rule.read_mode for rule in rules):
-                session.fail(QueryError(codes.STATEMENT_ACCESS_MODE, _WRITES))
-            # A failed transaction refuses all statements, which would otherwise commit alone.
-            return session.run(text, parameters, only_reads=options.only_reads and not rules)
-        if (place.objection or place.is_inside_write) and not (options.only_reads or is_harmless):
-            try:  # only the server knows whether a statement writes
-                reading = options._replace(read="linearizable", transaction_id=None)
-                return self._run_outside(text, parameters, reading, command)
-            except QueryError as error:
-                if error.code != codes.STATEMENT_ACCESS_MODE:
-                    raise
-            other = "A write under another database's or user's name"
-            place.check_free(other if command is None else "This command")
-        return self._run_outside(text, parameters, options, command)
+    def _real_name(self, options: QueryOptions | None) -> str:
+        """Ask for the name of this runner's database, which may be an alias or the home."""
+        asking = QueryOptions("local", due_at=options.due_at if options else inf)
+        return str(self._run("CALL db.ping()", {}, asking, None).consume().get("db", ""))
 
-    @contextmanager
-    def _entering(self, place: Place) -> Iterator[list[TransactionSession]]:
-        """Update the caller's own context after ``_control``, which may run in another thread."""
-        opened: list[TransactionSession] = []
-        try:
-            yield opened
-        except BaseException:
-            for session in opened:
-                session.abort()
-            raise
-        finally:
-            self.registry.leave(place)
-        for session in opened:
-            Begun(self.registry, self.scope, session, place.task)
-
-    def _control(
-        self, place: Place, keyword: str, options: QueryOptions, opened: list[TransactionSession]
-    ) -> Result:
-        """Run BEGIN, COMMIT or ROLLBACK. The transaction of a BEGIN is added to ``opened``."""
-        current: Enclosing | None = place.transaction_in(self.scope)
-        if current is not None and not isinstance(current, Begun):
-            current.session.fail(refusal(f"{keyword} {_IN_BLOCK}"))
-        if keyword == "BEGIN":
-            if current is not None:  # it is replaced if it has failed
-                if current.session.failed is None:
-                    current.session.fail(QueryError(codes.REQUEST_INVALID, _BEGUN_ALREADY))
-                current.end(commit=False)
-            opened.append(TransactionSession(self, options, is_begun=True))
-            return opened[0].empty_result()
-        if current is not None:
-            current.end(commit=keyword == "COMMIT")
-            return current.session.empty_result()
-        if left := [one for one in place.left if one.scope == self.scope]:
-            if keyword == "COMMIT":
-                left[0].session.fail(refusal(_SENDER_GONE))
-            left[0].end(commit=False)
-            return left[0].session.empty_result()
-        if keyword == "ROLLBACK" and (session := self.registry.rolled_back()) is not None:
-            return session.empty_result()
-        return self._run_outside(keyword, {}, options, classify(keyword))  # the server refuses it
-
-    def _run_outside(
+    def _run(
         self,
         text: str,
         parameters: Mapping[str, Any],
         options: QueryOptions,
         command: Command | None,
     ) -> Result:
+        """Run a statement without the checks of blocks. ``command`` is None if it is a query."""
         if command is None and options.is_plain and not self.impersonated:
-            timeout_ms = max(1, int(options.timeout * 1000)) if options.timeout else 0
+            timeout_ms = options.timeout_ms
             if read := self.pool.read_directly(text, parameters, self.database, timeout_ms):
-                return Result._made(*read, self.asynchronous, _failed_reading, threading.RLock())
-        return self._run_alone(text, parameters, options, command)
+                failure = partial(_failed_reading, text, options)
+                return Result._made(*read, self.asynchronous, failure, threading.RLock())
+        try:
+            return self._send(text, parameters, options, command)
+        except QueryError as error:
+            if error.outcome == "unknown" and _is_read(text, options):  # a gateway has said so
+                raise _unanswered(text, options, error) from None
+            raise
 
-    def _run_alone(
+    def _send(
         self,
         text: str,
         parameters: Mapping[str, Any],
         options: QueryOptions,
         command: Command | None,
     ) -> Result:
-        """Run a statement in autocommit mode. ``command`` is None if it is a query."""
-        changes = command is not None and not all(rule.read_mode for rule in rules_of(command))
-        is_command = changes and not options.only_reads
-        repeats = options.only_reads or options.transaction_id is not None or _is_inquiry(command)
+        """Send a statement to a gateway, and again to another one if that is safe."""
+        is_command = is_changing_command(command) and not options.only_reads
+        repeats = options.only_reads or options.transaction_id is not None or is_inquiry(command)
         own_key = ""
-        if not (repeats or is_command) and _takes_key(text, command):
-            repeats, own_key = True, self.new_name()
+        if not (repeats or is_command) and takes_key(text, command):
+            repeats = True
+            own_key = self.new_name()
             options = options._replace(transaction_id=own_key)
-        deadline = time.monotonic() + (options.timeout or RECONNECT_SECONDS_MAX)
+        deadline = reconnect_deadline(options)
         since, used = self.bookmark, None  # the last connection that the query was given to
         sent = False  # whether the query may have been executed
         try:
-            for _ in _attempts(deadline):
-                connection = self._take(deadline, options, sent)
+            for _ in attempts(deadline, options):
+                try:
+                    connection = self.take(deadline, options)
+                except RayftError as error:
+                    if sent and not _is_read(text, options):
+                        raise unknown_outcome(error) from None
+                    raise
                 try:
                     values = packed(parameters, connection.dialect)
                     attach(None if is_command else connection, writes=not options.only_reads)
@@ -313,9 +267,8 @@ class QueryRunner:
                 except ConnectionLost as error:
                     check_not_given_up()
                     sent = sent or error.sent
-                    connection.abort()
-                    if (sent and not repeats) or self.gives_up(error):
-                        _unknown(error)
+                    if not self.drop(connection, error) or (sent and not repeats):
+                        raise _unanswered(text, options, error) from None
                     continue
                 except QueryError as error:
                     if sent and not options.only_reads and error.code in _TURNED_AWAY:
@@ -333,24 +286,37 @@ class QueryRunner:
         except RayftError:
             raise
         except BaseException as interrupt:
-            if used is None:
-                raise
-            # The query has already returned its connection to the pool.
-            if used.user != threading.get_ident() and not used.lost:
-                interrupt.add_note(STOPPED)
-            elif options.only_reads:
-                used.abort()
-            elif is_command:
-                interrupt.add_note(await_command(used))
-            else:
-                # An idempotency key is valid in one database only, and USE may select another.
-                interrupt.add_note(
-                    self.end_write(used, "" if use_clauses(text) else own_key, since)
-                )
+            if used is not None:
+                self._interrupted(interrupt, used, text, options, own_key, since)
             raise
-        if sent:
-            _unknown(NotReachable(_KEEPS_BREAKING))
-        raise NotReachable(f"{_KEEPS_BREAKING}. Nothing was done.")
+        if sent and not _is_read(text, options):
+            raise unknown_outcome(NotReachable(KEEPS_BREAKING))
+        raise NotReachable(f"{KEEPS_BREAKING}. Nothing was done.")
+
+    def _interrupted(
+        self,
+        interrupt: BaseException,
+        connection: BoltConnection,
+        text: str,
+        options: QueryOptions,
+        own_key: str,
+        since: int,
+    ) -> None:
+        """End an interrupted statement, and add a note on its outcome to ``interrupt``."""
+        # The query has already returned its connection to the pool.
+        if connection.user != threading.get_ident() and not connection.lost:
+            interrupt.add_note(NOT_DONE if _is_read(text, options) else STOPPED)
+        elif options.only_reads:
+            connection.abort()
+        elif cannot_write(text):
+            connection.abort()
+            interrupt.add_note(NOT_DONE)
+        elif is_changing_command(classify(text)):
+            interrupt.add_note(await_command(connection))
+        else:
+            # An idempotency key is valid in one database only, and USE may select another.
+            key = "" if use_clauses(text) else own_key
+            interrupt.add_note(self.end_write(connection, key, since))
 
     def end_write(self, connection: BoltConnection, own_key: str, since: int) -> str:
         """Stop an interrupted write, and return a note on its outcome.
@@ -360,20 +326,18 @@ class QueryRunner:
         key = own_key or self.new_name()
         return end_write(self.pool, connection, self.scope, key, since, has_key=bool(own_key))
 
-    def gives_up(self, error: ConnectionLost) -> bool:
-        """Whether to stop retrying: the timeout has passed, and the only server is unresponsive."""
-        return isinstance(error, Unresponsive) and not self.pool.fails_over
+    def drop(self, connection: BoltConnection, error: ConnectionLost) -> bool:
+        """Close a connection that has failed, and return whether another may be tried."""
+        connection.abort()
+        if isinstance(error, Overdue):
+            self.pool.avoid(connection.endpoint)
+        return not error.is_final
 
-    def _take(self, deadline: float, options: QueryOptions, sent: bool) -> BoltConnection:
-        try:
-            connection = self.pool.take(max(0.0, deadline - time.monotonic()))
-        except RayftError as error:
-            if sent:
-                _unknown(error)
-            raise
+    def take(self, deadline: float, options: QueryOptions) -> BoltConnection:
+        """Take a connection for a request. Raises ``NotReachable`` or ``QueryError``."""
+        connection = self.pool.take(max(0.0, deadline - time.monotonic()), options.due_at)
         connection.user = threading.get_ident()
-        if options.timeout and self.pool.own_server() is None:
-            connection.due_at = deadline
+        connection.due_at = options.due_at
         return connection
 
     def give(self, connection: BoltConnection) -> None:
@@ -401,7 +365,8 @@ class QueryRunner:
         except Refused as error:
             raise QueryError(error.code, error.message) from None
         lock = threading.RLock()
-        return Result._made(head["fields"], rows, self.asynchronous, _failed_reading, lock)
+        failure = partial(_failed_reading, text, options)
+        return Result._made(head["fields"], rows, self.asynchronous, failure, lock)
 
     def _ended(self, rows: RowStream) -> None:
         """Give a result's connection back once it is complete, failed or abandoned."""
@@ -431,15 +396,15 @@ class QueryRunner:
         if options.isolation is not None:
             metadata[_ISOLATION_KEY] = options.isolation
         if options.snapshot:
-            metadata[_SNAPSHOT_KEY] = True
+            metadata[SNAPSHOT_KEY] = True
         if options.part is not None:
             metadata[_PART_KEY] = list(options.part)
         if metadata:
             extra["tx_metadata"] = metadata
         if bookmarks := self.pool.seen.bookmarks():
             extra["bookmarks"] = bookmarks
-        if options.timeout:
-            extra["tx_timeout"] = max(1, int(options.timeout * 1000))
+        if timeout_ms := options.timeout_ms:
+            extra["tx_timeout"] = timeout_ms
         return extra
 
     def new_name(self) -> str:
@@ -448,300 +413,22 @@ class QueryRunner:
             self._prefix, self._process = f"handle-{secrets.token_hex(8)}-", os.getpid()
         return f"{self._prefix}{next(self._names)}"
 
-    def outcome(self, name: str, since: int | None) -> Result:
+    def outcome(self, name: str, since: int | None, due_at: float = inf) -> Result:
         """Run SHOW TRANSACTION OUTCOME for an idempotency key."""
         text, values = "SHOW TRANSACTION OUTCOME $name", {"name": name}
         if since is not None:
             text, values["since"] = f"{text} SINCE $since", bookmark_of(since)
-        return self._run_alone(text, values, QueryOptions(), classify(text))
-
-
-class TransactionSession:
-    """An explicit transaction on a dedicated connection. A lock serializes access by threads."""
-
-    def __init__(
-        self,
-        runner: QueryRunner,
-        options: QueryOptions,
-        lane: ThreadRunner | None = None,
-        *,
-        is_begun: bool = False,
-    ) -> None:
-        """Begin the transaction. ``lane`` runs the blocking reads of its results for coroutines.
-
-        ``is_begun`` says that the statement BEGIN opens it.
-
-        Raises ``QueryError`` or ``NotReachable``, and then nothing was done.
-        """
-        if not (runner.registry.is_idle or is_begun or options.only_reads):
-            runner.registry.place().check_not_inside("A second transaction")
-        self._process = os.getpid()
-        self._is_begun = is_begun
-        self.metadata = runner.metadata
-        self._runner = runner
-        self._lane = lane or runner.asynchronous
-        self._lock = threading.RLock()
-        self._summary: dict[str, Any] = {}  # the commit's metadata
-        self.failed: QueryError | None = None
-        self.has_ended = False
-        self.is_committed = False
-        self.queries = 0  # the number of queries run so far
-        self._since = runner.bookmark
-        self._name = options.transaction_id or runner.new_name()
-        self._own_key = "" if options.transaction_id else self._name
-        self.only_reads = options.only_reads
-        self._open: list[RowStream] = []  # results that have rows left
-        self._reading: list[RowStream] = []  # those of them whose statements must not write
-        if not options.only_reads:
-            options = options._replace(transaction_id=self._name)
-        deadline = time.monotonic() + (options.timeout or RECONNECT_SECONDS_MAX)
-        for _ in _attempts(deadline):
-            self._connection = connection = runner._take(deadline, options, sent=False)
-            try:
-                attach(connection)
-                connection.begin(runner.request_fields(options))
-                self.snapshot = str(connection.succeeded().get(_SNAPSHOT_KEY, ""))
-                runner.pool.transactions.add(self)
-                return
-            except ConnectionLost as error:
-                connection.abort()
-                check_not_given_up()
-                if runner.gives_up(error):
-                    raise NotReachable(
-                        f"The timeout has passed, and {error}. Nothing was done."
-                    ) from None
-            except Refused as error:
-                connection.reset()
-                runner.give(connection)
-                raise QueryError(error.code, error.message) from None
-            except BaseException:
-                connection.abort()
-                raise
-        raise NotReachable(f"{_KEEPS_BREAKING}. Nothing was done.")
-
-    @property
-    def is_own(self) -> bool:
-        """False in a forked process, which must leave its parent's connection alone."""
-        return self._process == os.getpid()
-
-    def run(self, text: str, parameters: Mapping[str, Any], *, only_reads: bool = False) -> Result:
-        """Run a query in the transaction. Raises ``QueryError``."""
-        with self._lock:
-            if self.has_ended:
-                raise RayftError(_ENDED if self._is_begun else NOT_OPEN)
-            self._check()
-            self.queries += 1
-            try:
-                attach(self._connection)
-                # The idempotency key cannot tell the outcome of USE or of an administration
-                # command.
-                if use_clauses(text) or classify(text):
-                    self._own_key = ""
-                return self._run(text, parameters, only_reads)
-            except RayftError:
-                raise
-            except BaseException as interrupt:
-                self.abort()
-                interrupt.add_note(ROLLED_BACK)
-                raise
-            finally:
-                detach(self._connection)
-
-    def abort(self) -> None:
-        """Roll back by closing the connection, even during a query. Any thread may call this."""
-        self.failed = self.failed or QueryError(codes.TRANSACTION_TERMINATED, _INTERRUPTED)
-        if not self.has_ended:
-            self._connection.abort()
-        for rows in self._open:
-            rows.detach()
-
-    def _run(self, text: str, parameters: Mapping[str, Any], only_reads: bool) -> Result:
-        connection = self._connection
-        values = packed(parameters, connection.dialect)
-        answers = 0
-        try:
-            connection.run(text, values, {}, FIRST_ROWS, -1)
-            answers = 1
-            head = connection.succeeded()
-            answers = 0
-            rows = RowStream(connection, FIRST_ROWS, head["qid"], lambda rows: None)
-            rows.keep(FIRST_ROWS)
-        except (Refused, ConnectionLost) as error:
-            raise self._fail(error, answers) from None
-        self._open = [one for one in (*self._open, rows) if not one.done]
-        self._reading += [rows] * only_reads
-        self._check_reading()
-        return Result._made(head["fields"], rows, self._lane, self._fail, self._lock)
-
-    def _check_reading(self) -> None:
-        """Roll back if a statement that may only read has written. Its summary tells that."""
-        if any(rows.summary.get("type", "r") != "r" for rows in self._reading):
-            self._connection.abort()
-            self.fail(QueryError(codes.STATEMENT_ACCESS_MODE, _WRITES))
-        self._reading = [rows for rows in self._reading if not rows.done]
-
-    def empty_result(self) -> Result:
-        """Build the empty result that a BEGIN, COMMIT or ROLLBACK statement returns."""
-        rows = RowStream(self._connection, -1, -1, lambda rows: None)
-        rows.summary, rows.done = self._summary, True
-        return Result._made([], rows, self._lane, _failed_reading, self._lock)
-
-    def fail(self, error: QueryError) -> NoReturn:
-        """Roll back, and raise ``error``."""
-        self.failed = error
-        self.abort()
-        raise error
-
-    def _check(self) -> None:
-        if self.failed is not None:
-            error = self.failed
-            cause = error.message
-            if self._is_begun and not self.has_ended:
-                cause = f"{cause.rstrip('.')}. Send ROLLBACK to end it."
-            raise QueryError(
-                error.code,
-                f"Nothing of this transaction was done, because one of its queries failed: {cause}",
-                "not done",
-            )
-
-    def _fail(self, error: Exception, answers: int = 0) -> QueryError:
-        """End the transaction after an error on its connection, and return the error to raise."""
-        if isinstance(error, Refused):
-            failed = QueryError(error.code, error.message)
-            self._connection.reset(answers)
-        elif isinstance(error, ConnectionLost):
-            failed = QueryError(codes.LEADER_SWITCH, f"{_TRANSACTION_LOST} ({error})")
-            self._connection.abort()
-        else:
-            raise error
-        self.failed = self.failed or failed
-        for rows in self._open:
-            rows.detach()
-        return failed
-
-    def end(self, *, commit: bool) -> None:
-        """Commit or roll back. Raises ``QueryError``, whose ``outcome`` tells what is done."""
-        with self._lock:
-            if self.has_ended:  # tasks that share the transaction have both ended it
-                raise RayftError(_ENDED)
-            self.has_ended = True
-            self._end(commit)
-
-    def _end(self, commit: bool) -> None:
-        try:
-            if commit:
-                self._check()
-                self._commit()
-                self.is_committed = True
-            elif self.failed is None:
-                attach(self._connection)
-                self._connection.rollback()
-                self._connection.succeeded()
-        except ConnectionLost:  # losing the connection rolls back, too
-            self._connection.abort()
-        except Refused as error:
-            self._connection.reset()
-            if commit:
-                raise QueryError(error.code, error.message) from None
-        except RayftError:
-            raise
-        except BaseException as interrupt:
-            if commit and not self.only_reads:
-                interrupt.add_note(
-                    self._runner.end_write(self._connection, self._own_key, self._since)
-                )
-            self._connection.abort()
-            raise
-        finally:
-            for rows in self._open:
-                rows.detach()
-            self._runner.pool.transactions.discard(self)
-            self._runner.give(self._connection)
-
-    def _commit(self) -> None:
-        attach(self._connection, writes=not self.only_reads)
-        try:
-            for rows in self._open:
-                rows.discard()
-            self._check_reading()
-            self._connection.commit()
-            self._summary = self._connection.succeeded()
-            self._runner.saw(self._summary)
-        except ConnectionLost as error:
-            check_not_given_up()
-            self._connection.abort()
-            if not error.sent:
-                raise QueryError(codes.LEADER_SWITCH, f"{_TRANSACTION_LOST} ({error})") from None
-            self._settle(error)
-
-    def _settle(self, lost: ConnectionLost) -> None:
-        """Ask whether the transaction was committed, after the answer to COMMIT was lost."""
-        if self._runner.gives_up(lost):
-            _unknown(lost)
-        try:
-            record = self._runner.outcome(self._name, self._since).single()
-        except RayftError:
-            _unknown(lost)
-        if record["outcome"] == "committed":
-            self._runner.saw({"bookmark": record["bookmark"]})
-        elif record["outcome"] == "not committed":
-            raise QueryError(codes.LEADER_SWITCH, f"{_TRANSACTION_LOST} ({lost})") from None
-        else:
-            _unknown(lost)
+        return self._run(text, values, QueryOptions(due_at=due_at), classify(text))
 
 
 _ROWS_LOST = (
     "The connection was lost during the answer. The write is committed, but its rows are lost. "
     "Do not run this query again; read the data with another query."
 )
-_BEGUN_ALREADY = (
-    "BEGIN was run inside a transaction, which is rolled back now. Transactions cannot be nested."
+_NO_KEYWORDS = (
+    "is not a statement for a handle, because each of those commits by itself. Use a transaction: "
+    "`tx = db.transaction()`, then tx.query(...), and tx.commit() or tx.rollback()."
 )
-_OTHER_METADATA = (
-    "This handle's metadata would be lost, because another handle has begun the transaction. Open "
-    "the transaction through this one."
-)
-_OWN_KEY = "A statement inside a transaction has no transaction_id. Give it to the transaction."
-_WRITES = "A statement with read=True may not write, so its transaction is rolled back."
-_IN_BLOCK = "was run inside a with block or a managed function, which ends its transaction itself."
-_SENDER_GONE = (
-    "The task or call that has sent BEGIN has ended, so nothing can be committed. Send ROLLBACK. "
-    "To share a transaction, pass on the tx of `with db.transaction() as tx`."
-)
-_ENDED = "The transaction has ended before this statement had its turn. Nothing was done."
-_BEGIN_ALONE = (
-    "BEGIN was given a task of its own, as by asyncio.gather or wait_for, and its transaction "
-    "would end with that task. Await it directly; its timeout is an argument."
-)
-_INTERRUPTED = "It was interrupted, or its coroutine was cancelled."
-_KEEPS_BREAKING = "The database closes each connection before it answers"
-_TRANSACTION_LOST = (
-    "The connection of this transaction was lost. Nothing of the transaction was done; run it again"
-)
-
-
-def transaction_keyword(command: Command | None) -> str:
-    """BEGIN, COMMIT or ROLLBACK; empty for any other statement."""
-    action = command and command.action
-    return action.keyword if isinstance(action, TransactionControl) else ""
-
-
-def _is_one_query(place: Place) -> bool:
-    """Whether the calling task consists of nothing but one call of ``aquery``."""
-    coroutine = place.task and place.task.get_coro()
-    return getattr(coroutine, "__qualname__", "") == "Database.aquery"
-
-
-def _is_inquiry(command: Command | None) -> bool:
-    """Whether a statement only asks about transactions. It is resent without a key of its own."""
-    return command is not None and isinstance(command.action, (ShowOutcome, ShowTransactions))
-
-
-def _takes_key(text: str, command: Command | None) -> bool:
-    """Whether an idempotency key makes it safe to resend a statement."""
-    if command is None or isinstance(command.action, QueryWithTables):
-        return not commits_in_batches(text)
-    return not isinstance(command.action, TerminateTransactions)
 
 
 def retry_pauses(deadline: float) -> Iterator[float]:
@@ -752,41 +439,74 @@ def retry_pauses(deadline: float) -> Iterator[float]:
         pause = min(2 * pause, 1.0)
 
 
-def _attempts(deadline: float) -> Iterator[None]:
-    """Yield once per attempt to send a request: ``LOSSES_MIN`` times, then until the deadline."""
+def reconnect_deadline(options: QueryOptions) -> float:
+    """The time until which a request tries to reach a database that is lost."""
+    return time.monotonic() + RECONNECT_SECONDS_MAX if options.due_at == inf else options.due_at
+
+
+def attempts(deadline: float, options: QueryOptions) -> Iterator[None]:
+    """Yield once per attempt to send a request, until the deadline.
+
+    Unless that is the caller's own deadline, there are at least ``LOSSES_MIN`` attempts.
+    """
     for losses in itertools.count():
         if losses >= LOSSES_MIN:
-            if time.monotonic() > deadline:
-                return
             time.sleep(RESEND_PAUSE_SECONDS)
+        if losses >= (LOSSES_MIN if options.due_at == inf else 1) and time.monotonic() > deadline:
+            return
         yield
 
 
 def _await_another_server(error: QueryError, deadline: float) -> None:
     """Pause after a refusal by a server that cannot say what has become of an earlier attempt."""
     if time.monotonic() > deadline:
-        _unknown(error)
+        raise unknown_outcome(error) from None
     time.sleep(RESEND_PAUSE_SECONDS)
 
 
-def _unknown(error: Exception) -> NoReturn:
+def unknown_outcome(error: Exception) -> QueryError:
+    """The error for a write that was sent, and whose answer is missing because of ``error``."""
     # The error's own outcome describes the attempt to reconnect, not the request.
     reason = ErrorText.from_error(error).reason
-    raise QueryError(
+    cause = "The timeout has passed" if isinstance(error, Overdue) else "The database was lost"
+    return QueryError(
         codes.COMMIT_OUTCOME_UNKNOWN,
-        f"The database was lost before it answered ({reason}). This may or may not have been "
-        "done; check the data before you run it again.",
-    ) from None
+        f"{cause} before the answer came ({reason}). This may or may not have been done; check the "
+        "data before you run it again.",
+    )
 
 
-def _failed_reading(error: Exception) -> Exception:
+def _is_read(text: str, options: QueryOptions) -> bool:
+    return options.only_reads or cannot_write(text)
+
+
+def _unanswered(text: str, options: QueryOptions, error: Exception) -> QueryError:
+    """The error for a statement that was sent, and is given up because of ``error``."""
+    if not _is_read(text, options):
+        return unknown_outcome(error)
+    if time.monotonic() >= options.due_at:
+        return timed_out("the database has not answered")
+    reason = f" ({error})" if isinstance(error, ConnectionLost) else ""
+    return QueryError(
+        codes.DATABASE_UNAVAILABLE,
+        f"The database was lost before the answer came{reason}. Nothing was done; run it again.",
+    )
+
+
+def _failed_reading(text: str, options: QueryOptions, error: Exception) -> Exception:
     """Translate an error that occurs while the later rows of an autocommit query are read."""
     if isinstance(error, Refused):
-        return QueryError(error.code, error.message)
-    if isinstance(error, ConnectionLost):
+        failed = QueryError(error.code, error.message)
+        if failed.outcome == "unknown" and _is_read(text, options):
+            return _unanswered(text, options, error)
+        return failed
+    if not isinstance(error, ConnectionLost):
+        return error
+    lost = f"The rest of this result was lost with its connection ({error})."
+    if not _is_read(text, options):
         return QueryError(
-            codes.COMMIT_OUTCOME_UNKNOWN,
-            f"The rest of this result was lost with its connection ({error}). If the query wrote "
-            "something, that is committed. If it only reads, run it again.",
+            codes.COMMIT_OUTCOME_UNKNOWN, f"{lost} If the query wrote something, that is committed."
         )
-    return error
+    if isinstance(error, Overdue):
+        return timed_out("the rest of this result has not arrived")
+    return QueryError(codes.DATABASE_UNAVAILABLE, f"{lost} Run the query again.")

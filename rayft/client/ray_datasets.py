@@ -25,7 +25,8 @@ from rayft.actors.base.errors import RayftError
 from rayft.actors.database.past.authors import job_metadata
 from rayft.client.bulk.batch_writer import row_batches
 from rayft.client.bulk.write_summary import WriteSummary, WriteTally
-from rayft.client.query_runner import QueryOptions, QueryRunner, TransactionSession
+from rayft.client.query_runner import QueryOptions, QueryRunner
+from rayft.client.transaction_session import TransactionSession
 from rayft.frames.extras import needed
 from rayft.frames.frame import Frame
 from rayft.frames.numpy_columns import ListSurvey, survey_lists
@@ -215,7 +216,8 @@ def read_dataset(
     tensors: bool = False,
 ) -> Any:
     """Make the Dataset that ``Database.read`` or ``read_arrays`` returns."""
-    source = QueryDatasource(database, text, parameters, timeout, tensors)
+    database._runner.check_read("A Dataset")
+    source = QueryDatasource(database.independent(), text, parameters, timeout, tensors)
     if blocks is None:
         if not ray.is_initialized():
             ray.init()  # as Ray Data does by itself
@@ -322,8 +324,8 @@ def write_dataset(
     concurrency: int | None,
 ) -> WriteSummary:
     """Write a Dataset for ``Database.write``, and unwrap our errors from Ray's."""
-    database._runner.apart("Writing a Dataset")
-    database = database.use(database.name)
+    database._runner.check_write("Writing a Dataset")
+    database = database.independent()
     database._runner.metadata = job_metadata("import", database._runner.metadata)
     # Fetching unknown column names would execute the Dataset twice.
     columns = dataset.columns(fetch_if_missing=False) or ()

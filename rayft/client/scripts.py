@@ -1,4 +1,4 @@
-"""Runs a script of several statements on a handle, for ``Database.run_script``."""
+"""Runs a script of several statements for ``run_script`` of a handle or a transaction."""
 
 from __future__ import annotations
 
@@ -7,9 +7,11 @@ from collections.abc import Iterator, Mapping
 from contextlib import ExitStack
 from typing import Any, Final
 
+from rayft.actors.database.statements.classification import classify
 from rayft.client.feedback import with_feedback
 from rayft.client.handle_result import Result
 from rayft.client.query_runner import QueryOptions, QueryRunner
+from rayft.client.statement_kinds import transaction_keyword
 from rayft.client.transaction import Transaction
 from rayft.graph.cypher.parser.scripts import ScriptStatement, split_script
 
@@ -24,15 +26,8 @@ _WORDS: Final = {
 
 def run_script(runner: QueryRunner, script: str, parameters: Mapping[str, Any]) -> Result:
     """Run the statements in turn, and return the last one's result."""
-    if not isinstance(script, str):
-        raise TypeError(
-            "the script must be a string of Cypher; to run a file, such as schema.cypher, use "
-            "import_files"
-        )
-    steps = list(_steps(script))
-    last = next((statement for word, statement in reversed(steps) if not word), None)
-    if last is None:
-        raise ValueError("the script has no statement")
+    steps = _checked_steps(script)
+    last = next(statement for word, statement in reversed(steps) if not word)
     transaction: Transaction | None = None
     begun = 0  # the line on which the open transaction began, or 0
     with ExitStack() as stack:
@@ -54,6 +49,39 @@ def run_script(runner: QueryRunner, script: str, parameters: Mapping[str, Any]) 
                 error.add_note(_where(statement.line, begun))
                 raise
     return result
+
+
+def run_script_in(transaction: Transaction, script: str, parameters: Mapping[str, Any]) -> Result:
+    """Run the statements in a transaction, and return the last one's result."""
+    steps = _checked_steps(script)
+    for word, statement in steps:
+        if word:
+            raise _refused(statement.line, "a transaction is open already")
+    for _, statement in steps:
+        try:
+            result = transaction.query(statement.text, parameters)
+            if statement is not steps[-1][1]:
+                result.consume()
+        except BaseException as error:
+            transaction._abort()
+            error.add_note(
+                f"The script stopped at the statement in line {statement.line}, and the "
+                "transaction is rolled back."
+            )
+            raise
+    return result
+
+
+def _checked_steps(script: str) -> list[tuple[str, ScriptStatement]]:
+    if not isinstance(script, str):
+        raise TypeError(
+            "the script must be a string of Cypher; to run a file, such as schema.cypher, use "
+            "import_files"
+        )
+    steps = list(_steps(script))
+    if all(word for word, _ in steps):
+        raise ValueError("the script has no statement")
+    return steps
 
 
 @with_feedback
@@ -79,6 +107,8 @@ def _steps(script: str) -> Iterator[tuple[str, ScriptStatement]]:
     begun = 0
     for statement in split_script([script.removeprefix("\ufeff")]):
         word = _WORDS.get(" ".join(statement.text[:40].lower().split()), "")
+        if not (word or statement.is_command):  # a comment may stand beside the keyword
+            word = transaction_keyword(classify(statement.text)).lower()
         if statement.is_command and not word:
             raise _refused(
                 statement.line,

@@ -42,7 +42,7 @@ from rayft.actors.launch.in_process.directory_sharing import (
     prepare,
 )
 from rayft.actors.launch.in_process.stored_settings import STORED
-from rayft.client.bolt_connection import BoltConnection, ConnectionLost, Endpoint, Unresponsive
+from rayft.client.bolt_connection import BoltConnection, ConnectionLost, Endpoint
 from rayft.client.cancellation import check_not_given_up
 from rayft.client.discovery import Place
 from rayft.client.errors import NotReachable
@@ -66,7 +66,7 @@ else:
 
 # How long ``open`` waits for another process that is opening or closing the directory.
 OPEN_SECONDS_MAX = 180.0
-# The minimum time that a query waits for a take-over, even if its own timeout has passed.
+# The minimum time that a query waits for a take-over, unless it has a timeout.
 TAKE_OVER_SECONDS_MIN = 5.0
 CONNECT_SECONDS_MAX, GREETING_SECONDS_MAX = 2.0, 5.0
 POLL_SECONDS_MIN, POLL_SECONDS_MAX = 0.005, 0.1
@@ -98,9 +98,9 @@ class _OutOfReach(ConnectionRefusedError):
 class _GuestConnection(DirectoryConnection):
     """A connection that stops waiting for a serving process that is suspended."""
 
-    def __init__(self, endpoint: Endpoint, seconds: float, root: Path) -> None:
+    def __init__(self, endpoint: Endpoint, seconds: float, due_at: float, root: Path) -> None:
         self._root = root
-        super().__init__(endpoint, seconds)
+        super().__init__(endpoint, seconds, due_at)
 
     def _watched[T](self, call: Callable[[Any], T], argument: Any) -> T:
         usual = self._socket.gettimeout()
@@ -113,10 +113,10 @@ class _GuestConnection(DirectoryConnection):
                 except TimeoutError:
                     if time.monotonic() >= deadline:
                         raise
-                if process := _suspended_server(self._root):
+                if process := _suspended_server(self._root, self.due_at):
                     self.lost = True
                     reason = f"process {process}, which serves {self._root}, is suspended"
-                    raise Unresponsive(reason, sent=True)
+                    raise ConnectionLost(reason, sent=True, is_final=True)
         finally:
             self._socket.settimeout(usual)
 
@@ -188,16 +188,18 @@ class SharedPool(DirectoryPool):
     def location(self) -> str:
         return f"{self.root}, shared" + ", read-only" * self.read_only
 
-    def take(self, seconds: float) -> BoltConnection:
+    def take(self, seconds: float, due_at: float = inf) -> BoltConnection:
         # A request that is sent to a suspended process would have an unknown outcome.
         if (server := self._announced) is not None and is_suspended(server.process):
-            self._check_waiting()
-        return super().take(seconds)
+            self._check_waiting(due_at)
+        return super().take(seconds, due_at)
 
-    def new_connection(self, endpoint: Endpoint, seconds: float) -> DirectoryConnection:
+    def new_connection(
+        self, endpoint: Endpoint, seconds: float, due_at: float
+    ) -> DirectoryConnection:
         if self.own_server() is not None:
-            return super().new_connection(endpoint, seconds)
-        return _GuestConnection(endpoint, seconds, self.root)
+            return super().new_connection(endpoint, seconds, due_at)
+        return _GuestConnection(endpoint, seconds, due_at, self.root)
 
     def serve(self, port: int, password: str) -> str:
         self.give(self.take(OPEN_SECONDS_MAX))
@@ -241,14 +243,14 @@ class SharedPool(DirectoryPool):
     def own_server(self) -> InProcessDatabase | None:
         return self._served if self._served is not None and self._served.is_serving else None
 
-    def _connect(self, deadline: float) -> BoltConnection:
-        take_over_deadline = max(deadline, time.monotonic() + TAKE_OVER_SECONDS_MIN)
+    def _connect(self, deadline: float, due_at: float = inf) -> BoltConnection:
+        take_over_deadline = min(max(deadline, time.monotonic() + TAKE_OVER_SECONDS_MIN), due_at)
         pause, reach_deadline = POLL_SECONDS_MIN, inf
         while True:
-            self._check_waiting()
+            self._check_waiting(due_at)
             seconds = min(deadline - time.monotonic(), GREETING_SECONDS_MAX)
             try:
-                return self._take_idle() or self.greet(max(seconds, CONNECT_SECONDS_MAX))
+                return self._take_idle() or self.greet(max(seconds, CONNECT_SECONDS_MAX), due_at)
             except ConnectionLost as reason:
                 is_far, now = isinstance(reason.__cause__, _OutOfReach), time.monotonic()
                 reach_deadline = min(reach_deadline, now + TAKE_OVER_SECONDS_MIN) if is_far else inf
@@ -263,11 +265,11 @@ class SharedPool(DirectoryPool):
             time.sleep(pause)
             pause = min(2 * pause, POLL_SECONDS_MAX)
 
-    def _check_waiting(self) -> None:
+    def _check_waiting(self, due_at: float = inf) -> None:
         """Raise if there is no point in waiting for the server any longer."""
         self.check_open()
         check_not_given_up()
-        if process := _suspended_server(self.root):
+        if process := _suspended_server(self.root, due_at):
             raise NotReachable(
                 f"Process {process} serves {self.root}, and is suspended, as by Ctrl-Z. Nothing "
                 f"was done. Resume it with fg or kill -CONT {process}, or kill it: another process "
@@ -386,13 +388,15 @@ def _releases_on_disk() -> list[str]:
     return [package.version for package in metadata.distributions(name="rayft")][:1]
 
 
-def _suspended_server(root: Path) -> int:
+def _suspended_server(root: Path, due_at: float) -> int:
     """Wait out a short pause of the serving process. Return its id if it stays suspended, or 0."""
     if (server := announcement(root)) is None:
         return 0
     for _ in range(round(SUSPENDED_SECONDS_MAX / POLL_SECONDS_MAX)):
         if not (is_suspended(server.process) and is_served(root)):
             return 0
+        if time.monotonic() >= due_at:
+            break
         time.sleep(POLL_SECONDS_MAX)
     return server.process
 

@@ -50,8 +50,9 @@ class ImportTarget:
 
     def __init__(self, db: Database, operation: str = "import") -> None:
         """Raises ``QueryError`` inside a transaction, since each batch commits by itself."""
-        self.db = db.use(db.name)
-        self.db._runner = self._runner = db._runner.apart("This call")
+        db._runner.check_write("This call")
+        self.db = db.independent()
+        self._runner = self.db._runner
         self._runner.metadata = job_metadata(operation, db._runner.metadata)
         self._work = WORK.get()
         WORK.set(None)

@@ -1,6 +1,6 @@
 """Runs the shell's statements and commands, whether typed or read from a script.
 
-A ``ShellSession`` has parameters and a handle. The handle keeps the open transaction, sends a
+A ``ShellSession`` has parameters, a handle and the open transaction, if any. The handle sends a
 statement again after a lost connection, and stops it after Ctrl-C.
 """
 
@@ -26,8 +26,10 @@ from rayft.client.display.tables import Row, table_lines
 from rayft.client.errors import QueryError
 from rayft.client.handle import Database
 from rayft.client.handle_result import Record, Result
-from rayft.client.query_runner import transaction_keyword
+from rayft.client.query_runner import QueryOptions
 from rayft.client.schema import schema_tables
+from rayft.client.statement_kinds import transaction_keyword
+from rayft.client.transaction import Transaction
 from rayft.graph.cypher.parser.lexer import placed_tokens
 from rayft.graph.cypher.parser.scripts import ScriptStatement, split_script
 from rayft.graph.cypher.syntax.literals import cypher_name, shown
@@ -73,8 +75,13 @@ class ShellSession:
     width: Callable[[], int] = lambda: 0  # the terminal's width; 0 without a terminal
     parameters: dict[str, Any] = field(default_factory=dict)
     schema_changed: bool = False  # the names for tab completion must be read again
-    in_transaction: bool = False  # also if the transaction has failed, and was not yet ended
+    _transaction: Transaction | None = None
     _depth: int = 0
+
+    @property
+    def in_transaction(self) -> bool:
+        """Whether a transaction is open, or has failed and was not yet ended."""
+        return self._transaction is not None
 
     def run(self, statement: ScriptStatement) -> None:
         """Run a Cypher statement or a shell command, and print the result.
@@ -93,7 +100,7 @@ class ShellSession:
                 self._use(used[1])  # Memgraph's spelling of :use
             elif len(used) == 1:
                 with suppress(QueryError):  # like any error, this one ends an open transaction
-                    self.db.query(statement.text, read=True)
+                    (self._transaction or self.db).query(statement.text, read=True)
                 raise Failed(f"USE must be followed by a query. To switch, type :use {used[0]}")
             else:
                 self._query(statement.text)
@@ -106,8 +113,9 @@ class ShellSession:
 
     def evaluate(self, expression: str) -> Any:
         """The value of a Cypher expression, which may use the parameters."""
-        db = self.db.use(None) if (self.db.name or "").lower() == "system" else self.db
-        return db.query(f"RETURN {expression} AS value", self.parameters, read=True).single()[0]
+        is_system = (self.db.name or "").lower() == "system"
+        on = self.db.use(None) if is_system else self._transaction or self.db
+        return on.query(f"RETURN {expression} AS value", self.parameters, read=True).single()[0]
 
     # ----------------------------------------------------------------- queries
 
@@ -131,10 +139,10 @@ class ShellSession:
 
     def _start(self, text: str) -> Result:
         """Send a query. Outside a transaction, retry it while the cluster has no leader."""
+        if self._transaction is not None:
+            return self._transaction._run(text, self.parameters, QueryOptions(self.only_reads))
         # The rows that precede an error are printed, so the handle must not wait for them all.
         send = partial(self.db._stream, text, self.parameters, read=self.only_reads)
-        if self.in_transaction:
-            return send()
         if commits_in_batches(text) or calls_gds(text):  # a part of it may outlast its failure
             with suppress(QueryError):  # the statement may name another database
                 self._start("CALL db.ping()").consume()
@@ -149,14 +157,21 @@ class ShellSession:
             time.sleep(RETRY_PAUSE_SECONDS)
 
     def _control(self, keyword: str) -> None:
-        """Send BEGIN, COMMIT or ROLLBACK."""
-        if keyword == "BEGIN" and self.in_transaction:
-            raise Failed("A transaction is open already; :commit or :rollback ends it.")
-        if keyword != "BEGIN" and not self.in_transaction:
+        """Do what BEGIN, COMMIT or ROLLBACK stands for."""
+        if keyword == "BEGIN":
+            if self.in_transaction:
+                raise Failed("A transaction is open already; :commit or :rollback ends it.")
+            begun = self.db.transaction(read=self.only_reads)
+            begun._begin()
+            self._transaction = begun
+            return
+        transaction, self._transaction = self._transaction, None
+        if transaction is None:
             raise Failed("There is no open transaction; :begin begins one.")
-        self.in_transaction = False
-        self.db.query(keyword, read=self.only_reads)
-        self.in_transaction = keyword == "BEGIN"
+        if keyword == "COMMIT":
+            transaction.commit()
+        else:
+            transaction.rollback()
 
     def _summarize(self, summary: Mapping[str, Any], rows: int | None, begun: float) -> None:
         """Print the plan, the warnings and the counts. ``rows`` is None without columns."""
@@ -197,7 +212,7 @@ class ShellSession:
                 raise Failed(f"There is no command {word}. :help lists them.")
 
     def _schema(self) -> None:
-        schema = self.db.schema()
+        schema = (self._transaction or self.db).schema()
         tables = list(schema_tables(schema))
         for title, heads, rows in tables:
             self._print([title, *heads], rows)

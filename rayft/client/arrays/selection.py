@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
@@ -12,6 +12,7 @@ import numpy as np
 
 from rayft.bolt import status as codes
 from rayft.client.errors import QueryError
+from rayft.client.handle_result import Result
 from rayft.client.query_runner import RECONNECT_SECONDS_MAX, QueryOptions, QueryRunner, retry_pauses
 from rayft.frames.subgraphs import Features, Subgraph, defaults_of, filled_feature
 from rayft.graph.cypher.syntax.literals import quoted_name
@@ -19,6 +20,7 @@ from rayft.graph.values.feature_arrays import Array
 
 Names = str | Sequence[str] | None
 Pages = Mapping[str, list[Array]]
+Run = Callable[[str, Mapping[str, Any], QueryOptions], Result]
 
 
 class Selection:
@@ -57,23 +59,30 @@ class Selection:
 
     def read(self, runner: QueryRunner, level: bool | str, procedure: str, **more: Any) -> Pages:
         """Call a procedure, and retry if its server is lost in the middle of the answer."""
-        text, values = f"CALL rayft.arrays.{procedure}($o)", {"o": {**self._options, **more}}
         pauses = retry_pauses(time.monotonic() + (self._timeout or RECONNECT_SECONDS_MAX))
+        started = QueryOptions(level, timeout=self._timeout).started()
         while True:
-            pages = defaultdict[str, list[Array]](list)
             try:
-                for name, *page in runner.run(
-                    text, values, QueryOptions(level, timeout=self._timeout)
-                ):
-                    pages[name].append(_decoded(*page))
-                return pages
+                return self._pages(runner.run, started, procedure, more)
             except QueryError as error:
                 if error.code == codes.MEMORY_POOL_OUT_OF_MEMORY:  # a retry needs the same memory
                     raise
-                is_passing = error.retryable or error.code == codes.COMMIT_OUTCOME_UNKNOWN
-                if not is_passing or (pause := next(pauses, None)) is None:
+                if not error.retryable or (pause := next(pauses, None)) is None:
                     raise
             time.sleep(pause)
+
+    def read_once(self, run: Run, procedure: str) -> Pages:
+        """Call a procedure without retries, as a transaction must."""
+        return self._pages(run, QueryOptions(True, timeout=self._timeout), procedure, {})
+
+    def _pages(
+        self, run: Run, options: QueryOptions, procedure: str, more: Mapping[str, Any]
+    ) -> Pages:
+        values = {"o": {**self._options, **more}}
+        pages = defaultdict[str, list[Array]](list)
+        for name, *page in run(f"CALL rayft.arrays.{procedure}($o)", values, options):
+            pages[name].append(_decoded(*page))
+        return pages
 
     def subgraph(self, pages: Pages, batch_size: int | None = None) -> Subgraph:
         """Build a ``Subgraph`` from pages of ``subgraph`` or ``sample``. Raises ``FrameError``."""

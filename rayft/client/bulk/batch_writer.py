@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Final
 
 from rayft.bolt.versions import PROTOCOLS
 from rayft.client.bulk.progress import notebook_progress
 from rayft.client.bulk.write_summary import WriteSummary, WriteTally
 from rayft.client.parameters import ParameterError, packed
-from rayft.client.query_runner import QueryOptions
 from rayft.frames.frame import Frame
 from rayft.transfer.import_target import ImportTarget
 
 if TYPE_CHECKING:
     from rayft.client.handle import Database
+    from rayft.client.transaction import Transaction
 
 # The size limits of one batch. The leader must finish it quickly, because other writes wait.
 BATCH_ROWS_MAX = 5_000
@@ -27,7 +27,38 @@ def write_frame(
     db: Database, frame: Frame, statement: str, parameters: Mapping[str, Any]
 ) -> WriteSummary:
     """Run a statement for a frame's rows. An error gets a note on how many were written."""
-    writer = None if db._runner.is_in_transaction else ImportTarget(db)
+    writer = ImportTarget(db)
+
+    def note_progress(error: BaseException, done: int) -> None:
+        error.add_note(f"The first {done:,} of {frame.row_count:,} rows were written before that.")
+
+    return _write(writer.write, note_progress, frame, statement, parameters)
+
+
+def write_frame_in(
+    transaction: Transaction, frame: Frame, statement: str, parameters: Mapping[str, Any]
+) -> WriteSummary:
+    """Run a statement for a frame's rows in a transaction, which never keeps only some of them."""
+
+    def write_batch(text: str, values: dict[str, Any]) -> dict[str, Any]:
+        return transaction._run(text, values).consume()
+
+    def roll_back(error: BaseException, done: int) -> None:
+        if done:
+            transaction._abort()
+            error.add_note("The transaction is rolled back.")
+
+    return _write(write_batch, roll_back, frame, statement, parameters)
+
+
+def _write(
+    write_batch: Callable[[str, dict[str, Any]], dict[str, Any]],
+    on_error: Callable[[BaseException, int], None],
+    frame: Frame,
+    statement: str,
+    parameters: Mapping[str, Any],
+) -> WriteSummary:
+    """Check the columns, and write all batches. ``on_error`` gets the number of written rows."""
     tally = WriteTally()
     if frame.row_count:
         tally.check_columns(statement, parameters, frame)
@@ -35,19 +66,10 @@ def write_frame(
         with notebook_progress(frame.row_count) as progress:
             for rows in row_batches(frame):
                 values = {**parameters, "rayft_rows": rows}
-                if writer is None:
-                    summary = db._runner.run(
-                        _EACH_ROW + statement, values, QueryOptions()
-                    ).consume()
-                else:
-                    summary = writer.write(_EACH_ROW + statement, values)
-                tally.add(rows, summary)
+                tally.add(rows, write_batch(_EACH_ROW + statement, values))
                 progress(len(rows))
     except BaseException as error:
-        done = tally.counts["rows"]
-        if writer is not None:
-            note = f"The first {done:,} of {frame.row_count:,} rows were written before that."
-            error.add_note(note)
+        on_error(error, tally.counts["rows"])
         raise
     return tally.finish()
 

@@ -4,6 +4,7 @@ import json
 import os
 import subprocess
 import sys
+import urllib.error
 import urllib.request
 from collections.abc import Iterator
 from datetime import datetime
@@ -89,7 +90,12 @@ def test_the_web_service() -> None:
         eventually(lambda: service.output.count("startup complete") == 2, "both workers start")
         for _ in range(5):
             ask("/people/Ada", "PUT")
+        with pytest.raises(urllib.error.HTTPError, match="404") as refused:
+            ask("/people/Nobody/guests/Eve", "PUT")
+        refused.value.close()
         (ada,) = ask("/people")
+        ask("/people/Ada/guests/Bob", "PUT")
+        assert len(ask("/people")) == 2
         assert ada["name"] == "Ada" and datetime.fromisoformat(ada["since"]).tzinfo
         service.stop()
 

@@ -12,7 +12,8 @@ from grouped import grouped_cluster
 from running import free_ports, new_place
 
 import rayft
-from rayft.client.query_runner import QueryOptions, TransactionSession
+from rayft.client.query_runner import QueryOptions
+from rayft.client.transaction_session import TransactionSession
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 

@@ -45,8 +45,10 @@ def test_a_notebook(tmp_path: Path) -> None:
         shown = cell("db.import_files('people.csv')")
         assert "<progress value=" in shown and "30,000 rows as (:Person)" in shown
         assert "Person 7" in cell("await db.aquery('MATCH (p:Person {id: 7}) RETURN p.name')")
-        for code in ("db.query('BEGIN')", "await db.aquery('CREATE ()')", "db.query('ROLLBACK')"):
+        assert "tx = db.transaction()" in cell("db.query('BEGIN')")
+        for code in ("tx = db.transaction()", "await tx.aquery('CREATE ()')", "tx.rollback()"):
             assert "Error" not in cell(code)
+        assert "db.independent()" in cell("with db.transaction(): db.query('CREATE ()')")
         shown = cell(FIRST_CELL)
         assert "30,000 nodes" in shown
         threading.Thread(target=press_stop, args=re.findall(r"bolt://[\d.:]+", shown)[:1]).start()

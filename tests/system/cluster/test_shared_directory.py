@@ -294,25 +294,18 @@ def test_a_timeout_holds_while_the_serving_process_hangs(root, other, monkeypatc
         small, large, begins, commits = (
             stack.enter_context(rayft.open(root, shared=True)) for _ in range(4)
         )
-        monkeypatch.setattr(bolt_connection, "PROBE_SECONDS_MAX", 60)  # slow is not hanging
-        with pytest.raises(rayft.QueryError) as caught:
-            small.query("CALL apoc.util.sleep(9000)", timeout=0.1)
-        assert caught.value.code.endswith("TransactionTimedOut")
         commits.query("CREATE (n) DELETE n")  # a server's first write is slow
-        monkeypatch.setattr(bolt_connection, "PROBE_SECONDS_MAX", 0.1)
-        commits.query("BEGIN", timeout=3)
-        commits.query("CREATE ()")
+        tx = commits.transaction(timeout=3)
+        tx.query("CREATE ()")
         with frozen(other.process.pid):
-            for db, text, size in (
-                (small, "CREATE ()", 1),
-                (large, "RETURN $x", 2**22),
-                (commits, "COMMIT", 0),
-            ):
-                with pytest.raises(rayft.QueryError, match=r"hangs\)\. This may or") as caught:
-                    db.query(text, x="x" * size, timeout=0.1)
+            for write in (lambda: small.query("CREATE ()", timeout=0.1), tx.commit):
+                with pytest.raises(rayft.QueryError, match="may or may not") as caught:
+                    write()
                 assert "Nothing was done" not in str(caught.value)
-            with pytest.raises(rayft.NotReachable, match="timeout has passed"):
-                begins.query("BEGIN", timeout=0.1)
+            with pytest.raises(rayft.QueryError, match=r"timeout has passed.*Nothing was done"):
+                large.query("RETURN $x", x="x" * 2**22, timeout=0.1)
+            with pytest.raises(rayft.QueryError, match=r"timeout has passed.*Nothing was done"):
+                begins.transaction().query("CREATE ()", timeout=0.1)
             monkeypatch.setattr("rayft.client.shared.TAKE_OVER_SECONDS_MIN", 1e6)
             with pytest.raises(rayft.NotReachable, match="Nothing was done"):
                 small.query("CREATE ()", timeout=0.1)  # it has no connection left
@@ -336,7 +329,8 @@ def test_a_suspended_server_is_named(root, other, monkeypatch):
     other.open()
     named = f"rocess {other.process.pid}.* is suspended"
     with rayft.open(root, shared=True) as db, rayft.open(root, shared=True) as begun:
-        begun.query("BEGIN")
+        tx = begun.transaction()
+        tx.query("RETURN 1")
         db.query("CALL apoc.util.sleep(200)")  # a silent server is not a suspended one
         with frozen(other.process.pid):
             with pytest.raises(rayft.NotReachable, match=f"{named}.*Nothing was done"):
@@ -344,7 +338,7 @@ def test_a_suspended_server_is_named(root, other, monkeypatch):
             with pytest.raises(rayft.NotReachable, match=named):
                 rayft.open(root, shared=True)
             with pytest.raises(rayft.QueryError, match=named):
-                begun.query("CREATE ()")
+                tx.query("CREATE ()")
         assert count(db) == 0
 
 

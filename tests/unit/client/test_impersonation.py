@@ -88,12 +88,14 @@ def test_an_unknown_user_is_refused(db):
 
 def test_a_tenant_does_not_join_the_transaction_of_another_user(db):
     acme = db.impersonate("acme")
-    db.query("BEGIN")
-    db.query("CREATE (:Doc {tenant: 'acme'})")
-    assert tenants(acme) == ["acme"]
-    with pytest.raises(rayft.QueryError, match="or user's name would commit"):
-        acme.query("CREATE (:Doc {tenant: 'acme'})")
-    db.query("ROLLBACK")
+    with db.transaction() as tx:
+        assert tenants(acme) == ["acme"]
+        with pytest.raises(rayft.QueryError, match="would commit by itself"):
+            acme.query("CREATE (:Doc {tenant: 'acme'})")
+        tx.query("CREATE (:Doc {tenant: 'acme'})")
+        with pytest.raises(rayft.QueryError, match="miss what that has written"):
+            tenants(acme)
+        tx.rollback()
     assert tenants(db) == ["acme", "zeta"]
 
 
@@ -111,14 +113,10 @@ def test_a_tenant_reverts_nothing_that_has_got_a_hidden_value_since(db):
     assert "private" not in f"{raised.value} {listed}" and len(tenants(zeta)) == 2
 
 
-def test_metadata_is_not_lost_in_the_transaction_of_another_handle(db):
+def test_a_transaction_has_the_metadata_of_its_handle(db):
     loader = db.with_metadata({"load": 1})
-    db.query("BEGIN")
-    with pytest.raises(rayft.QueryError, match="metadata would be lost"):
-        loader.query("CREATE (:Doc {tenant: 'lost'})")
-    db.query("ROLLBACK")
-    loader.query("BEGIN")
-    loader.query("CREATE (:Doc {tenant: 'new'})")
-    db.query("COMMIT")
+    tx = loader.transaction()
+    tx.query("CREATE (:Doc {tenant: 'new'})")
+    tx.commit()
     assert tenants(db) == ["acme", "new", "zeta"]
     assert db.query("CALL rayft.past.states()").all()[0]["metadata"] == {"load": 1}

@@ -16,7 +16,8 @@ import pytest
 from bolt_cluster import BoltCluster
 
 import rayft
-from rayft.client.query_runner import QueryOptions, TransactionSession
+from rayft.client.query_runner import QueryOptions
+from rayft.client.transaction_session import TransactionSession
 
 pytestmark = pytest.mark.extended(needs="whole servers")
 

@@ -38,64 +38,27 @@ def create(db, name):
     return db.query("CREATE ({name: $name})", name=name)
 
 
-@pytest.mark.parametrize(
-    ("end", "kept"), [("COMMIT", ["other", "own"]), ("ROLLBACK", ["other"]), ("", ["other"])]
-)
-def test_begin_opens_a_transaction_for_its_thread_alone(opened, db, end, kept):
-    with ThreadPoolExecutor(1) as other:
-        assert db.query("begin;").all() == []
-        create(db, "own")
-        other.submit(db.execute_write, create, "other").result()
-        assert other.submit(names, db).result() == ["other"]
-    assert "own" in names(db)
-    if end:
-        assert ("bookmark" in db.query(end).summary) == (end == "COMMIT")
-    db.close()
-    assert names(opened) == kept
+def test_threads_may_share_a_transaction(db):
+    tx = db.transaction()
+    with ThreadPoolExecutor(4) as pool:
+        list(pool.map(lambda number: create(tx, number), range(20)))
+        assert names(db) == []
+        pool.submit(tx.commit).result()
+    assert names(db) == [*range(20)]
 
 
-def test_the_transaction_of_a_thread_that_has_ended_is_rolled_back(db):
+def test_a_statement_is_not_committed_alone_after_a_conflict(db):
     create(db, "a")
-    statements = ["BEGIN", "MATCH (n) SET n.name = 'lost'"]
-    thread = threading.Thread(target=lambda: [db.query(text) for text in statements])
-    thread.start()
-    thread.join()
-    db.query("MATCH (n) SET n.name = n.name + 'b'", timeout=30)
-    assert names(db) == ["ab"]
-
-
-@pytest.mark.parametrize("wrong", ["RETURN 1 / 0", "BEGIN"])
-def test_a_failed_statement_ends_the_transaction(db, wrong):
-    def fail():
-        db.query("BEGIN")
-        create(db, "lost")
-        with pytest.raises(rayft.QueryError):
-            db.query(wrong)
-
-    fail()
-    db.query("ROLLBACK")
-    fail()
-    with pytest.raises(rayft.QueryError, match="Nothing of this transaction"):
-        db.query("COMMIT")
-    assert names(db) == []
-    with pytest.raises(rayft.QueryError, match="COMMIT"):
-        db.query("COMMIT")
-
-
-def test_a_statement_is_not_committed_alone_after_a_conflict(opened, db):
-    create(db, "a")
-    db.query("BEGIN")
-    assert names(db) == ["a"]
-    opened.query("MATCH (n) SET n.name = 'b'")
+    tx = db.transaction()
+    assert names(tx) == ["a"]
+    db.query("MATCH (n) SET n.name = 'b'")
     with pytest.raises(rayft.QueryError) as conflict:
-        db.query("MATCH (n) SET n.name = 'c'")
+        tx.query("MATCH (n) SET n.name = 'c'")
     assert conflict.value.retryable
     with pytest.raises(rayft.QueryError, match="Nothing of this transaction"):
-        db.query("MATCH (n) SET n.name = 'c'")
-    db.query("BEGIN")
-    db.query("MATCH (n) SET n.name = n.name + 'c'")
-    db.query("COMMIT")
-    assert names(opened) == ["bc"]
+        tx.query("MATCH (n) SET n.name = 'c'")
+    tx.rollback()
+    assert names(db) == ["b"]
 
 
 def counted(db, work):
@@ -140,7 +103,7 @@ def test_transactions_that_have_met_retry_one_at_a_time(db, monkeypatch):
     assert len(attempts) == 12 + 11
 
 
-@pytest.mark.parametrize("way", ["block", "BEGIN"])
+@pytest.mark.parametrize("way", ["block", "commit"])
 def test_those_who_wait_for_a_lock_leave_its_holder_what_it_needs(db, way):
     async def waiters(locked):
         await locked.wait()
@@ -152,17 +115,18 @@ def test_those_who_wait_for_a_lock_leave_its_holder_what_it_needs(db, way):
             await asyncio.sleep(0)
 
     async def holder(locked):
-        if way == "BEGIN":
-            await db.aquery("BEGIN")
-            await db.aquery(ADD)
+        if way == "commit":
+            tx = db.transaction()
+            await tx.aquery(ADD)
             await let_them_wait(locked)
-            await db.aquery("COMMIT")
+            await tx.acommit()
             return
         async with db.transaction() as tx:
             await tx.aquery(ADD)
             await let_them_wait(locked)
             await (await tx.aquery("UNWIND range(1, 2000) AS x RETURN x")).aall()
-            await asyncio.gather(db.aquery("RETURN 1"), db.aexecute_read(lambda tx: None))
+            other = db.independent()
+            await asyncio.gather(other.aquery("RETURN 1"), other.aexecute_read(lambda tx: None))
 
     async def work():
         locked = asyncio.Event()

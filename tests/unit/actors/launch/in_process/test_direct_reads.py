@@ -84,10 +84,10 @@ def test_it_sees_each_acknowledged_write_and_only_those(db, sent):
             sent.clear()
             assert db.query(LOOKUP, id=1).single()[0] == number
             assert db.bookmark == other.bookmark and not sent
-    db.query("BEGIN")
-    db.query("MATCH (p:Person {id: 1}) SET p.name = 'own'")
-    assert db.query(LOOKUP, id=1).single()[0] == "own"
-    db.query("ROLLBACK")
+    tx = db.transaction()
+    tx.query("MATCH (p:Person {id: 1}) SET p.name = 'own'")
+    assert tx.query(LOOKUP, id=1).single()[0] == "own"
+    tx.rollback()
     assert db.query(LOOKUP, id=1).single()[0] == 19
 
 
