@@ -158,21 +158,20 @@ class ConcurrencyLimit:
         """Create the limit that runs the statements of an admitted transaction one at a time."""
         return ConcurrencyLimit(self.threads, 1, self)
 
-    def for_block(self) -> ConcurrencyLimit:
-        """Create the separate limit for the other calls that a transaction's block awaits."""
-        return ConcurrencyLimit(self.threads, NESTED_CALLS_MAX)
-
 
 class Aside:
     """The thread pool of one handle, and its limit on concurrent calls."""
 
     def __init__(self) -> None:
         self._lane = ConcurrencyLimit(ThreadPool(), CALLS_MAX)
+        self._of_blocks: WeakKeyDictionary[object, ConcurrencyLimit] = WeakKeyDictionary()
 
     def lane(self) -> ConcurrencyLimit:
         """The limit that applies to the calling task's new queries and transactions."""
-        own = (one.lane for one in running_blocks()[::-1] if one.lane.threads is self._lane.threads)
-        return next(own, self._lane)
+        if not (blocks := running_blocks()):
+            return self._lane
+        nested = ConcurrencyLimit(self._lane.threads, NESTED_CALLS_MAX)
+        return self._of_blocks.setdefault(blocks[-1].session, nested)
 
     async def aside[T](self, work: Callable[[], T], *, at_once: bool = False) -> T:
         """Run ``work`` in a thread and return its result, without blocking the event loop."""

@@ -16,14 +16,20 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import Context, ContextVar, copy_context
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Final
+from typing import Final, Protocol
 
 from rayft.bolt import status as codes
 from rayft.client.errors import QueryError
 
-if TYPE_CHECKING:
-    from rayft.client.asynchronous import ConcurrencyLimit
-    from rayft.client.transaction_session import TransactionSession
+
+class Writes(Protocol):
+    """What the transaction of a block has written so far."""
+
+    database: str | None  # the name under which it was begun
+    written_database: str  # the name that the server has given for its writes, if any
+
+    @property
+    def has_written(self) -> bool: ...
 
 
 @dataclass(eq=False)
@@ -31,8 +37,7 @@ class Block:
     """The body of a ``with`` block or of a managed function, in a transaction that may write."""
 
     owner: object  # the ``QueryRunner.family`` whose statements are checked
-    session: TransactionSession
-    lane: ConcurrencyLimit  # for the body's awaited calls, other than those of its transaction
+    session: Writes
     has_ended: bool = False
     # A forked child inherits the context, but would never see the block end.
     process: int = field(default_factory=os.getpid)

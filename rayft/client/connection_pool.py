@@ -14,7 +14,7 @@ from contextlib import suppress
 from dataclasses import replace
 from math import inf
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
+from typing import Any, Protocol, runtime_checkable
 from weakref import WeakSet
 
 from rayft.actors.base.addresses import parse_address
@@ -32,9 +32,6 @@ from rayft.client.discovery import AnyOf, Fixed, Place, refused
 from rayft.client.errors import NotReachable
 from rayft.client.handle_result import RowStream
 from rayft.client.seen_states import SeenStates
-
-if TYPE_CHECKING:
-    from rayft.client.transaction_session import TransactionSession
 
 IDLE_MAX = 64
 CONNECT_SECONDS_MAX = 2.0
@@ -57,6 +54,14 @@ class DirectoryPlace(Protocol):
     def new_pool(self) -> ConnectionPool: ...
 
 
+class OpenTransaction(Protocol):
+    """A transaction that holds one of a pool's connections."""
+
+    needs_commit: bool  # whether no ``with`` block will end it
+
+    def abandon(self) -> None: ...
+
+
 class ConnectionPool:
     """The connections of one handle. Threads may share it."""
 
@@ -66,7 +71,7 @@ class ConnectionPool:
         self.place = place
         self.closed = False
         self.seen = SeenStates()
-        self.transactions: WeakSet[TransactionSession] = WeakSet()  # the open transactions
+        self.transactions: WeakSet[OpenTransaction] = WeakSet()  # the open transactions
         self.handle: Callable[[], object] | None = None  # a weak reference to the pool's owner
         self._idle: deque[BoltConnection] = deque()
         self._learnt: tuple[Endpoint, ...] = ()

@@ -74,11 +74,13 @@ if TYPE_CHECKING:
     from rayft.backup import making, restore_source, restoring
     from rayft.client import ray_datasets
     from rayft.client.bulk import batch_writer, file_import, frame_import
+    from rayft.transfer import import_target
 else:
     backup_files = LazyModule("rayft.backup.files")
     batch_writer = LazyModule("rayft.client.bulk.batch_writer")
     file_import = LazyModule("rayft.client.bulk.file_import")
     frame_import = LazyModule("rayft.client.bulk.frame_import")
+    import_target = LazyModule("rayft.transfer.import_target")
     ray_datasets = LazyModule("rayft.client.ray_datasets")
     making = LazyModule("rayft.backup.making")
     restore_source = LazyModule("rayft.backup.restore_source")
@@ -495,7 +497,8 @@ class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, Server
         """
         values = {**(parameters or {}), **more}
         if not hasattr(dataset, "write_datasink"):
-            return batch_writer.write_frame(self, Frame.of(dataset), statement, values)
+            target = import_target.ImportTarget(self)
+            return batch_writer.write_frame(target.write, Frame.of(dataset), statement, values)
         return ray_datasets.write_dataset(self, dataset, statement, values, concurrency)
 
     def import_nodes(

@@ -23,17 +23,16 @@ from rayft.client.handle_result import Result
 from rayft.client.interruption import ROLLED_BACK
 from rayft.client.query_runner import QueryOptions, QueryRunner
 from rayft.client.schema import Schema, read_schema
+from rayft.client.script_steps import script_steps
 from rayft.client.statement_kinds import has_parameter
 from rayft.client.transaction_session import ENDED, TransactionSession
 from rayft.frames.frame import Frame
 from rayft.frames.subgraphs import Features, Subgraph
 
 if TYPE_CHECKING:
-    from rayft.client import scripts
     from rayft.client.bulk import batch_writer
 else:
     batch_writer = LazyModule("rayft.client.bulk.batch_writer")
-    scripts = LazyModule("rayft.client.scripts")
 
 _NO_OPTIONS = QueryOptions()
 
@@ -110,7 +109,21 @@ class Transaction:
             ValueError: the script has no statement, a command of the shell, or a transaction of its
                 own. Nothing was done.
         """
-        return scripts.run_script_in(self, script, {**(parameters or {}), **more})
+        values = {**(parameters or {}), **more}
+        steps = script_steps(script, in_transaction=True)
+        for _, statement in steps:
+            try:
+                result = self.query(statement.text, values)
+                if statement is not steps[-1][1]:
+                    result.consume()
+            except BaseException as error:
+                self._abort()
+                error.add_note(
+                    f"The script stopped at the statement in line {statement.line}, and the "
+                    "transaction is rolled back."
+                )
+                raise
+        return result
 
     def write(
         self,
@@ -130,8 +143,19 @@ class Transaction:
                 "a Dataset is written by tasks, which cannot share a transaction. Pass its "
                 "to_pandas(), or call db.write outside the transaction. Nothing was done."
             )
+
+        def write_batch(text: str, values: dict[str, Any]) -> dict[str, Any]:
+            return self._run(text, values).consume()
+
+        def roll_back(error: BaseException, rows_written: int) -> None:
+            if rows_written:
+                self._abort()
+                error.add_note("The transaction is rolled back.")
+
         values = {**(parameters or {}), **more}
-        return batch_writer.write_frame_in(self, Frame.of(frame), statement, values)
+        return batch_writer.write_batches(
+            write_batch, roll_back, Frame.of(frame), statement, values
+        )
 
     def schema(self) -> Schema:
         """Return the schema as ``Database.schema`` does, with this transaction's writes."""
@@ -243,7 +267,7 @@ class Transaction:
         self._is_in_with = True
         session.needs_commit = False
         if not session.only_reads:
-            self._block = Block(self._runner.family, session, self._lane.for_block())
+            self._block = Block(self._runner.family, session)
             self._block.enter()
 
     def _leave_body(self) -> None:

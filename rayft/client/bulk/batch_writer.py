@@ -3,18 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from rayft.bolt.versions import PROTOCOLS
 from rayft.client.bulk.progress import notebook_progress
 from rayft.client.bulk.write_summary import WriteSummary, WriteTally
 from rayft.client.parameters import ParameterError, packed
 from rayft.frames.frame import Frame
-from rayft.transfer.import_target import ImportTarget
-
-if TYPE_CHECKING:
-    from rayft.client.handle import Database
-    from rayft.client.transaction import Transaction
 
 # The size limits of one batch. The leader must finish it quickly, because other writes wait.
 BATCH_ROWS_MAX = 5_000
@@ -22,37 +17,23 @@ BATCH_BYTES_MAX: Final = 2 * 2**20
 _SAMPLE_ROWS: Final = 16  # the rows that are sampled to estimate a batch's size
 _EACH_ROW: Final = "UNWIND $rayft_rows AS row\n"
 
+# Runs a statement with its parameters, and returns the summary.
+WriteBatch = Callable[[str, dict[str, Any]], dict[str, Any]]
+
 
 def write_frame(
-    db: Database, frame: Frame, statement: str, parameters: Mapping[str, Any]
+    write_batch: WriteBatch, frame: Frame, statement: str, parameters: Mapping[str, Any]
 ) -> WriteSummary:
-    """Run a statement for a frame's rows. An error gets a note on how many were written."""
-    writer = ImportTarget(db)
+    """Write batches that each commit. An error gets a note on how many rows were written."""
 
     def note_progress(error: BaseException, done: int) -> None:
         error.add_note(f"The first {done:,} of {frame.row_count:,} rows were written before that.")
 
-    return _write(writer.write, note_progress, frame, statement, parameters)
+    return write_batches(write_batch, note_progress, frame, statement, parameters)
 
 
-def write_frame_in(
-    transaction: Transaction, frame: Frame, statement: str, parameters: Mapping[str, Any]
-) -> WriteSummary:
-    """Run a statement for a frame's rows in a transaction, which never keeps only some of them."""
-
-    def write_batch(text: str, values: dict[str, Any]) -> dict[str, Any]:
-        return transaction._run(text, values).consume()
-
-    def roll_back(error: BaseException, done: int) -> None:
-        if done:
-            transaction._abort()
-            error.add_note("The transaction is rolled back.")
-
-    return _write(write_batch, roll_back, frame, statement, parameters)
-
-
-def _write(
-    write_batch: Callable[[str, dict[str, Any]], dict[str, Any]],
+def write_batches(
+    write_batch: WriteBatch,
     on_error: Callable[[BaseException, int], None],
     frame: Frame,
     statement: str,
