@@ -114,6 +114,7 @@ def texts(elements: Any) -> list[str]:
     return [" ".join(text.split()) for text in elements.all_inner_texts()]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("user", "stops", "onward"),
     [
@@ -167,6 +168,7 @@ def test_two_nodes_are_selected_and_the_arrows_lead_the_other_way(page: Any) -> 
     assert "1 path of 1 relationship." in page.inner_text(".details")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("user", ["ada", "guest"])  # a guest may not list the indexes
 def test_the_best_match_comes_first(pages: dict[str, Any], user: str) -> None:
     page = pages[user]
@@ -187,6 +189,7 @@ def test_the_best_match_comes_first(pages: dict[str, Any], user: str) -> None:
     assert page.inner_text(".suggestions").strip() == "No node has these words."
 
 
+@pytest.mark.slow
 def test_a_large_graph_is_not_scanned_if_an_index_answers(page: Any) -> None:
     script = """async (typed) => {
         const { search, searchable } = await import('/browser/graph/search.js');
@@ -246,6 +249,7 @@ def test_a_relationship_is_corrected(page: Any, db: neo4j.Session) -> None:
     ]
 
 
+@pytest.mark.slow
 def test_a_guest_is_offered_only_the_allowed_correction(pages: dict[str, Any]) -> None:
     page = pages["guest"]
     clear(page)
@@ -280,6 +284,7 @@ def test_html_and_cypher_in_names_stay_text(page: Any, db: neo4j.Session) -> Non
     assert db.run("MATCH (a:$($odd)) RETURN properties(a)", odd=ODD).value() == [{ODD: f"{ODD}!"}]
 
 
+@pytest.mark.slow
 def test_an_integer_gets_a_scale_of_colours(page: Any) -> None:
     run_query(page, ":clear\nMATCH (a:Airport) WHERE a.elevation <= 147 RETURN a")
     page.get_by_label("Colour by").select_option("elevation")
@@ -299,6 +304,7 @@ def laid_out(
     return [complex(place["x"], place["y"]) for place in found]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("nodes", "count"), [(50, 110), (300, 900), (60, 0)])
 def test_arrows_point_right_in_layers_that_fit_the_canvas(
     page: Any, nodes: int, count: int
@@ -313,6 +319,7 @@ def test_arrows_point_right_in_layers_that_fit_the_canvas(
     assert 0.7 < (max(xs) - min(xs)) / (max(ys) - min(ys)) < 3
 
 
+@pytest.mark.slow
 def test_cycles_in_layers(page: Any) -> None:
     links = [[0, 1], [1, 2], [2, 3], [3, 1], [3, 3], [3, 4], [0, 4]]
     layers = [place.real for place in laid_out(page, "layers", [{}] * 5, links)]
@@ -321,6 +328,7 @@ def test_cycles_in_layers(page: Any) -> None:
     assert len({place.real for place in laid_out(page, "layers", [{}] * 8, clique)}) == 2
 
 
+@pytest.mark.slow
 def test_captions_wrap_at_separators(page: Any) -> None:
     script = """async (caption) => {
         const { drawCaption } = await import('/browser/picture/captions.js');
@@ -353,6 +361,7 @@ def expand(page: Any, words: str, depth: str, way: str) -> None:
     wait_for_rest(page)
 
 
+@pytest.mark.slow
 def test_expansion_to_any_depth_and_of_a_hub(pages: dict[str, Any], db: neo4j.Session) -> None:
     """The ladder has 2**39 paths and a cycle. A hidden node leads to one more part."""
     for statement in (
@@ -411,6 +420,7 @@ def assert_arrows_avoid_nodes(page: Any) -> None:
         assert distances.min() > radius - 0.1
 
 
+@pytest.mark.slow
 def test_no_arrow_crosses_a_node_or_leaves_the_canvas(page: Any, db: neo4j.Session) -> None:
     """A bill of materials, with shared parts, double links, a cycle and a loop."""
     rng = random.Random(75)
@@ -508,6 +518,7 @@ def reload_graph(page: Any) -> None:
     wait_for_rest(page)
 
 
+@pytest.mark.slow
 def test_undo_restores_the_arrangement(pages: dict[str, Any]) -> None:
     page = pages["guest"]
     before = show_routes(page)
@@ -563,6 +574,7 @@ def test_undoing_open_restores_the_switch_for_other_relationships(pages: dict[st
     assert not switch.is_checked()
 
 
+@pytest.mark.slow
 def test_layouts(page: Any) -> None:
     places = partial(laid_out, page)
     tree = [[1, 0], [1, 2], [2, 3], [2, 4]]
@@ -580,6 +592,7 @@ def test_layouts(page: Any) -> None:
     assert min(abs(a - b) for i, a in enumerate(stars) for b in stars[: i - i % 100]) > 300
 
 
+@pytest.mark.slow
 def test_charts(page: Any) -> None:
     run_query(page, ":clear\nUNWIND [['a', 30], ['b', -10], ['c', null]] AS r RETURN r[0], r[1]")
     press(page, "Chart", "tab")

@@ -19,7 +19,7 @@ from tests.servers.gateway.browser import (
     wait_for_rest,
 )
 
-pytestmark = pytest.mark.extended(needs="other programs")
+pytestmark = pytest.mark.slow
 
 MARKUP = "<img src=x onerror=document.title=1>"
 FILES = {
@@ -166,7 +166,6 @@ def test_a_small_graph_is_drawn_whole(page: Any, db: rayft.Database) -> None:
     ],
     ids=["shop", "far labels", "lone label", "star", "pairs", "no relationships"],
 )
-@pytest.mark.slow
 def test_a_sample_is_connected(page: Any, db: rayft.Database, script: str, pieces: int) -> None:
     db.run_script(script, size=400)
     counts = [[label, facts["count"]] for label, facts in db.schema().labels.items()]
@@ -192,7 +191,6 @@ def test_a_sample_is_connected(page: Any, db: rayft.Database, script: str, piece
         look(page, "connected")
 
 
-@pytest.mark.slow
 def test_a_graph_with_ten_labels_and_3000_types(page: Any, db: rayft.Database) -> None:
     db.query(
         "UNWIND range(0, 2999) AS i "

@@ -11,7 +11,7 @@ import pytest
 
 from tests.servers.gateway.browser import opened_page, wait_for_rest
 
-pytestmark = pytest.mark.extended(needs="other programs")
+pytestmark = pytest.mark.slow
 
 SECONDS_MAX = 120
 MARKUP = "</script><img src=x onerror=document.title=1>"

@@ -92,6 +92,7 @@ def test_the_first_picture_shows_its_types(page: Any) -> None:
     assert written >= 25  # of 40; the fonts differ between machines
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("nodes", "captions"),
     [
@@ -113,6 +114,7 @@ def test_one_property_captions_a_label(page: Any, nodes: list[Any], captions: li
     assert page.evaluate(script, nodes) == captions
 
 
+@pytest.mark.slow
 def test_colours_do_not_depend_on_what_a_browser_has_seen(page: Any) -> None:
     script = """async ([copy, seen]) => {
         const { styleOf } = await import(`/browser/picture/label_styles.js?${copy}`);
@@ -152,6 +154,7 @@ def test_an_error_is_marked_in_the_editor_and_ends_the_run(page: Any) -> None:
     assert page.locator(".editor .mistake").all_inner_texts() == ["wrong"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("typed", "word", "remark"),
     [
@@ -169,6 +172,7 @@ def test_a_mistake_is_marked_while_one_types(page: Any, typed: str, word: str, r
     assert "`Typed`" in newest(page).inner_text() and page.inner_text(".remark") == ""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "typed",
     [
@@ -186,6 +190,7 @@ def test_what_is_unfinished_or_has_no_plan_is_no_mistake(page: Any, typed: str) 
     assert page.evaluate(find, typed) is None
 
 
+@pytest.mark.slow
 def test_only_the_properties_of_a_variable_s_label_are_offered(page: Any) -> None:
     run_query(page, "CREATE (:Cup {size: 1, shape: 2})-[:ON {since: 3}]->(:`Big Table` {seats: 4})")
     page.locator(".sidebar").get_by_text("Big Table").wait_for()
@@ -203,6 +208,7 @@ def test_only_the_properties_of_a_variable_s_label_are_offered(page: Any) -> Non
     run_query(page, "MATCH (n:Cup|`Big Table`) DETACH DELETE n")
 
 
+@pytest.mark.slow
 def test_a_run_stops_the_one_before(page: Any) -> None:
     page.get_by_role("link", name="Query").click()
     held: list[Any] = []  # the first run gets no answer
@@ -227,6 +233,7 @@ def test_what_is_stored_stays_text(page: Any) -> None:
     assert page.title() == "Query – Rayft"
 
 
+@pytest.mark.slow
 def test_ten_thousand_rows_come_as_they_are_scrolled_to(page: Any, tmp_path: Path) -> None:
     run_query(page, "UNWIND range(1, 10000) AS x RETURN x, '=1+' + x AS formula")
     rows = newest(page).locator("tbody tr")
@@ -243,6 +250,7 @@ def test_ten_thousand_rows_come_as_they_are_scrolled_to(page: Any, tmp_path: Pat
     assert lines[10_000].strip() == "10000,'=1+10000,"
 
 
+@pytest.mark.slow
 def test_a_table_sorts_all_rows_and_tells_texts_from_numbers(page: Any) -> None:
     run_query(
         page,
@@ -256,12 +264,14 @@ def test_a_table_sorts_all_rows_and_tells_texts_from_numbers(page: Any) -> None:
     assert cells == ["2", "1499", '"1499"', "[1, 2, 3, … 765 more] Show all"]
 
 
+@pytest.mark.slow
 def test_an_earlier_result_stays_and_says_that_its_further_rows_are_gone(page: Any) -> None:
     run_query(page, "UNWIND range(1, 5000) AS x RETURN x")
     run_query(page, "RETURN 1")
     assert "The further rows were not kept" in page.locator(".frame").nth(1).inner_text()
 
 
+@pytest.mark.slow
 def test_commands(page: Any) -> None:
     run_query(page, """:param day => date('2026-01-31')\n:param {"n": 2}\nRETURN $day.year + $n""")
     assert newest(page).locator(".rows td").all_inner_texts() == ["1", "2028"]
@@ -276,6 +286,7 @@ def test_commands(page: Any) -> None:
     assert page.locator(".frame").count() == 0
 
 
+@pytest.mark.slow
 def test_another_database_is_chosen(page: Any) -> None:
     run_query(page, "CREATE DATABASE sales; USE sales CREATE (:Invoice)")
     choice, sidebar = page.get_by_label("Database", exact=True), page.locator(".sidebar")
@@ -289,6 +300,7 @@ def test_another_database_is_chosen(page: Any) -> None:
     sidebar.get_by_text("Invoice").wait_for(state="detached")
 
 
+@pytest.mark.slow
 def test_a_late_answer_does_not_replace_the_lists_of_a_later_one(page: Any) -> None:
     held: dict[str, Any] = {}
 
@@ -317,6 +329,7 @@ def test_a_late_answer_does_not_replace_the_lists_of_a_later_one(page: Any) -> N
     choice.wait_for(state="hidden")
 
 
+@pytest.mark.slow
 def test_the_changes_of_a_branch(page: Any) -> None:
     run_query(
         page,
@@ -397,6 +410,7 @@ def test_the_page_merges_only_what_it_shows(page: Any, gateway: GatewayProcess) 
     page.get_by_label("Database", exact=True).wait_for(state="hidden")
 
 
+@pytest.mark.slow
 def test_use_goes_to_a_past_state(page: Any) -> None:
     run_query(page, "ALTER DATABASE neo4j SET OPTION pastRetention 3600; CREATE (:Gone {n: 'was'})")
     run_query(page, "MATCH (g:Gone) DELETE g")
@@ -409,6 +423,7 @@ def test_use_goes_to_a_past_state(page: Any) -> None:
     run_query(page, ":use\nALTER DATABASE neo4j REMOVE OPTION pastRetention")
 
 
+@pytest.mark.slow
 def test_a_picture_has_what_was_returned_and_says_what_it_leaves_out(page: Any) -> None:
     run_query(
         page,
@@ -435,6 +450,7 @@ def test_a_picture_has_what_was_returned_and_says_what_it_leaves_out(page: Any) 
     run_query(page, "MATCH (n:Hub|Spoke) DETACH DELETE n")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("nodes", "links", "hubs"), [(21, 20, 1), (150, 0, 1), (150, 60, 17), (400, 6_000, 17)]
 )
@@ -462,6 +478,7 @@ def test_nodes_never_overlap_and_fill_the_canvas(
     assert aspect == pytest.approx(1000 / 400, rel=0.25)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("labels", "types"), [(20, 40), (30, 60)])
 def test_no_arrow_of_a_schema_passes_behind_a_node(page: Any, labels: int, types: int) -> None:
     straight, detoured = page.evaluate(
@@ -497,6 +514,7 @@ def test_no_arrow_of_a_schema_passes_behind_a_node(page: Any, labels: int, types
     assert detoured == 0 < straight
 
 
+@pytest.mark.slow
 def test_a_style_holds_in_all_views_and_a_saved_query_comes_back(page: Any) -> None:
     run_query(page, "MATCH (c:City) RETURN c")
     page.get_by_role("button", name="Save", exact=True).click()
@@ -517,6 +535,7 @@ def test_a_style_holds_in_all_views_and_a_saved_query_comes_back(page: Any) -> N
     assert faults == []
 
 
+@pytest.mark.slow
 def test_a_plan(page: Any) -> None:
     run_query(page, "PROFILE MATCH (p:Person) UNWIND range(1, 100) AS x RETURN p.name")
     assert "NodeByLabelScan" in page.locator(".plan").inner_text()
@@ -542,6 +561,7 @@ def test_the_other_views(page: Any) -> None:
     page.get_by_role("img", name="Graph of 12 nodes").wait_for()
 
 
+@pytest.mark.slow
 def test_the_lines_of_a_text_are_shown_as_lines(page: Any) -> None:
     run_query(page, r"RETURN 'a\nb' AS two, '1\n2\n3\n4\n5' AS five, 'a\\nb' AS one")
     values = newest(page).locator("tbody .value")
@@ -550,6 +570,7 @@ def test_the_lines_of_a_text_are_shown_as_lines(page: Any) -> None:
     assert values.locator(".all").inner_text() == '"1\n2\n3\n4\n5"'
 
 
+@pytest.mark.slow
 def test_the_graph_says_that_it_loads_and_tells_namesakes_apart(page: Any) -> None:
     run_query(page, "UNWIND ['a', 'b'] AS file CREATE (:Symbol {name: 'decode', n: 1, file: file})")
     page.reload()  # so that the view has no picture yet
@@ -569,6 +590,7 @@ def test_the_graph_says_that_it_loads_and_tells_namesakes_apart(page: Any) -> No
     assert sorted(details) == ["file: a", "file: b"]
 
 
+@pytest.mark.slow
 def test_the_progress_of_an_import_is_not_shown_as_data(page: Any) -> None:
     run_query(page, "CREATE (:RayftImport {import: 'slot', phase: 4}), (:Imported)")
     page.locator(".sidebar").get_by_text("Imported").wait_for()
@@ -580,6 +602,7 @@ def test_the_progress_of_an_import_is_not_shown_as_data(page: Any) -> None:
     run_query(page, "MATCH (n:RayftImport|Imported) DELETE n")
 
 
+@pytest.mark.slow
 def test_the_totals_of_a_statement(page: Any) -> None:
     run_query(page, "UNWIND [1, 2] AS counted RETURN counted; " * 3)
     page.get_by_role("link", name="Statistics").click()
@@ -589,6 +612,7 @@ def test_the_totals_of_a_statement(page: Any) -> None:
     assert row.locator("[data-heading=Rows]").inner_text() == "6"
 
 
+@pytest.mark.slow
 def test_a_job_that_fails_is_shown_until_it_is_forgotten(page: Any) -> None:
     report = '{"kind": "backup", "name": "/nightly", "state": "failed", "error": "<b>full</b>"}'
     run_query(page, f"CALL rayft.handle.report('{report}')")
@@ -603,6 +627,7 @@ def test_a_job_that_fails_is_shown_until_it_is_forgotten(page: Any) -> None:
     assert row.count() == 0
 
 
+@pytest.mark.slow
 def test_a_cluster_that_is_short_of_memory(page: Any) -> None:
     with memory_shortage(page):
         page.get_by_role("link", name="Cluster").click()
@@ -613,6 +638,7 @@ def test_a_cluster_that_is_short_of_memory(page: Any) -> None:
     page.locator(".refusal").wait_for(state="hidden")
 
 
+@pytest.mark.slow
 def test_a_server_that_does_not_answer(gateway: GatewayProcess, page: Any) -> None:
     page.get_by_role("link", name="Cluster").click()
     page.get_by_text("3 of 3 servers are up.").wait_for()
@@ -625,6 +651,7 @@ def test_a_server_that_does_not_answer(gateway: GatewayProcess, page: Any) -> No
     notice.wait_for(state="hidden")
 
 
+@pytest.mark.slow
 def test_a_page_that_was_opened_too_early(gateway: GatewayProcess, page: Any) -> None:
     early = page.context.browser.new_page()
     with intercepted(early, lambda route: route.abort()):

@@ -103,6 +103,7 @@ def test_an_action_without_an_answer_may_have_been_done(page: Any, db: rayft.Dat
     assert page.get_by_role("button", name="Merge").is_enabled()
 
 
+@pytest.mark.slow
 def test_a_correction_that_is_being_saved_offers_no_cancel(page: Any, db: rayft.Database) -> None:
     run_query(page, "MATCH (n:Item) RETURN n")
     begin_correction(page, "cancelled")
@@ -120,6 +121,7 @@ def test_a_correction_that_is_being_saved_offers_no_cancel(page: Any, db: rayft.
     assert db.query(NAME).single()[0] == "new"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("view", ["Query", "Graph"])
 def test_a_correction_reaches_the_open_results_of_its_database(
     page: Any, db: rayft.Database, view: str
@@ -151,6 +153,7 @@ def test_a_correction_reaches_the_open_results_of_its_database(
     assert '"new"' in picture.get_by_label("Details").inner_text()
 
 
+@pytest.mark.slow
 def test_an_advised_index_goes_to_the_statement_s_database(page: Any, db: rayft.Database) -> None:
     shop = db.use("shop")
     shop.query("UNWIND range(1, 200000) AS i CREATE (:Order {number: 'n' + i})")
@@ -178,6 +181,7 @@ def test_a_script_stays_in_its_database(page: Any, db: rayft.Database) -> None:
     assert counts == [3, 0]
 
 
+@pytest.mark.slow
 def test_an_import_stays_in_sight_in_another_database(
     page: Any, db: rayft.Database, tmp_path: Path
 ) -> None:
@@ -195,6 +199,7 @@ def test_an_import_stays_in_sight_in_another_database(
     assert db.query("MATCH (n:Person) RETURN n.name").single()[0] == "Ada"
 
 
+@pytest.mark.slow
 def test_a_file_that_was_mended_is_chosen_and_asked_about_again(
     page: Any, db: rayft.Database, tmp_path: Path
 ) -> None:
@@ -211,6 +216,7 @@ def test_a_file_that_was_mended_is_chosen_and_asked_about_again(
     page.get_by_text("what does 03/04/2024").wait_for()
 
 
+@pytest.mark.slow
 def test_an_answer_about_one_file_is_not_taken_for_another(
     page: Any, db: rayft.Database, tmp_path: Path
 ) -> None:

@@ -131,6 +131,7 @@ def test_the_next_user_finds_nothing_of_the_last(page: Any) -> None:
     assert page.get_by_label("Cypher query").input_value() == "RETURN 'saved-4711'"
 
 
+@pytest.mark.slow
 def test_the_next_user_is_not_told_the_last_one_s_database(page: Any, db: neo4j.Session) -> None:
     db.run("CREATE DATABASE layoffs IF NOT EXISTS").consume()
     log_in(page, "ada")
@@ -144,6 +145,7 @@ def test_the_next_user_is_not_told_the_last_one_s_database(page: Any, db: neo4j.
     assert "layoffs" not in page.content() + page.url
 
 
+@pytest.mark.slow
 def test_saved_queries_belong_to_a_user_and_not_to_a_name(page: Any, db: neo4j.Session) -> None:
     def saved_names(user: str) -> list[str]:
         log_in(page, user)
@@ -164,6 +166,7 @@ def test_saved_queries_belong_to_a_user_and_not_to_a_name(page: Any, db: neo4j.S
     assert saved_names("di") == []
 
 
+@pytest.mark.slow
 def test_logging_out_needs_no_server(page: Any) -> None:
     log_in(page, "cy")
     run_query(page, "RETURN 'r-4711' AS result")
@@ -192,6 +195,7 @@ def test_a_revoked_login_takes_its_results_along(page: Any, db: neo4j.Session, c
     assert "4711" not in page.content() and page.get_by_role("dialog").count() == 0
 
 
+@pytest.mark.slow
 def test_a_result_is_not_saved_after_the_password_has_changed(page: Any, db: neo4j.Session) -> None:
     downloads: list[Any] = []
     page.on("download", lambda download: downloads.append(download))
@@ -204,6 +208,7 @@ def test_a_result_is_not_saved_after_the_password_has_changed(page: Any, db: neo
     assert downloads == []
 
 
+@pytest.mark.slow
 def test_after_changing_one_s_own_password_the_new_one_logs_in(page: Any) -> None:
     log_in(page, "cy")
     page.locator(".sidebar").get_by_text("Person").wait_for()
@@ -226,6 +231,7 @@ def test_the_schema_shows_what_a_restricted_role_may_see(page: Any) -> None:
     assert page.locator("#notice").is_hidden()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("user", "counts"), [("ada", 3), ("cy", 0)])
 def test_only_who_sees_all_nodes_gets_their_number(page: Any, user: str, counts: int) -> None:
     log_in(page, user)
@@ -234,6 +240,7 @@ def test_only_who_sees_all_nodes_gets_their_number(page: Any, user: str, counts:
     assert page.locator(".server").get_by_text("Nodes").count() == counts
 
 
+@pytest.mark.slow
 def test_a_restricted_user_sees_servers_as_up_only_while_a_leader_answers(page: Any) -> None:
     forbidden = {"errors": [{"code": "Neo.ClientError.Security.Forbidden", "message": "No."}]}
     lost = []

@@ -79,6 +79,7 @@ def correct(page: Any, key: str, value: str) -> None:
     wait_for_rest(page)
 
 
+@pytest.mark.slow
 def test_a_script_ends_at_an_error_after_many_rows(page: Any, db: rayft.Database) -> None:
     run_query(page, "UNWIND range(1, 30000) AS x RETURN 1 / (30000 - x); CREATE (:After)")
     alert = page.locator(".frame").get_by_role("alert").inner_text()
@@ -90,6 +91,7 @@ def test_a_script_ends_at_an_error_after_many_rows(page: Any, db: rayft.Database
     assert "10,500 rows" in status and "not kept, only the first 10,000" in status
 
 
+@pytest.mark.slow
 def test_stop_says_that_committed_batches_stay(page: Any, db: rayft.Database) -> None:
     batches = "UNWIND [1, 2] AS x CALL () { CREATE (:Batch) } IN TRANSACTIONS OF 1 ROW"
     unanswered: list[Any] = []
@@ -108,6 +110,7 @@ def test_stop_says_that_committed_batches_stay(page: Any, db: rayft.Database) ->
     assert "Stopped." in alert and "finished batches" in alert
 
 
+@pytest.mark.slow
 def test_saved_files_are_the_exporter_s(page: Any, db: rayft.Database, tmp_path: Path) -> None:
     db.query("CREATE (:Saved {f: 2.0})<-[:TO {i: 9007199254740993}]-()")
     run_query(page, ALL_TYPES)
@@ -136,6 +139,7 @@ def test_saving_runs_nothing_again(page: Any, db: rayft.Database) -> None:
     assert in_file == [row[0] for row in db.query("MATCH (n:Once) RETURN n.r ORDER BY n.r")]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("body", "cause"),
     [
@@ -165,6 +169,7 @@ def test_a_correction_goes_to_the_database_of_the_result(
     assert names == ["old", "new"]
 
 
+@pytest.mark.slow
 def test_a_correction_shows_wherever_the_value_does(page: Any, db: rayft.Database) -> None:
     db.query("CREATE (:Item {name: 'one', text: $text})", text="a\r\nb\nc\rd")
     press(page, "Graph", "link")
@@ -188,6 +193,7 @@ def test_a_correction_shows_wherever_the_value_does(page: Any, db: rayft.Databas
     assert "from before the correction" in page.inner_text(".status")
 
 
+@pytest.mark.slow
 def test_an_explored_picture_loses_what_was_deleted(page: Any, db: rayft.Database) -> None:
     db.query("CREATE (:Item {name: 'a'})-[:TO]->(:Item {name: 'b'}), (:Item {name: 'c'})")
     press(page, "Graph", "link")
@@ -199,6 +205,7 @@ def test_an_explored_picture_loses_what_was_deleted(page: Any, db: rayft.Databas
     page.get_by_role("img", name="Graph of 2 nodes and 0 relationships").wait_for()
 
 
+@pytest.mark.slow
 def test_each_line_keeps_its_end(page: Any) -> None:
     original = "a\r\nb\nc\rd"
     cases = {
@@ -235,6 +242,7 @@ def test_only_what_is_shown_is_resolved_or_discarded(page: Any, db: rayft.Databa
         assert branch.query("MATCH (n:Item {i: 1}) RETURN n.x").single()[0] == "later work"
 
 
+@pytest.mark.slow
 def test_the_cluster_s_state_is_not_claimed_without_an_answer(page: Any) -> None:
     page.get_by_role("link", name="Cluster").click()
     page.get_by_text("3 of 3 servers are up.").wait_for()
