@@ -120,6 +120,7 @@ def test_plain_values_need_neither_the_driver_nor_pyarrow(tmp_path):
     run(tmp_path, PLAIN_VALUES)
 
 
+@pytest.mark.slow
 def test_a_csv_file_without_dates_needs_neither_the_driver_nor_pandas(tmp_path):
     rows = (f"p{n},né {n},{n}.5,true,p{n // 2}" for n in range(2000))
     (tmp_path / "p.csv").write_text("\n".join(["id,name,x,ok,boss", *rows]), "utf-8")
@@ -142,6 +143,7 @@ def test_each_command_is_imported_without_pyarrow(tmp_path):
     assert "cli.transfer.export_command" in run(tmp_path, program)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("module", "make"),
     [
@@ -186,11 +188,13 @@ atexit.register(db.backup, "last.backup")
 """
 
 
+@pytest.mark.slow
 def test_features_can_be_first_used_in_many_threads_and_at_exit(tmp_path):
     run(tmp_path, FIRST_USES)
     assert (tmp_path / "last.backup").exists()
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("mistake", "meant"),
     [("RETURN apoc.coll.summ([1])", "apoc.coll.sum"), ("CALL db.lables()", "db.labels")],
@@ -300,6 +304,7 @@ def test_no_module_enters_these_packages_by_a_submodule():
         assert [path for path, first in firsts.items() if first and first[1]] == []
 
 
+@pytest.mark.slow
 def test_the_kernels_of_a_server_do_not_load_pandas(tmp_path):
     program = """
         import sys

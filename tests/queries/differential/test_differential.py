@@ -68,6 +68,7 @@ def _compared(script, seeds, *prefixes):
     return sum(kinds, Counter())
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("script", [scripts.queries, scripts.pipelines])
 def test_rewrites_change_no_answer(script):
     assert _compared(script, range(3))["with rows"] > 15, "no rows cannot tell a wrong plan"
@@ -77,6 +78,7 @@ def test_counted_matches_give_the_answers_of_listed_ones():
     assert _compared(scripts.counted, range(4), *COUNTING)["with rows"] > 30
 
 
+@pytest.mark.slow
 def test_a_restricted_user_counts_what_an_administrator_counts_on_a_copy():
     kinds = Counter()
     with always_counting():
@@ -87,6 +89,7 @@ def test_a_restricted_user_counts_what_an_administrator_counts_on_a_copy():
     assert kinds["read"] > 40, kinds
 
 
+@pytest.mark.slow
 def test_each_method_for_paths_agrees_with_listing(monkeypatch):
     unused = {name for _, name in METHODS}
 

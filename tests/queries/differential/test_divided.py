@@ -133,6 +133,7 @@ def check_order(seed):
     return count
 
 
+@pytest.mark.slow
 def test_a_read_that_is_divided_unasked_keeps_the_order_of_its_rows(monkeypatch):
     monkeypatch.setattr(choice._SpeedupTrial, "judge", lambda *_: None)
     assert sum(map(check_order, range(30))) > 60

@@ -79,6 +79,7 @@ def _compare(texts, seed):
     return changed
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not _FEATURES.is_dir(), reason="no openCypher TCK: see tests/README.md")
 @pytest.mark.parametrize("seed", _SEEDS)
 def test_statements_of_the_tck(seed):
@@ -91,6 +92,7 @@ def test_statements_of_the_tck(seed):
     assert _compare([Random(seed).choice(each) for each in examples.values() if each], seed) > 400
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", _SEEDS)
 def test_statements_of_the_benchmarks(seed, monkeypatch):
     monkeypatch.syspath_prepend(_TOP / "benchmarks")

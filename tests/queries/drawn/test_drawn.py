@@ -15,6 +15,7 @@ from tests.queries.drawn.thresholds import declared, sources
 pytestmark = pytest.mark.extended(needs="subprocesses")
 
 
+@pytest.mark.slow
 def test_drawn_settings_change_no_answer(pytestconfig):
     """They run in their own process, because other tests keep chunks of the usual size."""
     # ``test_differential.py`` has recursive scripts, and the referee has a deadline.

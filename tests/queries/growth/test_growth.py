@@ -56,6 +56,7 @@ def _work(database: Database, text: str, limit: float, complaint: str) -> int:
     return work
 
 
+@pytest.mark.sampled(32)
 @pytest.mark.parametrize(("text", "local"), _STATEMENTS)
 def test_work_grows_with_the_answer(
     bare: Database, small: Database, large: Database, text: str, local: bool

@@ -110,6 +110,7 @@ def applied(root: Root, write_set: WriteSet) -> Root:
     return fork
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("kind", WRITES)
 def test_a_spread_write_costs_what_it_changes(stored: Stored, kind: str) -> None:
     write, held_max, written_max = WRITES[kind]

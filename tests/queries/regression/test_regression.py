@@ -73,6 +73,7 @@ def test_the_release_sets_the_standard(before, now, word):
     assert verdict(None, giving(now), giving(before), 1, timed=True).word == word
 
 
+@pytest.mark.slow
 def test_an_explanation_covers_one_answer_of_one_statement():
     corrected = Verdict("DIFFERS", evidence="2")
     reasons = {corrected.key("RETURN 1 + 1"): "Sums are right now."}

@@ -606,6 +606,7 @@ def test_charts(page: Any) -> None:
     assert ys[0] > ys[1] and (ys[1] - ys[0]) / (ys[2] - ys[0]) == pytest.approx(3 / 24)
 
 
+@pytest.mark.slow
 def test_a_link_carries_a_query_and_runs_nothing(page: Any, db: neo4j.Session) -> None:
     run_query(page, "CREATE DATABASE other;\n:use other\n:param {day: date('2026-01-31'), pin: 1}")
     query = "CREATE (:Linked {year: $day.year}) // <b> & 100% #ö"

@@ -177,6 +177,7 @@ def test_logging_out_needs_no_server(page: Any) -> None:
     log_in(page, "ada")
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     "change",
     [

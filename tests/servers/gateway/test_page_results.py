@@ -154,6 +154,7 @@ def test_the_exporter_refuses_what_is_no_result(page: Any, body: str, cause: str
     assert response.status == 400 and cause in response.json()["errors"][0]["message"]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     "start", ["CYPHER runtime=slotted USE `neo4j@fix`", "EXPLAIN RETURN 1; USE /**/`neo4j@fix`"]
 )
@@ -223,6 +224,7 @@ def test_each_line_keeps_its_end(page: Any) -> None:
     assert page.evaluate(script, [list(cases), original]) == list(cases.values())
 
 
+@pytest.mark.slow
 def test_only_what_is_shown_is_resolved_or_discarded(page: Any, db: rayft.Database) -> None:
     db.query("UNWIND range(1, 501) AS i CREATE (:Item {i: i})")
     with db.branch("many") as branch:

@@ -62,6 +62,7 @@ def test_rights_names_and_flags(gateway, user, name, flags, status, part) -> Non
     assert answer[0] == status and part in answer[1], answer
 
 
+@pytest.mark.slow
 def test_too_many_bad_rows_name_a_tolerance_that_the_page_takes(gateway) -> None:
     twins = b"id,name\n1,Ada\n1,Bob\n2,Cy\n2,Di\n"
     flags = "--id id --bad-tolerance"

@@ -18,6 +18,7 @@ def test_triggers_go_on_with_expiry_and_after_a_lost_leader() -> None:
     live(0, script=["create_triggers", "fire_triggers", "let_expire", "drop_triggers"])
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("seed", [0, 3])
 @pytest.mark.parametrize(
     "name", [name for name, (step, _) in STEPS.items() if step.__module__.endswith("troubles")]
@@ -26,6 +27,7 @@ def test_the_other_features_know_of_triggers(name: str, seed: int) -> None:
     live(seed, script=[name])
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     "name", ["erase_beside_large_values", "audit_deletions_by_apoc", "deny_a_function"]
 )

@@ -294,6 +294,7 @@ CASES = [
 ]
 
 
+@pytest.mark.sampled(22)
 @pytest.mark.parametrize(("way", "promise"), CASES)
 def test_a_statement(server, way, promise):
     promise(Check(server, way, promise in HANDED_OVER.get(way, ())))
@@ -347,6 +348,7 @@ def without(field, value):
         yield
 
 
+@pytest.mark.sampled(26)
 @pytest.mark.parametrize(
     ("way", "promise", "field"),
     [(w, p, field) for w, p in CASES for field in PROMISES[p] if (w, field) != ASKS_A_SERVER],

@@ -28,6 +28,7 @@ def test_a_mutation_leaves_no_trace() -> None:
     assert run_seed(4).digest == before
 
 
+@pytest.mark.slow
 def test_what_is_no_bug_is_not_found(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -46,6 +46,7 @@ QUIET = replace(
 )
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_seeds(seed: int) -> None:
     result = run_seed(seed)

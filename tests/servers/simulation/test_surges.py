@@ -26,6 +26,7 @@ def test_goodput_holds_and_no_tenant_starves(seeds: range) -> None:
         assert result.count[f"surges of {result.swarm.surge}"]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("mix", MIXES)
 @pytest.mark.parametrize(
     "seed", [0, *[pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 6)]]

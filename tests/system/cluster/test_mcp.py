@@ -37,6 +37,7 @@ async def call(client, tool, *, fails=False, **arguments):
     return result.content[0].text
 
 
+@pytest.mark.slow
 def test_several_sessions_at_once(db, tmp_path):
     mcp = pytest.importorskip("mcp")
 

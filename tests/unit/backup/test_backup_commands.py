@@ -80,6 +80,7 @@ for line in sys.stdin:
 """
 
 
+@pytest.mark.slow
 def test_a_full_disk_prints_no_traceback(address: str, tmp_path: Path) -> None:
     query = ["--query", "MATCH (a) RETURN a"]
     commands = [

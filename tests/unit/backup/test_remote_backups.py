@@ -89,6 +89,7 @@ def s3(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
     moto.stop()
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("storage", ["sftp", "s3"])
 def test_what_is_written_at_a_url_is_read_there(
     storage: str, request: pytest.FixtureRequest, cluster: list[str], capsys: Capture

@@ -105,6 +105,7 @@ def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Host]:
         yield host
 
 
+@pytest.mark.sampled(2)
 @WRONG
 @pytest.mark.parametrize("is_ranked", [True, False], ids=["now", "as release 0.8.0"])
 def test_the_newest_backups_are_kept_and_restored(
@@ -141,6 +142,7 @@ def test_a_restored_cluster_has_the_newer_backup(host: Host, wrong: int) -> None
         assert host.restored("--until=latest") == 10
 
 
+@pytest.mark.sampled(1)
 @WRONG
 @pytest.mark.parametrize("is_measured", [True, False], ids=["step", "restart"])
 def test_a_moment_is_restored_or_called_ambiguous(

@@ -176,6 +176,7 @@ def test_impossible_paths() -> None:
         structure(Path((a, b), ()))
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("dialect", DIALECTS)
 @given(columns=st.lists(st.lists(VALUES, min_size=3, max_size=3), max_size=4))
 def test_records_there_and_back(dialect: Dialect, columns: list[list[Any]]) -> None:

@@ -82,6 +82,7 @@ def test_a_script_that_cannot_run_does_nothing(db: rayft.Database, rest: str) ->
     assert steps(db) == []
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("name", ["shop", "shop.jsonl", "shop.cypher", "shop.parquet"])
 def test_an_export_can_be_imported(db: rayft.Database, tmp_path: Path, name: str) -> None:
     db.query("MATCH (c:Customer {name: 7}) SET c.name = 'Bob'")

@@ -46,6 +46,7 @@ def prices(db):
     return [row[1] for row in db.query(PRICES)]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("capture", ["OFF", "FULL"])
 @pytest.mark.parametrize(
     ("bad", "later", "kinds"),

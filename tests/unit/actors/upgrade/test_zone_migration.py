@@ -151,6 +151,7 @@ def led_by(site: Site, name: str, rules: str, *others: str) -> LittleCluster:
     return cluster
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(("rules", "later"), [("old", "new"), ("new", "old")])
 def test_the_leader_decides_what_old_values_mean_for_ever(site, rules, later):
     migrate(led_by(site, "whole", rules, later, "none"))
@@ -265,6 +266,7 @@ def test_the_past_that_release_0_10_has_migrated_keeps_its_columns(site):
         assert offsets_of_columns(ask) == ["-08:00"]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("is_saved", [False, True])
 @pytest.mark.parametrize("runs_triggers_first", [False, True])
 def test_the_first_entry_fixes_the_rules(site, monkeypatch, is_saved, runs_triggers_first):
@@ -304,6 +306,7 @@ def complete_by_the_old_rules(site: Site, name: str) -> None:
         assert copies == [["-08:00", "-08:00"]] * 40
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("name", ["amid_log", "amid_checkpoint", "after_log", "after_checkpoint"])
 def test_what_release_0_11_left_half_migrated_is_completed(site, monkeypatch, name):
     with monkeypatch.context() as paused:
@@ -314,6 +317,7 @@ def test_what_release_0_11_left_half_migrated_is_completed(site, monkeypatch, na
     complete_by_the_old_rules(site, name)
 
 
+@pytest.mark.slow
 def test_the_migration_survives_a_kill_after_each_entry(site, monkeypatch):
     monkeypatch.setattr(values, "_STEP_ROWS", 1_000)
     names = []

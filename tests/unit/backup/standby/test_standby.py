@@ -115,6 +115,7 @@ def test_the_leaders_answer_if_the_readers_do_not(handles: Any, error: Exception
         assert not any("trying again" in line for line in said)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     "error",
     [

@@ -86,6 +86,7 @@ IMPORTS: dict[str, tuple[Callable[[rayft.Database], Any], list[int]]] = {
 }
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("kind", IMPORTS)
 def test_the_same_rows_are_created_once(db: rayft.Database, intrude: Intrude, kind: str) -> None:
     call, expected = IMPORTS[kind]
@@ -120,6 +121,7 @@ LATE_RIVALS = {
 }
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("kind", LATE_RIVALS)
 @pytest.mark.parametrize("place", ["transaction", "branch"])
 @pytest.mark.parametrize("stored_rows", [0, 12])
@@ -198,6 +200,7 @@ def test_a_deleted_match_is_created(db: rayft.Database, intrude: Intrude) -> Non
     assert db.import_relationships(ROWS, "R", key="line", **ENDS).relationships_created == 1
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("write", range(3))
 @pytest.mark.parametrize("is_same_import", [False, True])
 def test_a_foreign_key_has_one_relationship(

@@ -73,6 +73,7 @@ def test_vectors_of_the_wrong_length_are_warned_of(
         assert capsys.readouterr().err.count("warning: The vector index") == 1
 
 
+@pytest.mark.sampled(1)
 def test_the_command_refreshes(
     servers: Servers, db: rayft.Database, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -93,6 +94,7 @@ def test_the_command_refreshes(
     assert size(db) == [3, 1]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("by_mapping", [False, True])
 def test_files_of_neptune(servers: Servers, db: rayft.Database, by_mapping: bool) -> None:
     Path("v.csv").write_text(

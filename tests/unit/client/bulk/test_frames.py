@@ -131,6 +131,7 @@ SIDE_BY_SIDE: dict[type, Callable[[dict[str, Any]], Any]] = {
 }
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("kind", SIDE_BY_SIDE, ids=["pandas", "polars", "arrow"])
 def test_each_kind_of_column_arrives_alike_in_every_way(db: rayft.Database, kind: type) -> None:
     cases = {f"c{n}": case for n, case in enumerate(COLUMNS) if isinstance(case[0], kind)}

@@ -100,6 +100,7 @@ def of_kind(kind: str) -> Graph:
     return graph_of(len(made), [edge[:2] for edge in edges], [edge[2] for edge in edges])
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.undrawn
 @pytest.mark.parametrize(
     ("kind", "resolution"),
@@ -122,6 +123,7 @@ def test_leiden_is_within_a_percent_of_leidenalg(kind: str, resolution: float) -
     assert networkx.community.modularity(peer, ours, resolution=resolution) >= 0.99 * expected
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.undrawn
 @pytest.mark.parametrize("name", ["leiden", "louvain"])
 @pytest.mark.parametrize("kind", ["grid", "scale-free", "loops and parallels", "scattered"])
@@ -293,6 +295,7 @@ def test_the_cores_of_a_chain_or_band_take_few_rounds(width: int, monkeypatch) -
     assert 0 < len(rounds) < 50
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("seed", range(8))
 def test_cores_of_a_band_with_loops_and_parallels_follow_their_definition(seed: int) -> None:
     rng = np.random.default_rng(seed)

@@ -115,6 +115,7 @@ def test_relationships_between_are_found_from_either_end() -> None:
         assert sorted(graph.run(text, last=last)) == sorted(p for p in pairs if p[0] <= last)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     "values",
     [

@@ -151,6 +151,7 @@ def run(target: Database, capsys: pytest.CaptureFixture[str]) -> Run:
     return run
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("source", ["Rayft", "the driver", "Neo4j"], indirect=True)
 def test_all_values_names_indexes_and_constraints(
     source: Database, target: Database, run: Run, monkeypatch: pytest.MonkeyPatch

@@ -116,6 +116,7 @@ class Scene:
         self._marked = {uid for (uid,) in db.query(MARK)}
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize(
     ("seed", "faults"),

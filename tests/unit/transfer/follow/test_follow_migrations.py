@@ -78,6 +78,7 @@ COPIES = [
 ]  # fmt: skip
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     "migrations", [RENAMES, DROPS, KEYS, COPIES], ids=["renames", "drops", "keys", "copies"]
 )
@@ -172,6 +173,7 @@ def test_a_migration_goes_on_at_the_step_where_it_was_interrupted(db, source, mo
     assert rows(db, "MATCH (n:Order) RETURN DISTINCT n.mine") == [["Customer"]]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     "change",
     [

@@ -79,6 +79,7 @@ ALTER TABLE customers ADD diary days DEFAULT '{(glad)}'
 WORDS = "ALTER TABLE customers ADD letters int GENERATED ALWAYS AS (length(name || bio)) STORED"
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("before", "change", "reason"),
     [
@@ -117,6 +118,7 @@ UNLOGGED = "ALTER TABLE part SET UNLOGGED; INSERT INTO part VALUES (2, '2');"
 LOGGED = "ALTER TABLE part SET LOGGED"
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     "tables",
     [KEYED_PARTS.format("text"), KEYED_PARTS.format("int"), ALL_TABLES],

@@ -10,6 +10,7 @@ from rayft.graph.cypher.codegen import policy
 pytestmark = pytest.mark.extended(needs="whole servers")
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("statement", "way"),
     [

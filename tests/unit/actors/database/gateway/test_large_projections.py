@@ -86,6 +86,7 @@ def before_each_part(monkeypatch: pytest.MonkeyPatch, hook: Callable[[int], None
     monkeypatch.setattr(split_changes, "_apply", hooked)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("text", [NATIVE, BY_ROWS], ids=["native", "by rows"])
 def test_algorithms_read_all_of_it(session: neo4j.Session, text: str) -> None:
     session.run(text).consume()

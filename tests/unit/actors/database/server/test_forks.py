@@ -74,6 +74,7 @@ def restore_all(cluster, older, *, lost_starts=0):
         restore(cluster.servers[one], saved[one])
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("writes", [0, 2, 9])
 @pytest.mark.parametrize("lost_starts", [0, 1, 3])
 @pytest.mark.parametrize("boots_again", [False, True])

@@ -76,6 +76,7 @@ def test_nobody_is_preferred_who_could_not_lead(monkeypatch: pytest.MonkeyPatch)
     assert waits_for(cluster, 2, 60)
 
 
+@pytest.mark.slow
 def test_servers_that_disagree_do_not_go_on_for_ever() -> None:
     cluster = LittleCluster()
     for server in cluster.servers.values():

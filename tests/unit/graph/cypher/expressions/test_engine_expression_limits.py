@@ -257,6 +257,7 @@ each_subject = pytest.mark.parametrize(
 )
 
 
+@pytest.mark.sampled(57)
 @each_subject
 def test_operators_keep_the_limits(subject, monkeypatch):
     monkeypatch.setattr(Engine, "code_generation", NEVER)

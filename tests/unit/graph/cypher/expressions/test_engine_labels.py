@@ -273,6 +273,7 @@ _KEYS = st.tuples(
 )
 
 
+@pytest.mark.slow
 @pytest.mark.undrawn
 @settings(max_examples=60, deadline=None)
 @given(st.lists(_KEYS, max_size=7), st.booleans(), st.booleans())

@@ -75,6 +75,7 @@ def agree(text, scalar, a, b):
     assert same(found, naive), (found, naive)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("operator", [*SCALAR_COMPARISONS])
 @given(columns())
 def test_comparisons(operator, pair):
@@ -168,6 +169,7 @@ TEXTS = [
 ]
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("text", TEXTS)
 @given(columns(kinds=("small", "float")))
 def test_a_chunk_gives_what_its_rows_give(text, pair):

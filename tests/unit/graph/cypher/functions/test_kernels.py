@@ -241,6 +241,7 @@ def test_each_kernel_belongs_to_a_function_or_an_operator():
     }
 
 
+@pytest.mark.sampled(7)
 @pytest.mark.parametrize("function", functions_with_kernels(), ids=lambda function: function.name)
 def test_a_kernel_equals_its_function(function, answered):
     rng = Random(function.name)
@@ -285,6 +286,7 @@ def usual_columns(function):
     return [first, *["marks"] * max(function.min_args - 1, 1)]
 
 
+@pytest.mark.sampled(9)
 @pytest.mark.parametrize(
     "function",
     [
@@ -349,6 +351,7 @@ RESULTS = [
 ]
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("result", RESULTS)
 def test_operators_and_clauses_take_columns_in_buffers(result):
     rng = Random(result)
@@ -405,6 +408,7 @@ SHORTCUTS = [
 ]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("module", "name", "columns", "result"), SHORTCUTS, ids=range(len(SHORTCUTS))
 )
@@ -433,6 +437,7 @@ def pair_graph(name):
     return made
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     "function",
     [each for each in functions_with_kernels() if each.kernel in distance_kernels.KERNELS],
@@ -454,6 +459,7 @@ def test_a_distance_reads_the_strings_of_pairs_once(function, answered, monkeypa
                 assert (len(read), answered[function.kernel, 2]) == (2, 4), arguments
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("kernel", "result"),
     [

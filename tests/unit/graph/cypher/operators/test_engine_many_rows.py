@@ -82,6 +82,7 @@ def _paths(graph: Graph, text: str) -> list[Any]:
     return sorted(found)
 
 
+@pytest.mark.sampled(8)
 @pytest.mark.parametrize("bound", ["a", "b", "a), (b"])
 @pytest.mark.parametrize(
     "search",
@@ -122,6 +123,7 @@ def test_paths_come_in_the_order_of_their_rows() -> None:
     assert ids == sorted(ids) and len(ids) > 40
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("selector", ["SHORTEST 1", "SHORTEST 2", "ALL SHORTEST"])
 @pytest.mark.parametrize(
     "pattern",
@@ -223,6 +225,7 @@ def _written(text: str, policy: Policy, prefix: str = "") -> Any:
     return answer, counters, sorted(map(repr, plain(contents)))
 
 
+@pytest.mark.sampled(7)
 @pytest.mark.parametrize("text", [*_TOGETHER, *_IN_PIECES, *_OTHERS])
 def test_many_rows_write_what_one_after_another_writes(text: str) -> None:
     assert _written(text, PIECES) == _written(text, NEVER, "CYPHER optimizer=off ")

@@ -43,6 +43,7 @@ def _graph(people=PEOPLE, **limits):
     return graph
 
 
+@pytest.mark.sampled(9)
 @pytest.mark.parametrize("counts", [True, False])
 @pytest.mark.parametrize(
     "text",

@@ -221,6 +221,7 @@ def _in_order(row: Any) -> Any:
     return [sorted(v.items()) if isinstance(v, dict) else v for v in plain(row)]
 
 
+@pytest.mark.sampled(16)
 @pytest.mark.parametrize("text", WRITES)
 @settings(max_examples=6, deadline=None)
 @given(values=st.lists(st.integers(1, 5), max_size=6))

@@ -84,6 +84,7 @@ def outcome(graph, text, rows, denial=None):
     return answer, sorted(map(shown, nodes)), sorted(map(shown, links))
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("call", CALLS)
 def test_a_batch_equals_its_rows_in_turn(call):
     rng = Random(call)

@@ -265,6 +265,7 @@ def _random_step(rng, root, width):
     return step
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.undrawn
 @pytest.mark.parametrize("is_closed", [False, True])
 @pytest.mark.parametrize("width", [1, 20])

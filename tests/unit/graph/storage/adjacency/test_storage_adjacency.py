@@ -97,6 +97,7 @@ class Modelled:
             assert sorted(between) == sorted(one for one, end in pairs if end == self.nodes[1])
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("seed", "first_id"),
     [(0, 0), (1, 2**31 - 2_000), (2, 2**40)]
@@ -125,6 +126,7 @@ def test_a_random_history_in_both_versions(seed: int, first_id: int, monkeypatch
             graph.check(rng.choice(["out", "in", "both"]), types)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("seed", range(4))
 def test_a_relationship_that_comes_back_is_listed_once(seed: int, monkeypatch) -> None:
     monkeypatch.setattr(groups, "_TAIL_MAX", 1_024 if seed % 2 else 40)
@@ -265,6 +267,7 @@ def test_a_node_in_many_rows_is_searched_for_self_loops_once(monkeypatch) -> Non
     assert len(expanded) <= 2
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("seed", range(3))
 def test_degrees_that_are_counted_in_small_batches(seed, monkeypatch) -> None:
     count_in_batches(monkeypatch, 5)

@@ -50,6 +50,7 @@ def check(root: Root, model: IntArray, ids: IntArray) -> None:
     assert root.table.count == root.relationship_columns.count(0) == np.count_nonzero(model)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("seed", range(4))
 def test_each_state_keeps_its_cells(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(chunked, "_HELD_CELLS_MAX", 300)
@@ -131,6 +132,7 @@ def test_a_patch_follows_its_block_to_another_file() -> None:
     assert all(chunk.extent and not chunk.extent.moved for chunk in root.table.chunks.values())
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("is_stored", [False, True])
 @pytest.mark.parametrize("is_late", [False, True], ids=["before storing", "before adopting"])
 def test_chunks_that_are_written_during_each_checkpoint_leave_the_heap(

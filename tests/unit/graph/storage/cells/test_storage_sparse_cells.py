@@ -143,6 +143,7 @@ def labels_in_turn() -> WriteSet:
     return write_set
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     "write", [keys_by_day, one_wide_node, labels_in_turn, lambda: keys_by_day(keys=7)]
 )

@@ -211,6 +211,7 @@ def _check_lookups(rng: random.Random, root: Root, model: Model, index: IndexInf
     assert root.index_size(index) == sum(values[0] is not None for values in model.values())
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("seed", range(4))
 def test_random_histories_with_forks(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     change(monkeypatch, drawn(seed, "storage.index", "storage.reading", "storage.base.layers"))

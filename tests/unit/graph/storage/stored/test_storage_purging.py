@@ -72,6 +72,7 @@ def with_deleted_secret(node: int, secret: int, store: BlockStore) -> bytes:
     return store.write(root)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("node", "secrets", "version"),
     [

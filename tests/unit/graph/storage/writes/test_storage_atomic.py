@@ -83,6 +83,7 @@ def contents(root: Root) -> list[Any]:
     return [digest(root), lists, entries, root.dangling]
 
 
+@pytest.mark.sampled(5)
 @pytest.mark.parametrize("earlier", [0, 2])
 @pytest.mark.parametrize(
     "text",

@@ -42,6 +42,7 @@ def new_user(site, *privileges):
     return name
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("pattern", ["(n:Doc)", "()-[n:SELF]->()"])
 @pytest.mark.parametrize(
     "condition",

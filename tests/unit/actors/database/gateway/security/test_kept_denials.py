@@ -218,6 +218,7 @@ def groups() -> Iterator[Groups]:
         yield one
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("on_home", [False, True])
 @pytest.mark.parametrize(
     "seed", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 20))]

@@ -228,6 +228,7 @@ def test_an_archive_keeps_the_log_unless_it_was_given_up(
     assert ("archived" in str(holders)) == bool(secrets_in(tmp_path)) == (not days)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("is_killed", [False, True])
 def test_no_server_waits_for_an_archive_that_has_stopped(
     is_killed: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -423,6 +424,7 @@ def test_a_file_that_others_use_is_copied_and_stays_as_it_is(
         assert hash(copy.read_bytes()) == hash(before)  # a diff of the bytes takes minutes
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("fault", ["no holes", "refused", "ignored", "stopped"])
 def test_an_erasure_is_complete_although_punching_has_failed(
     cluster: LittleCluster, tmp_path: Path, large: Path, fault: str, monkeypatch: pytest.MonkeyPatch
@@ -467,6 +469,7 @@ def test_a_file_that_gets_holes_before_it_is_locked_counts_as_removed(
         assert bytes(files.map("old").view) == b"deadlive"
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("isolation", ["snapshot", "serializable"])
 @pytest.mark.parametrize("statement_count", [1, 40])
 def test_open_transactions_outlast_an_erasure_and_keep_their_conflicts(

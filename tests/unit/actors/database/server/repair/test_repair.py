@@ -99,6 +99,7 @@ def digests(server: Server) -> dict[str, bytes]:
     return {one.name: digest(one.view()) for one in server.machine.replica.databases}
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("part", ["top", "texts"])
 @pytest.mark.parametrize("moments", ["same", "same, and a logged write", "different"])
 def test_three_damaged_servers_repair_each_other(
@@ -273,6 +274,7 @@ def harm(server: Server, what: str) -> None:
         disk.remove(manifest if what == "no manifest" else newest)
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("size", [1, 3])
 @pytest.mark.parametrize("what", ["head", "manifest", "no manifest", "table", "catalog"])
 def test_what_all_databases_need_is_stored_twice(

@@ -90,6 +90,7 @@ HIDING = Restrictions(
 )
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("phase", "hidden"), [("before", None), ("after", None), ("before", HIDING)]
 )
@@ -146,6 +147,7 @@ READERS = [
 ]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("statement", READERS, ids=range(len(READERS)))
 def test_a_trigger_writes_the_same_from_columns(statement: str) -> None:
     def states(rows_min: int) -> list[Any]:
@@ -224,6 +226,7 @@ def captured_events(machines: Machines) -> list[Any]:
     return [(*position, described(event)) for *position, _, event in captured]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("constraints", [(), KEYS], ids=["no keys", "keys"])
 @pytest.mark.parametrize("mode", ["FULL", "DIFF"])
 def test_before_images_are_the_same_as_columns(mode, constraints, monkeypatch) -> None:

@@ -122,6 +122,7 @@ HELD = {
 }
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("long", HELD)
 def test_only_writes_that_disturb_a_long_one_wait_and_the_outcome_is_serial(long: str) -> None:
     held = set()
@@ -161,6 +162,7 @@ IMPORT_HOLDS = {
 }
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("kind", IMPORT_HOLDS)
 def test_a_batch_of_an_import_holds_up_only_the_writes_that_concern_it(kind: str) -> None:
     text = "CALL rayft.import.merge($rows, $check) YIELD first CREATE (:Done) RETURN first"

@@ -476,6 +476,7 @@ def run_history(seed, monkeypatch):
     return outcome
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     "first", [0, 15, *(pytest.param(n, marks=pytest.mark.slow) for n in range(30, 300, 15))]
 )

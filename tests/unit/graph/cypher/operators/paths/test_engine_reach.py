@@ -57,6 +57,7 @@ def _least_lengths(
     return sorted((*ends, length) for ends, length in found.items())
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("seed", range(4))
 def test_ends_and_least_lengths_are_those_of_the_trails(
     seed: int, monkeypatch: pytest.MonkeyPatch

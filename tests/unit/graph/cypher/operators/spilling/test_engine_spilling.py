@@ -133,6 +133,7 @@ def compare(graph, monkeypatch, seed):
     return files.count > 0
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     "seeds",
     [
@@ -150,6 +151,7 @@ LONG = "UNWIND range(1, 3000) AS i WITH i, $text + i AS s "
 SORT = MANY + "WITH i, k ORDER BY k SKIP 79995 RETURN i"
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     "text",
     [

@@ -92,6 +92,7 @@ _DEPENDENT = [
 ]
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("write", _INDEPENDENT + _DEPENDENT)
 def test_shared_work_leaves_the_graph_of_the_definition(write):
     outcomes = []
