@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING
 from rayft._lazy_modules import import_lazily as _import_lazily
 
 if TYPE_CHECKING:
-    from rayft.client.public_names import *
-    from rayft.client.public_names import open as open
+    from rayft.handle.public_names import *
+    from rayft.handle.public_names import open as open
 
     __version__: str
 
@@ -67,6 +67,6 @@ if not TYPE_CHECKING:  # a type checker would accept any name
         if name not in __all__ and name != "open":
             raise AttributeError(f"module 'rayft' has no attribute {name!r}")
         _import_lazily("rayft.actors.platform.program_exit").import_executors()
-        public_names = _import_lazily("rayft.client.public_names")
+        public_names = _import_lazily("rayft.handle.public_names")
         globals().update({public: getattr(public_names, public) for public in public_names.__all__})
         return globals()[name]

@@ -16,7 +16,7 @@ from rayft.bolt import status as codes
 from rayft.graph.errors import ErrorText, code_of
 
 if TYPE_CHECKING:
-    from rayft.client.handle import Database
+    from rayft.client.base_handle import BaseHandle
 
 LIST_JOBS: Final = "CALL rayft.cluster.jobs()"
 FORGET_JOB: Final = "CALL rayft.cluster.forgetJob($job)"
@@ -42,7 +42,7 @@ class JobReporter:
 
     def __init__(
         self,
-        db: Database,
+        db: BaseHandle,
         describe: Callable[[], JobReport | None],
         warn: Callable[[str], None],
     ) -> None:

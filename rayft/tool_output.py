@@ -2,7 +2,7 @@
 
 A tool neither prints nor prompts. It names an option by its flag, such as ``--no_users``, and each
 caller spells that for its own users: the command in ``cli/terminal.py``, and the handle in
-``client/program_output.py``.
+``handle/program_output.py``.
 """
 
 import shlex

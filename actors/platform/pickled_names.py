@@ -5,7 +5,7 @@ import pickle
 from typing import Any
 
 # The former modules and packages that stored functions can name, and where their names are now.
-# The first entry that fits counts.
+# Each entry that fits is applied, in this order.
 _MOVED = {
     "actors.backup_file": "rayft.actors.database.storage.backup_file",
     "actors.backup_transfer": "rayft.backup.files",
@@ -23,6 +23,11 @@ _MOVED = {
     "rayft.actors.storage.backup_file": "rayft.actors.database.storage.backup_file",
     "rayft.actors.tools.data_frames": "rayft.frames",
     "rayft.actors.tools": "rayft",
+    "rayft.client.branch": "rayft.handle.branch",
+    "rayft.client.bulk.import_summary": "rayft.handle.bulk.import_summary",
+    "rayft.client.connecting": "rayft.handle.connecting",
+    "rayft.client.follow_methods": "rayft.handle.follow_methods",
+    "rayft.client.handle": "rayft.handle.database",
 }
 
 
@@ -30,7 +35,7 @@ class _Unpickler(pickle.Unpickler):
     def find_class(self, module: str, name: str) -> Any:
         for former, present in _MOVED.items():
             if f"{module}.".startswith(f"{former}."):
-                return super().find_class(present + module.removeprefix(former), name)
+                module = present + module.removeprefix(former)
         return super().find_class(module, name)
 
 

@@ -21,7 +21,7 @@ from rayft.client.errors import QueryError
 from rayft.graph.errors import ErrorText
 
 if TYPE_CHECKING:
-    from rayft.client.handle import Database
+    from rayft.client.base_handle import BaseHandle
 
 
 class SavedAccess:
@@ -30,7 +30,9 @@ class SavedAccess:
     Methods raise ``BackupRefused``, and pass on the handle's errors.
     """
 
-    def __init__(self, contents: BackupContents, db: Database, *, with_users: bool = False) -> None:
+    def __init__(
+        self, contents: BackupContents, db: BaseHandle, *, with_users: bool = False
+    ) -> None:
         self._manifest = manifest = contents.manifest
         self._cluster_id = (manifest or contents.head).cluster_id
         self._db = db
@@ -168,7 +170,7 @@ class SavedAccess:
         return send_access(self._db, request)
 
 
-def send_access(db: Database, request: AccessRequest) -> AccessReport:
+def send_access(db: BaseHandle, request: AccessRequest) -> AccessReport:
     """Run RESTORE DATABASE ACCESS. Raises ``BackupRefused``, and the handle's errors."""
     # After a change of leader, the answer may be only "done", without a report. The request is
     # safe to repeat, so it is sent once more.

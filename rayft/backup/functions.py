@@ -14,18 +14,23 @@ from rayft.client.errors import QueryError
 from rayft.graph.errors import ErrorText
 
 if TYPE_CHECKING:
-    from rayft.client.handle import Database
+    from rayft.client.base_handle import BaseHandle
 
 _CALL = "CALL rayft.handle.restoreFunction($name, $registration, $replace, $dry_run)"
 # Takes a handle, and gives one over which its cluster accepts functions, if there is one.
-type Trusting = Callable[[Database], AbstractContextManager[Database]]
+type Trusting = Callable[[BaseHandle], AbstractContextManager[BaseHandle]]
 
 
 class SavedFunctions:
     """Restores functions. With ``replace``, they may take the place of others of the same name."""
 
     def __init__(
-        self, registrations: Mapping[str, bytes], db: Database, trusting: Trusting, *, replace: bool
+        self,
+        registrations: Mapping[str, bytes],
+        db: BaseHandle,
+        trusting: Trusting,
+        *,
+        replace: bool,
     ) -> None:
         self._registrations = registrations
         self._db = db

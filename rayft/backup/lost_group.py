@@ -33,7 +33,7 @@ from rayft.backup.upload import Uploader
 from rayft.graph.errors import ErrorText
 
 if TYPE_CHECKING:
-    from rayft.client.handle import Database
+    from rayft.client.base_handle import BaseHandle
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,7 +88,7 @@ class GroupArchive(ExitStack):
 
 
 def restore_lost_group(
-    archive: GroupArchive, db: Database, report: Callable[[str], None], progress: ShowProgress
+    archive: GroupArchive, db: BaseHandle, report: Callable[[str], None], progress: ShowProgress
 ) -> None:
     """Drop the lost group, and restore its databases from the archive.
 
@@ -129,7 +129,7 @@ def restore_lost_group(
         raise PartlyRestored(f"not all databases were restored: {'. '.join(problems)}")
 
 
-def _databases(db: Database) -> Iterator[DatabaseRecord]:
+def _databases(db: BaseHandle) -> Iterator[DatabaseRecord]:
     """Yield the cluster's databases with their creation times, which the archive uses as ids."""
     rows = in_system(db, "SHOW DATABASES YIELD name, creationTime")
     times = {name: created.to_native() for name, created in rows if created is not None}
@@ -141,7 +141,7 @@ def _restore(
     found: _ArchivedDatabase,
     present: DatabaseRecord,
     former: DatabaseRecord,
-    db: Database,
+    db: BaseHandle,
     progress: ShowProgress,
 ) -> None:
     """Upload a graph with its branches, then restore the access mode and status of ``former``."""

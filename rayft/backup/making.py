@@ -27,7 +27,7 @@ from rayft.graph.errors import ErrorText
 from rayft.tool_output import ToolOutput
 
 if TYPE_CHECKING:
-    from rayft.client.handle import Database
+    from rayft.client.base_handle import BaseHandle
 
 
 class IncompleteBackup(RayftError):
@@ -77,7 +77,7 @@ class BackupMaker:
     """Makes backups through a handle. The methods raise ``BackupRefused``, and its errors."""
 
     def __init__(
-        self, db: Database, options: BackupOptions, output: ToolOutput, *, repeats: bool = False
+        self, db: BaseHandle, options: BackupOptions, output: ToolOutput, *, repeats: bool = False
     ) -> None:
         """With ``repeats``, all errors are ``BackupRefused``, after which a schedule goes on."""
         self._db = db

@@ -13,7 +13,7 @@ from rayft.actors.database.databases.directory import (
 )
 
 if TYPE_CHECKING:
-    from rayft.client.handle import Database
+    from rayft.client.base_handle import BaseHandle
     from rayft.client.handle_result import Record
     from rayft.graph.storage.cdc import change_log
 else:
@@ -29,22 +29,22 @@ def system_of(group: int) -> str:
     return f"{SYSTEM_DATABASE}@{group}" if group else SYSTEM_DATABASE
 
 
-def in_system(db: Database, statement: str, **values: Any) -> list[Record]:
+def in_system(db: BaseHandle, statement: str, **values: Any) -> list[Record]:
     """Run a statement in the database ``system``, and return its rows."""
     return db.use(SYSTEM_DATABASE).query(statement, values).all()
 
 
-def check_server(db: Database, server: str = "The server") -> None:
+def check_server(db: BaseHandle, server: str = "The server") -> None:
     """Raise ``ServerTooOld``. Each release answers without a leader."""
     check_release(db.use(SYSTEM_DATABASE).query("SHOW VERSION", read=True).all()[0][0], server)
 
 
-def further_groups(db: Database) -> list[int]:
+def further_groups(db: BaseHandle) -> list[int]:
     """The numbers of all groups but the first."""
     return [row["group"] for row in db.query("SHOW GROUPS") if row["group"]]
 
 
-def read_directory(db: Database) -> DatabaseDirectory:
+def read_directory(db: BaseHandle) -> DatabaseDirectory:
     """List the databases with SHOW DATABASES. Their numbers are local, not the servers' own."""
     rows = {row["name"]: row for row in in_system(db, "SHOW DATABASES YIELD *")}
     rows.pop(SYSTEM_DATABASE, None)

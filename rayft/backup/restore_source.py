@@ -26,7 +26,7 @@ from rayft.backup.unused_log import dropped_with_their_groups, later_writes
 from rayft.tool_output import ToolOutput
 
 if TYPE_CHECKING:
-    from rayft.client.handle import Database
+    from rayft.client.base_handle import BaseHandle
 
 
 @contextmanager
@@ -103,7 +103,7 @@ def _warn_of_unused_log(
 
 
 def restore_state(
-    db: Database,
+    db: BaseHandle,
     state: SavedBackup | GroupArchive,
     options: RestoreOptions,
     output: ToolOutput,

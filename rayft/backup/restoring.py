@@ -52,7 +52,7 @@ from rayft.client.errors import QueryError
 from rayft.graph.errors import ErrorText
 
 if TYPE_CHECKING:
-    from rayft.client.handle import Database
+    from rayft.client.base_handle import BaseHandle
 
 NEVER_SAVED = "past states, captured changes"
 _PARTS = ("users", "branches", "functions")
@@ -127,7 +127,7 @@ class RestoreSummary:
 
 def restore_backup(
     backup: SavedBackup,
-    db: Database,
+    db: BaseHandle,
     choice: RestoreOptions,
     progress: ShowProgress = lambda done, size: None,
     trusting: Trusting = nullcontext,
@@ -232,7 +232,7 @@ class _RestoreRun:
     def __init__(
         self,
         contents: BackupContents,
-        db: Database,
+        db: BaseHandle,
         choice: RestoreOptions,
         progress: ShowProgress,
         trusting: Trusting,

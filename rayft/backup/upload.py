@@ -25,7 +25,7 @@ from rayft.client.errors import NotReachable, QueryError
 from rayft.graph.errors import ErrorText
 
 if TYPE_CHECKING:
-    from rayft.client.handle import Database
+    from rayft.client.base_handle import BaseHandle
 
 # The approximate limit on the uncompressed size of one RESTORE DATABASE PART. The leader verifies a
 # part's blocks between two writes.
@@ -65,7 +65,7 @@ class Uploader:
         self._sent_bytes = 0
 
     @_nothing_done()
-    def check(self, db: Database, branches: Sequence[DatabaseRecord] = ()) -> None:
+    def check(self, db: BaseHandle, branches: Sequence[DatabaseRecord] = ()) -> None:
         """Begin a restore and cancel it, so that a refusal is raised early."""
         db.query("RESTORE DATABASE CANCEL", {"restore": self._begin(db, "", branches)})
         self._is_checked = True
@@ -73,7 +73,7 @@ class Uploader:
     def send(
         self,
         graph: SavedGraph,
-        db: Database,
+        db: BaseHandle,
         branches: Sequence[DatabaseRecord] = (),
         branch_graphs: Iterable[SavedGraph] = (),
         *,
@@ -97,14 +97,16 @@ class Uploader:
 
     @_nothing_done()
     def _begin(
-        self, db: Database, uuid: str, branches: Sequence[DatabaseRecord], ttl: bool | None = None
+        self, db: BaseHandle, uuid: str, branches: Sequence[DatabaseRecord], ttl: bool | None = None
     ) -> str:
         """Begin a restore, and return its name."""
         values: dict[str, Any] = {"replace": self._replace, "blocks": uuid, "ttl": ttl}
         values |= {"follows": self._follows, "branches": json.encode(branches)}
         return str(db.query("RESTORE DATABASE BEGIN", values).all()[0][0])
 
-    def _send(self, db: Database, restore: str, parts: Iterator[bytes], tops: list[bytes]) -> None:
+    def _send(
+        self, db: BaseHandle, restore: str, parts: Iterator[bytes], tops: list[bytes]
+    ) -> None:
         try:
             for sent in _send_parts(db, restore, parts, Pace(limits.RESTORE_PARTS_JOINED_MAX)):
                 self._sent_bytes += sent
@@ -136,7 +138,7 @@ def _with_branches(
     yield lasts[0]
 
 
-def _send_parts(db: Database, restore: str, parts: Iterator[bytes], pace: Pace) -> Iterator[int]:
+def _send_parts(db: BaseHandle, restore: str, parts: Iterator[bytes], pace: Pace) -> Iterator[int]:
     """Send parts, several in one request if the cluster is far away, and yield the bytes sent."""
     offset = 0
     while some := list(islice(parts, pace.scale)):
@@ -154,12 +156,12 @@ def _send_parts(db: Database, restore: str, parts: Iterator[bytes], pace: Pace) 
 
 
 @_nothing_done()
-def _try_part(db: Database, values: dict[str, Any]) -> Any:
+def _try_part(db: BaseHandle, values: dict[str, Any]) -> Any:
     """Send a part once. Returns "done", or the reason for which the servers cannot take it yet."""
     return db.query("RESTORE DATABASE PART", values).all()[0][0]
 
 
-def _send_part(db: Database, values: dict[str, Any]) -> None:
+def _send_part(db: BaseHandle, values: dict[str, Any]) -> None:
     deadline = time.monotonic() + WAIT_SECONDS_MAX
     while (result := _try_part(db, values)) != "done":
         if time.monotonic() >= deadline:

@@ -47,9 +47,9 @@ from rayft.cli.job_table import FORGET_HINT, job_lines
 from rayft.cli.rolling_restart import MEMBERS, restart_servers
 from rayft.cli.subcommand import NOT_DONE_STATUS, Subcommand
 from rayft.cli.text_table import table_lines
-from rayft.client.handle import Database
 from rayft.graph.cypher.syntax import commands as c
 from rayft.graph.errors import code_of
+from rayft.handle.database import Database
 from rayft.job_reporter import LIST_JOBS
 
 if TYPE_CHECKING:

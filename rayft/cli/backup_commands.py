@@ -60,7 +60,7 @@ from rayft.cli.stop_signals import run_until_stopped
 from rayft.cli.subcommand import Subcommand
 from rayft.cli.terminal import Terminal
 from rayft.client.cluster_address import holds_database
-from rayft.client.handle import Database
+from rayft.handle.database import Database
 
 _UNITS = {"m": "minutes", "h": "hours", "d": "days", "w": "weeks"}
 _DURATION = re.compile(r"([1-9]\d{0,4})([mhdw])")

@@ -15,7 +15,7 @@ from rayft.backup.job_progress import JobProgress
 from rayft.backup.locations import Location
 from rayft.backup.making import BackupStart
 from rayft.backup.remote_directory import system_of
-from rayft.client.handle import Database
+from rayft.handle.database import Database
 from rayft.job_reporter import JobReporter
 
 

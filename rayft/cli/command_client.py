@@ -28,7 +28,6 @@ from rayft.actors.launch.flags import flags
 from rayft.backup.remote_directory import check_server
 from rayft.bolt import status as codes
 from rayft.cli.subcommand import NOT_DONE_STATUS
-from rayft.client import connecting
 from rayft.client.bolt_connection import BoltConnection, ConnectionLost, Endpoint, Refused
 from rayft.client.cluster_address import (
     ADDRESS_VARIABLES,
@@ -45,9 +44,10 @@ from rayft.client.cluster_address import (
 from rayft.client.connection_pool import ConnectionPool, JobPool
 from rayft.client.discovery import Fixed, place_at, token_of
 from rayft.client.errors import NotReachable, QueryError
-from rayft.client.handle import Database
 from rayft.client.parameters import ParameterError
 from rayft.graph.errors import ErrorText
+from rayft.handle import connecting
+from rayft.handle.database import Database
 
 if TYPE_CHECKING:
     from rayft.actors.launch.in_process import directory_sharing

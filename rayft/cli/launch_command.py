@@ -491,7 +491,7 @@ def _supervise(
             report(f"server {leader} leads (term {term})")
             supervisor.wait_until_applied()
             if plan.grows:
-                from rayft.client.cluster_growth import grow
+                from rayft.handle.cluster_growth import grow
 
                 grow(plan, report, stopped)
             supervisor.report_notice(NOTICE_SECONDS_MAX)

@@ -15,7 +15,7 @@ from rayft.backup.remote_directory import further_groups, system_of
 from rayft.cli.command_client import address_option, connected
 from rayft.cli.subcommand import NOT_DONE_STATUS, Subcommand
 from rayft.cli.text_table import table_lines
-from rayft.client.handle import Database
+from rayft.handle.database import Database
 
 ROUNDS = 5
 SECONDS_MAX = 20.0

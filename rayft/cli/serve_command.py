@@ -12,7 +12,7 @@ from rayft.actors.base.config import PORT_MAX
 from rayft.cli.command_client import in_background, is_new, password_in
 from rayft.cli.stop_signals import run_until_stopped
 from rayft.cli.subcommand import Subcommand
-from rayft.client.handle import Database
+from rayft.handle.database import Database
 
 PASSWORD_BYTES = 16
 

@@ -1,1 +1,1 @@
-"""The Python handle: what ``rayft.connect()`` returns."""
+"""Connections to a database, statements, transactions and errors. The tools build on these."""

@@ -25,6 +25,7 @@ from rayft.bolt import status as codes
 from rayft.bolt.framing import Deframer
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.notifications import NO_ROWS, OMITTED, ROWS, ending
+from rayft.client.base_handle import BaseHandle
 from rayft.client.bolt_connection import (
     GREETING_SECONDS_MAX,
     BoltConnection,
@@ -36,7 +37,6 @@ from rayft.client.cancellation import check_not_given_up
 from rayft.client.connection_pool import ConnectionPool
 from rayft.client.discovery import Fixed, Place, refused, secret_endpoint, token_of
 from rayft.client.errors import NotReachable
-from rayft.client.handle import Database
 from rayft.client.handle_result import RowStream
 from rayft.client.parameters import packed
 
@@ -204,7 +204,7 @@ class DirectoryPool(ConnectionPool):
         if shell is None:
             return True
         variables = [value for name, value in list(shell.user_ns.items()) if name[:1] != "_"]
-        return any(isinstance(one, Database) and one._pool is self for one in variables)
+        return any(isinstance(one, BaseHandle) and one._pool is self for one in variables)
 
 
 class OpenedPool(DirectoryPool):

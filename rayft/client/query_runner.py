@@ -16,7 +16,6 @@ from __future__ import annotations
 
 import itertools
 import os
-import random
 import secrets
 import threading
 import time
@@ -55,7 +54,6 @@ RECONNECT_SECONDS_MAX = 60.0
 # The minimum number of attempts, even after the reconnect timeout, which a long query may use up.
 LOSSES_MIN = 3
 RESEND_PAUSE_SECONDS = 0.05
-RETRY_SECONDS_MAX = 30.0  # how long a transaction is retried after retryable errors
 
 KEEPS_BREAKING = "The database closes each connection before it answers"
 SNAPSHOT_KEY = "rayft.snapshot"  # see actors/database/gateway/session/options.py
@@ -429,14 +427,6 @@ _NO_KEYWORDS = (
     "is not a statement for a handle, because each of those commits by itself. Use a transaction: "
     "`tx = db.transaction()`, then tx.query(...), and tx.commit() or tx.rollback()."
 )
-
-
-def retry_pauses(deadline: float) -> Iterator[float]:
-    """Seconds to wait before each new attempt: exponential backoff with jitter."""
-    pause = 0.01
-    while time.monotonic() + pause <= deadline:
-        yield pause * random.uniform(0.5, 1.5)  # noqa: S311  # no secret
-        pause = min(2 * pause, 1.0)
 
 
 def reconnect_deadline(options: QueryOptions) -> float:

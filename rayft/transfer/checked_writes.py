@@ -8,6 +8,7 @@ import numpy as np
 
 from rayft.bolt.status import FORBIDDEN
 from rayft.client.errors import QueryError
+from rayft.client.job_handle import JobHandle
 from rayft.graph.library.procedures.bulk_procedures import MERGE_ROWS
 from rayft.graph.library.procedures.key_checks import KeyCheck, KeyRule, within
 from rayft.graph.storage.confirmations import Confirmation
@@ -15,7 +16,6 @@ from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.values.vector import BoolArray, IntArray
 from rayft.transfer.entity_batches import Batch
-from rayft.transfer.import_target import ImportTarget
 
 # How often the same rows are looked up. Each further attempt needs a new write of another client.
 ATTEMPTS_MAX: Final = 50
@@ -66,13 +66,13 @@ def key_rule(batch: Batch, name: str) -> KeyRule:
     return KeyRule(name, ends=(0, 1) if batch.ends else (), keys=keys)
 
 
-def confirm(database: ImportTarget, confirmations: Sequence[Confirmation], name: str = "") -> None:
+def confirm(database: JobHandle, confirmations: Sequence[Confirmation], name: str = "") -> None:
     """Name the entities that an input has, so that no revert of earlier commits drops them."""
     if confirmations:
         _send_alone(database, KeyCheck(True, (), (), tuple(confirmations)), name)
 
 
-def confirm_keys(database: ImportTarget, keys: Sequence[tuple[str, tuple[str, ...]]]) -> None:
+def confirm_keys(database: JobHandle, keys: Sequence[tuple[str, tuple[str, ...]]]) -> None:
     """Name the labels and keys whose constraints a load needs, so that no revert drops those."""
     try:
         _send_alone(database, KeyCheck(True, (), (), constrained=tuple(keys)))
@@ -81,7 +81,7 @@ def confirm_keys(database: ImportTarget, keys: Sequence[tuple[str, tuple[str, ..
             raise
 
 
-def _send_alone(database: ImportTarget, check: KeyCheck, name: str = "") -> None:
+def _send_alone(database: JobHandle, check: KeyCheck, name: str = "") -> None:
     text = f"CALL {MERGE_ROWS}($rows, $check) YIELD first RETURN first"
     database.run(text, {"rows": encode(WriteSet()), "check": msgspec.to_builtins(check)}, name)
 
@@ -89,7 +89,7 @@ def _send_alone(database: ImportTarget, check: KeyCheck, name: str = "") -> None
 class CheckedWrites:
     """Writes batches with their checks, or without them once the database has refused a check."""
 
-    def __init__(self, database: ImportTarget) -> None:
+    def __init__(self, database: JobHandle) -> None:
         self._database = database
         self.are_checked = True
 

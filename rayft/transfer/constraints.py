@@ -10,13 +10,14 @@ from typing import Any, Final
 import numpy as np
 
 from rayft.client.errors import QueryError
+from rayft.client.job_handle import JobHandle
 from rayft.graph.cypher.syntax.literals import quoted_name, shown
 from rayft.graph.storage import schema
 from rayft.graph.storage.base.keys import key_of
 from rayft.graph.storage.base.property_types import first_of_other_type
 from rayft.graph.values.vector import IntArray, Vector
 from rayft.transfer.entity_batches import Batch
-from rayft.transfer.import_target import ImportTarget, has_any, pattern_of, rows_if_allowed
+from rayft.transfer.target_graph import has_any, pattern_of, rows_if_allowed
 
 _CONSTRAINTS: Final = """
 SHOW CONSTRAINTS YIELD id, name, type, entityType, labelsOrTypes, properties, propertyType,
@@ -70,7 +71,7 @@ class Constraint:
         return ", ".join(f"{name} = {shown(value)[:_SHOWN_CHARS]}" for name, value in pairs)
 
     def holders(
-        self, database: ImportTarget, rows: Sequence[Sequence[Any]]
+        self, database: JobHandle, rows: Sequence[Sequence[Any]]
     ) -> Iterator[tuple[int, int]]:
         """Find stored entities with the same values as ``rows``. Yields (row index, entity id)."""
         ends = () if self.of_nodes else ("", "")
@@ -91,7 +92,7 @@ def key_constraint_name(label: str, table: str = "") -> str:
     return f"{label} from {table}"
 
 
-def all_constraints(database: ImportTarget) -> Iterator[schema.ConstraintInfo]:
+def all_constraints(database: JobHandle) -> Iterator[schema.ConstraintInfo]:
     """The constraints that the user may see, with those of the graph type, the oldest first."""
     rows = sorted(rows_if_allowed(database, _CONSTRAINTS), key=lambda row: row[0])
     for _, name, listed, entity, (owner,), keys, types, label, classification in rows:
@@ -102,7 +103,7 @@ def all_constraints(database: ImportTarget) -> Iterator[schema.ConstraintInfo]:
         )
 
 
-def read_constraints(database: ImportTarget) -> list[Constraint]:
+def read_constraints(database: JobHandle) -> list[Constraint]:
     """Those of ``all_constraints`` that are on properties."""
     return [
         Constraint(
@@ -119,7 +120,7 @@ def read_constraints(database: ImportTarget) -> list[Constraint]:
     ]
 
 
-def checkable_constraints(database: ImportTarget) -> list[Constraint]:
+def checkable_constraints(database: JobHandle) -> list[Constraint]:
     """The constraints that can be checked on the rows alone.
 
     Existence and type checks are omitted if a trigger may still set or convert a property.
@@ -130,7 +131,7 @@ def checkable_constraints(database: ImportTarget) -> list[Constraint]:
     return found
 
 
-def _may_have_triggers(database: ImportTarget) -> bool:
+def _may_have_triggers(database: JobHandle) -> bool:
     try:
         phases = database.run("SHOW TRIGGERS YIELD phase", {})
     except QueryError as error:
@@ -141,7 +142,7 @@ def _may_have_triggers(database: ImportTarget) -> bool:
 class BatchCheck:
     """Finds the rows of an import that would violate a constraint. Pass each batch only once."""
 
-    def __init__(self, database: ImportTarget) -> None:
+    def __init__(self, database: JobHandle) -> None:
         self._database = database
         self._constraints = checkable_constraints(database)
         # For each constraint: the values of earlier rows, and the entities that those rows update.

@@ -11,16 +11,17 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
+from rayft.client.job_handle import JobHandle
 from rayft.graph.storage.base.names import similar_names
 from rayft.graph.storage.schema import NODE, RELATIONSHIP, TARGET
 from rayft.transfer.constraints import all_constraints
 from rayft.transfer.entities import FileProblem
-from rayft.transfer.import_target import ImportTarget, rows_if_allowed
 from rayft.transfer.importer import SHOWN_MAX
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.model import TableMapping
 from rayft.transfer.tables.csv_columns import ImportColumn
 from rayft.transfer.tables.declared_columns import with_declared_type
+from rayft.transfer.target_graph import rows_if_allowed
 
 COLUMN_TYPES: Final = {
     "BOOLEAN": "boolean",
@@ -41,7 +42,7 @@ _STATE: Final = "SHOW CURRENT GRAPH TYPE YIELD * RETURN createStatements <> [], 
 
 
 def fitted_to_graph_type(
-    database: ImportTarget | None, tables: Sequence[MappedTable]
+    database: JobHandle | None, tables: Sequence[MappedTable]
 ) -> list[MappedTable]:
     """Return the tables with adapted mappings. Raises ``FileProblem`` if one cannot fit."""
     if not tables or (schema := _declared_schema(database)) is None:
@@ -62,7 +63,7 @@ def fitted_to_graph_type(
 
 
 def without_undeclared(
-    database: ImportTarget, tables: Sequence[MappedTable], named: Sequence[str]
+    database: JobHandle, tables: Sequence[MappedTable], named: Sequence[str]
 ) -> list[MappedTable]:
     """Leave out the tables and columns that a SQL source has gained since the schema was closed.
 
@@ -84,7 +85,7 @@ def without_undeclared(
     return found
 
 
-def _declared_schema(database: ImportTarget | None) -> _DeclaredSchema | None:
+def _declared_schema(database: JobHandle | None) -> _DeclaredSchema | None:
     rows = rows_if_allowed(database, _STATE) if database else []
     return _DeclaredSchema(database, rows[0][1]) if database and rows and rows[0][0] else None
 
@@ -92,7 +93,7 @@ def _declared_schema(database: ImportTarget | None) -> _DeclaredSchema | None:
 class _DeclaredSchema:
     """A graph type as SHOW CONSTRAINTS lists it."""
 
-    def __init__(self, database: ImportTarget, is_closed: bool) -> None:
+    def __init__(self, database: JobHandle, is_closed: bool) -> None:
         self.is_closed = is_closed
         self.implied: dict[str, list[str]] = {}
         self._ends: dict[str, list[str]] = defaultdict(lambda: ["", ""])

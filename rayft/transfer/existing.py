@@ -29,6 +29,7 @@ import numpy as np
 from msgspec import json
 
 from rayft.client.errors import QueryError
+from rayft.client.job_handle import JobHandle
 from rayft.frames.text_cells import TextCells
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.errors import GraphError
@@ -53,9 +54,9 @@ from rayft.transfer.entity_batches import (
     key_text,
 )
 from rayft.transfer.id_table import NOWHERE
-from rayft.transfer.import_target import ImportTarget, pattern_of
 from rayft.transfer.refresh.shared_entities import SharedEntities, kept_key, kept_keys
 from rayft.transfer.refresh.stored import joined_ids, owners, rows_of
+from rayft.transfer.target_graph import pattern_of
 from rayft.transfer.typed_lists import list_text
 from rayft.transfer.typed_text import DEFAULT_READING, parse_scalar, type_of
 
@@ -111,7 +112,7 @@ class ExistingMatches:
 class Existing:
     """Looks up an import's rows in the graph. Pass a batch without a key only once."""
 
-    def __init__(self, database: ImportTarget, listed: SharedEntities | None = None) -> None:
+    def __init__(self, database: JobHandle, listed: SharedEntities | None = None) -> None:
         self._database = database
         self._last_ids: dict[str, int] = {}
         # Keys that are looked up by a Cypher query, because the bulk lookup failed for them.
@@ -409,7 +410,7 @@ def _key_search(
     return f"MATCH {node} WHERE {names[best]} IN $values{others}", values
 
 
-def has_first_nodes(database: ImportTarget, source: ImportInput) -> bool:
+def has_first_nodes(database: JobHandle, source: ImportInput) -> bool:
     """Whether the first few nodes of ``source`` already exist in the graph."""
     batch = next(source.nodes(), None)
     if batch is None:

@@ -17,7 +17,7 @@ from rayft.transfer.exporter import ExportReader
 from rayft.transfer.row_files import write_batches
 
 if TYPE_CHECKING:
-    from rayft.client.handle import Database
+    from rayft.client.base_handle import BaseHandle
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +56,7 @@ class ExportOptions:
             )
 
 
-def export_database(db: Database, options: ExportOptions, output: ToolOutput) -> dict[str, int]:
+def export_database(db: BaseHandle, options: ExportOptions, output: ToolOutput) -> dict[str, int]:
     """Write the files, and return the counts of their contents.
 
     Raises ``FileProblem``, ``OSError`` and the handle's errors, and has then replaced nothing.

@@ -6,13 +6,14 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
+from rayft.client.job_handle import JobHandle
 from rayft.tool_output import ToolOutput
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.files import Files, Location, find_files
 from rayft.transfer.import_options import ImportOptions
-from rayft.transfer.import_target import ImportTarget, stores_nested
 from rayft.transfer.importer import ImportReport, check
 from rayft.transfer.keyed_rows import KeyedRows
+from rayft.transfer.loads import name_part
 from rayft.transfer.mapping.description import describe
 from rayft.transfer.mapping.mapping_file import MappingFile, earlier_mapping
 from rayft.transfer.mapping.options import TOLERANCE, Choice, Question, encoding_question
@@ -23,6 +24,7 @@ from rayft.transfer.refresh.run import refresh_plan
 from rayft.transfer.refresh.summary import RefreshSummary
 from rayft.transfer.script_runner import check_script
 from rayft.transfer.sources.external import ExternalSources
+from rayft.transfer.target_graph import stores_nested
 from rayft.transfer.text_files import UnknownEncoding
 from rayft.transfer.unfinished import forget_all, undo_all, unfinished
 
@@ -33,11 +35,11 @@ class FileImport(ExitStack):
     """The steps of an import. The end of its ``with`` block deletes the copies of its sources.
 
     ``target`` is None if the options only read, and the graph is assumed to be empty. The methods
-    raise ``FileProblem``, ``ImportStopped``, ``OSError``, and the errors of ``ImportTarget``.
+    raise ``FileProblem``, ``ImportStopped``, ``OSError``, and the errors of ``JobHandle``.
     """
 
     def __init__(
-        self, target: ImportTarget | None, options: ImportOptions, output: ToolOutput
+        self, target: JobHandle | None, options: ImportOptions, output: ToolOutput
     ) -> None:
         super().__init__()
         self._target = target
@@ -91,7 +93,7 @@ class FileImport(ExitStack):
         target = self._target
         if options.dry_run:
             if target:
-                target.name_part(plan.options.part)
+                name_part(target, plan.options.part)
             for path in plan.files.scripts:
                 check_script(path, plan.options.encoding_of(path))
             report = check(KeyedRows(plan.fitted_to(target).sources), target)
@@ -209,7 +211,7 @@ class FileImport(ExitStack):
         path.write_text(f"{_SET_GRAPH_TYPE} {graph_type};\n", "utf-8")
         self._output.say(f"Wrote {path}. It is a Cypher script that declares the graph type")
 
-    def _clean(self, target: ImportTarget) -> None:
+    def _clean(self, target: JobHandle) -> None:
         """Undo or forget the imports that were interrupted."""
         say = self._output.say
         names = "; ".join(unfinished(target).values()) or "no import was interrupted"

@@ -8,9 +8,9 @@ from collections.abc import Hashable, Sequence
 from typing import Final, NamedTuple
 
 from rayft.client.errors import QueryError
+from rayft.client.job_handle import JobHandle
 from rayft.graph.cypher.runtime.procedure import NOT_FOUND
 from rayft.graph.cypher.syntax.literals import quoted_name
-from rayft.transfer.import_target import ImportTarget
 
 _PRIVILEGES: Final = "CALL rayft.import.privileges()"
 # The answers of an older server, and to a user who may not call the procedure.
@@ -100,7 +100,7 @@ class Guards:
         }
 
 
-def read_guards(database: ImportTarget) -> Guards:
+def read_guards(database: JobHandle) -> Guards:
     try:
         return Guards([_Guard(*row) for row in database.run(_PRIVILEGES, {})])
     except QueryError as error:

@@ -25,6 +25,7 @@ from msgspec import structs
 
 from rayft.actors.base.thread_pool import ThreadPool
 from rayft.client.errors import QueryError
+from rayft.client.job_handle import JobHandle
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.errors import GraphError, LimitError, message_of
 from rayft.graph.library.procedures.bulk_procedures import CREATE_ROWS, MERGE_ROWS
@@ -48,8 +49,8 @@ from rayft.transfer.entity_batches import (
 )
 from rayft.transfer.existing import SEVERAL, Existing, ExistingMatches
 from rayft.transfer.id_table import NOWHERE
-from rayft.transfer.import_target import ImportStopped, ImportTarget
 from rayft.transfer.keyed_rows import KeyedRows
+from rayft.transfer.loads import ImportStopped
 from rayft.transfer.refresh.shared_entities import SharedEntities, updates
 from rayft.transfer.refresh.stored import ids_where
 from rayft.transfer.repetition import Overlaps, guess_would_overwrite
@@ -214,7 +215,7 @@ class Importer:
 
     def __init__(
         self,
-        cluster: ImportTarget,
+        cluster: JobHandle,
         name: str,
         files: str,
         *,
@@ -420,7 +421,7 @@ class Importer:
 
 def check(
     rows: KeyedRows,
-    database: ImportTarget | None,
+    database: JobHandle | None,
     progress: Callable[[int], None] = lambda rows: None,
 ) -> ImportReport:
     """Report what an import would do, without writing."""

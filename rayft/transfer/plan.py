@@ -15,14 +15,15 @@ from typing import Final
 import msgspec
 
 from rayft.client.errors import QueryError
+from rayft.client.job_handle import JobHandle
 from rayft.transfer.declared_schema import fitted_to_graph_type, without_undeclared
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.entity_batches import ImportInput
 from rayft.transfer.existing import has_first_nodes
 from rayft.transfer.files import Files, name_of
-from rayft.transfer.import_target import ImportStopped, ImportTarget
 from rayft.transfer.importer import Importer, ImportReport, TooManyBadRows, check
 from rayft.transfer.keyed_rows import KeyedRows
+from rayft.transfer.loads import ImportStopped, begin_load, name_part
 from rayft.transfer.mapping.mapped_table import MappedTable, has_null_ends
 from rayft.transfer.mapping.mapping_file import (
     MappingFile,
@@ -49,7 +50,7 @@ ShowProgress = Callable[[int], AbstractContextManager[Callable[..., None]]]
 
 
 def propose_for(
-    files: Files, options: MappingOptions, database: ImportTarget | None, *, refreshes: bool = False
+    files: Files, options: MappingOptions, database: JobHandle | None, *, refreshes: bool = False
 ) -> Proposal:
     files.reshape(options)
     proposal = propose(
@@ -143,7 +144,7 @@ class ImportPlan:
         notes = [files.shown(note) for note in (*files.notes, *proposal.notes)]
         return cls(files, mapped, options, append, notes, proposal, spelling)
 
-    def declared_part(self, database: ImportTarget) -> ImportPlan:
+    def declared_part(self, database: JobHandle) -> ImportPlan:
         """Leave out of guessed mappings what a closed schema lacks, or raise ``FileProblem``."""
         if not self.proposal.is_guessed:
             return self
@@ -152,14 +153,14 @@ class ImportPlan:
             raise unanswered(_about(omissions), (), self.spelling)
         return replace(self, tables=tables)
 
-    def use_zones_of(self, database: ImportTarget) -> None:
+    def use_zones_of(self, database: JobHandle) -> None:
         """Make Parquet's date-times in named zones get the offsets that parameters get."""
         zones = ServerZones(database)
         for named in self.files.tables:
             if isinstance(named.table, ParquetTable):
                 named.table.adjust = zones.adjusted
 
-    def fitted_to(self, database: ImportTarget | None) -> ImportPlan:
+    def fitted_to(self, database: JobHandle | None) -> ImportPlan:
         """Adapt the mappings to a database's graph type, or raise ``FileProblem``."""
         if database:
             check_kept_keys(database, self.tables)
@@ -225,17 +226,17 @@ class ImportPlan:
         tables = [MappedTable(table, mapping, append=self.append) for table, mapping in pairs]
         return replace(self, tables=tables, notes=[*notes, *map(self.files.shown, earlier.notes)])
 
-    def graph_type(self, database: ImportTarget | None, report: ImportReport | None = None) -> str:
+    def graph_type(self, database: JobHandle | None, report: ImportReport | None = None) -> str:
         """The graph type that the catalog of a SQL source gives; empty for other sources."""
         has_dangling = bool(report and report.skipped_references)
         return source_graph_type(self.tables, database, has_dangling=has_dangling)
 
-    def refuse_renamed(self, database: ImportTarget, tables: Sequence[MappedTable]) -> None:
+    def refuse_renamed(self, database: JobHandle, tables: Sequence[MappedTable]) -> None:
         """Raise ``FileProblem`` if proposed names may take hidden data out of a denial's reach."""
         if not self.proposal.is_saved:
             refuse_renamed(database, tables, self.options)
 
-    def refuse_doubles(self, database: ImportTarget) -> None:
+    def refuse_doubles(self, database: JobHandle) -> None:
         """Raise ``FileProblem`` if files of a whole graph seem to have been imported before."""
         exports: list[ImportInput] = [*self.files.graphs, *(t for t in self.tables if t.is_export)]
         if not self.append and any(has_first_nodes(database, source) for source in exports):
@@ -248,7 +249,7 @@ class ImportPlan:
     def rehearse(
         self,
         rows: KeyedRows,
-        database: ImportTarget,
+        database: JobHandle,
         show_progress: ShowProgress,
         skipped_max: int | None,
         skips_existing: bool,
@@ -265,7 +266,7 @@ class ImportPlan:
 
 @contextmanager
 def carried_out(
-    cluster: ImportTarget,
+    cluster: JobHandle,
     plan: ImportPlan,
     show_progress: ShowProgress,
     *,
@@ -287,7 +288,7 @@ def carried_out(
     """
     if plan.append and skips_existing:
         raise FileProblem("nothing was imported: choose either --append or --skip-existing")
-    cluster.name_part(plan.options.part)
+    name_part(cluster, plan.options.part)
     # Computed before the plan is adapted, so that the import can resume after the graph type has
     # changed.
     meaning = plan.meaning
@@ -322,7 +323,7 @@ def carried_out(
         plan.rehearse(rows, cluster, show_progress, skipped_max, skips_existing)
     confirm(plan)
     named = shown or found.shown(", ".join(map(str, found.scripts)))
-    cluster.begin_load(named, [one.mapping for one in plan.tables], name if cut_off else "")
+    begin_load(cluster, named, [one.mapping for one in plan.tables], name if cut_off else "")
     constrain_keys(cluster, plan.tables)
     report = ImportReport()
     runs: list[Importer | ScriptRunner] = [*scripts]
@@ -341,7 +342,7 @@ def carried_out(
             run.forget()
 
 
-def goes_on(cluster: ImportTarget, names: Sequence[str]) -> bool:
+def goes_on(cluster: JobHandle, names: Sequence[str]) -> bool:
     """Whether one of the imports ``names`` was interrupted, and so is being resumed.
 
     Raises ``FileProblem`` if an import with any other name was interrupted.

@@ -7,11 +7,12 @@ the input lacks a name which a denial has, and brings one that the graph has not
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from rayft.client.job_handle import JobHandle
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.guarded_names import Guards, Place, read_guards
-from rayft.transfer.import_target import ImportTarget, has_any, pattern_of
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.options import Choice, MappingOptions, flagged_columns
+from rayft.transfer.target_graph import has_any, pattern_of
 
 _SAMPLE_ROWS: Final = 1_000
 _SHARED_MIN: Final = 0.5  # the fraction of its properties that a renamed table still has
@@ -19,7 +20,7 @@ _SHOWN_MAX: Final = 10
 
 
 def refuse_renamed(
-    database: ImportTarget, tables: Sequence[MappedTable], options: MappingOptions
+    database: JobHandle, tables: Sequence[MappedTable], options: MappingOptions
 ) -> None:
     """Raise ``FileProblem`` if a proposed name may be the successor of one that is denied."""
     if tables and (guards := read_guards(database)).hide_data:
@@ -35,7 +36,7 @@ def refuse_renamed(
 class _Search:
     def __init__(
         self,
-        database: ImportTarget,
+        database: JobHandle,
         guards: Guards,
         tables: Sequence[MappedTable],
         options: MappingOptions,

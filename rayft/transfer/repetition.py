@@ -13,18 +13,19 @@ from typing import Final
 
 import numpy as np
 
+from rayft.client.job_handle import JobHandle
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.storage.base.names import PART
 from rayft.graph.values.vector import BoolArray
 from rayft.transfer.constraints import read_constraints
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.entity_batches import Batch, Matching
-from rayft.transfer.import_target import ImportTarget, pattern_of
+from rayft.transfer.target_graph import pattern_of
 
 FLAGS: Final = ("--append", "--skip-existing", "--id")
 
 
-def guess_would_overwrite(database: ImportTarget, batch: Batch, row: int, what: str) -> FileProblem:
+def guess_would_overwrite(database: JobHandle, batch: Batch, row: int, what: str) -> FileProblem:
     """The error for a row whose guessed key finds an entity with other values."""
     table, *key = batch.guessed
     rules = (one for one in read_constraints(database) if one.is_unique and one.of_nodes)
@@ -47,7 +48,7 @@ class _Overlap:
     example: str = ""  # where the first matched row is
     further_labels: Counter[str] = field(default_factory=Counter)  # the rows that have each
 
-    def has_further_labels(self, database: ImportTarget, pattern: str) -> bool:
+    def has_further_labels(self, database: JobHandle, pattern: str) -> bool:
         """Whether each further label has as many nodes as rows. A match ignores those labels."""
         for label, rows in self.further_labels.items():
             query = f"MATCH {pattern} WHERE x:{quoted_name(label)} RETURN count(x)"
@@ -82,7 +83,7 @@ class Overlaps:
                 if len(matched) and not overlap.example:
                     overlap.example = str(batch.origin(matched.item(0)))
 
-    def refuse_partial(self, database: ImportTarget, flags: tuple[str, str, str] = FLAGS) -> None:
+    def refuse_partial(self, database: JobHandle, flags: tuple[str, str, str] = FLAGS) -> None:
         """Raise ``FileProblem``, which names ``flags``, for an overlap that is no repetition."""
         append, skip, key = flags
         for (name, ends), overlap in self._counts.items():

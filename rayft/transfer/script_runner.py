@@ -21,13 +21,14 @@ from uuid import uuid4
 from rayft.actors.database.databases.directory import FIRST
 from rayft.actors.database.statements.classification import TransactionUse, transaction_use
 from rayft.client.errors import QueryError
+from rayft.client.job_handle import JobHandle
 from rayft.graph.cypher.parser.parser import parse
 from rayft.graph.cypher.parser.scripts import ScriptStatement, split_script
 from rayft.graph.cypher.parser.use_clauses import without_use
 from rayft.graph.cypher.syntax.commands import Command, UseDatabase
 from rayft.graph.errors import GraphError
 from rayft.transfer.entities import FileProblem
-from rayft.transfer.import_target import ImportStopped, ImportTarget
+from rayft.transfer.loads import ImportStopped
 from rayft.transfer.older_scripts import modernized
 from rayft.transfer.text_files import TextFile
 from rayft.transfer.unfinished import forget
@@ -94,7 +95,7 @@ class ScriptRunner:
     """
 
     def __init__(
-        self, cluster: ImportTarget, path: Path, encoding: str = "", *, is_upload: bool = False
+        self, cluster: JobHandle, path: Path, encoding: str = "", *, is_upload: bool = False
     ) -> None:
         self._cluster = cluster
         self._file = TextFile(path, encoding)

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from rayft.client.errors import QueryError
+from rayft.client.job_handle import JobHandle
 from rayft.graph.values.lazy_driver import driver
 from rayft.graph.values.temporal.from_python import as_parameter, at_offset
 from rayft.graph.values.temporal.values import (
@@ -18,7 +19,6 @@ from rayft.graph.values.temporal.values import (
     zone_name,
 )
 from rayft.graph.values.values import PLAIN_TYPES
-from rayft.transfer.import_target import ImportTarget
 
 _OFFSETS: Final = (
     "RETURN [second IN $seconds | datetime({epochSeconds: second, timezone: $zone}).offsetSeconds]"
@@ -31,7 +31,7 @@ _ASKED_MAX: Final = 10_000  # instants in one statement
 class ServerZones:
     """The offsets that the server has told one import. Methods raise what a query does."""
 
-    def __init__(self, database: ImportTarget) -> None:
+    def __init__(self, database: JobHandle) -> None:
         self._database = database
         # By the zone's name and the second since 1970. None if the server lacks the zone.
         self._offsets: dict[str, dict[int, int | None]] = {}

@@ -9,6 +9,7 @@ import numpy as np
 from msgspec import json
 
 from rayft.client.errors import QueryError
+from rayft.client.job_handle import JobHandle
 from rayft.graph.cypher.syntax.literals import literal, quoted_name, shown
 from rayft.graph.storage.base.names import MERGED, ROWS
 from rayft.transfer.checked_writes import confirm_keys
@@ -16,19 +17,14 @@ from rayft.transfer.constraints import key_constraint_name, read_constraints
 from rayft.transfer.declared_schema import fitted_to_graph_type
 from rayft.transfer.entities import FileProblem, Skipped
 from rayft.transfer.entity_batches import Batch, ImportInput
-from rayft.transfer.import_target import (
-    ImportStopped,
-    ImportTarget,
-    has_any,
-    keeps_past,
-    rows_if_allowed,
-)
 from rayft.transfer.importer import Importer, ImportReport, check, unwritable
 from rayft.transfer.keyed_rows import KeyedRows
+from rayft.transfer.loads import ImportStopped, begin_load
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.model import TableMapping
 from rayft.transfer.refresh.shared_entities import SharedEntities
 from rayft.transfer.tables.table import Table
+from rayft.transfer.target_graph import has_any, keeps_past, rows_if_allowed
 
 _INDEXES: Final = "SHOW RANGE INDEXES YIELD labelsOrTypes, properties"
 _ARGUMENTS: Final = ("append=True", "skip_existing=True", "key=")
@@ -54,7 +50,7 @@ class ImpliedNodes:
 
 
 def import_tables(
-    database: ImportTarget,
+    database: JobHandle,
     tables: Sequence[tuple[Table, TableMapping]],
     *,
     append: bool = False,
@@ -89,7 +85,7 @@ def import_tables(
             mapped = [MappedTable(table, mapping, append=True) for table, mapping in tables]
             mapped = fitted_to_graph_type(database, mapped)
     names = ", ".join(table.origin for table, _ in tables)[:200]
-    database.begin_load(names, [one.mapping for one in mapped])
+    begin_load(database, names, [one.mapping for one in mapped])
     constrain_keys(database, mapped)
     importer = Importer(database, uuid4().hex, names, skipped_max=0, progress=progress)
     try:
@@ -102,7 +98,7 @@ def import_tables(
         importer.forget()
 
 
-def _may_overlap(database: ImportTarget, table: MappedTable) -> bool:
+def _may_overlap(database: JobHandle, table: MappedTable) -> bool:
     """Whether a table has no key, and the graph has entities of its label or type."""
     mapping = table.mapping
     ends = [end.label for end in mapping.ends]
@@ -110,7 +106,7 @@ def _may_overlap(database: ImportTarget, table: MappedTable) -> bool:
 
 
 def _rehearsed(
-    database: ImportTarget, tables: Sequence[MappedTable], *, asks_graph: bool
+    database: JobHandle, tables: Sequence[MappedTable], *, asks_graph: bool
 ) -> ImportReport:
     """Find the bad rows without writing. The graph is only asked if it can add to the answer."""
     sources = sources_of(tables)
@@ -125,7 +121,7 @@ def _rehearsed(
     return report
 
 
-def _has_other_constraints(database: ImportTarget, tables: Sequence[MappedTable]) -> bool:
+def _has_other_constraints(database: JobHandle, tables: Sequence[MappedTable]) -> bool:
     """Whether a constraint applies to the rows, other than the uniqueness of their key."""
     for one in read_constraints(database):
         for mapping in (table.mapping for table in tables):
@@ -156,13 +152,13 @@ def sources_of(
     return [*tables, *others, ImpliedNodes(tables)] if tables else [*others]
 
 
-def unique_keys(database: ImportTarget) -> dict[Key, bool]:
+def unique_keys(database: JobHandle) -> dict[Key, bool]:
     """The keys of nodes that have a uniqueness constraint, and whether a load has brought each."""
     rules = (one for one in read_constraints(database) if one.of_nodes and one.is_unique)
     return {(c.owner, c.properties): c.name.startswith(key_constraint_name(c.owner)) for c in rules}
 
 
-def has_range_index(database: ImportTarget, label: str, key: Sequence[str]) -> bool:
+def has_range_index(database: JobHandle, label: str, key: Sequence[str]) -> bool:
     return [[label], list(key)] in rows_if_allowed(database, _INDEXES)
 
 
@@ -175,7 +171,7 @@ def _keys_of(tables: Sequence[MappedTable]) -> dict[Key, MappedTable | None]:
 
 
 def check_kept_keys(
-    database: ImportTarget, tables: Sequence[MappedTable], *, is_whole: bool = False
+    database: JobHandle, tables: Sequence[MappedTable], *, is_whole: bool = False
 ) -> None:
     """Raise ``FileProblem`` if the tables' keys cannot find a merged node's rows of this part.
 
@@ -204,13 +200,13 @@ def _keys_to_constrain(tables: Sequence[MappedTable]) -> list[Key]:
     return [key for key, table in _keys_of(tables).items() if not table or table.mapping.unique]
 
 
-def _unconstrained_keys(database: ImportTarget, tables: Sequence[MappedTable]) -> list[Key]:
+def _unconstrained_keys(database: JobHandle, tables: Sequence[MappedTable]) -> list[Key]:
     keys = _keys_to_constrain(tables)
     known = unique_keys(database) if keys else {}
     return [key for key in keys if key not in known]
 
 
-def repeated_keys(database: ImportTarget, tables: Sequence[MappedTable]) -> Iterator[str]:
+def repeated_keys(database: JobHandle, tables: Sequence[MappedTable]) -> Iterator[str]:
     """For a dry run, yield a line for each key that ``constrain_keys`` would fail on."""
     for label, key in _unconstrained_keys(database, tables):
         if has_range_index(database, label, key):
@@ -225,7 +221,7 @@ def repeated_keys(database: ImportTarget, tables: Sequence[MappedTable]) -> Iter
             yield f"{', '.join(key)} cannot be the key of :{label}: several nodes have {repeated}"
 
 
-def constrain_keys(database: ImportTarget, tables: Sequence[MappedTable]) -> None:
+def constrain_keys(database: JobHandle, tables: Sequence[MappedTable]) -> None:
     """Give each key a uniqueness constraint. Raises ``FileProblem`` if the graph breaks one.
 
     Its name records that a load has brought the key, unless other nodes or rows had it before.

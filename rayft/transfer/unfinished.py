@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 from typing import Final
 
-from rayft.transfer.import_target import ImportTarget
+from rayft.client.job_handle import JobHandle
 
 _STEP: Final = 10_000  # the nodes or relationships that one statement deletes
 
@@ -39,17 +39,17 @@ class Undone:
     scripts: dict[str, int] = field(default_factory=dict)
 
 
-def unfinished(cluster: ImportTarget) -> dict[str, str]:
+def unfinished(cluster: JobHandle) -> dict[str, str]:
     """Map the name of each interrupted import to a description of its files."""
     return {name: files for name, files, _ in cluster.run(_OTHERS, {})}
 
 
-def id_at_start(cluster: ImportTarget, name: str) -> int:
+def id_at_start(cluster: JobHandle, name: str) -> int:
     """The node id of an import's first progress record. All imported nodes have higher ids."""
     return int(cluster.run(_START, {"import": name})[0][0])
 
 
-def first_imported_id(cluster: ImportTarget, *, of_nodes: bool = True) -> int:
+def first_imported_id(cluster: JobHandle, *, of_nodes: bool = True) -> int:
     """The lowest id that an interrupted import has created, or 2**62 if there is none.
 
     A proposal ignores the entities from this id on, so that the resumed import gets the same
@@ -59,17 +59,17 @@ def first_imported_id(cluster: ImportTarget, *, of_nodes: bool = True) -> int:
     return 2**62 if first is None else int(first)
 
 
-def forget(cluster: ImportTarget, name: str) -> None:
+def forget(cluster: JobHandle, name: str) -> None:
     """Delete one import's records, so that the same files would be imported again."""
     cluster.run(_FORGET, {"import": name})
 
 
-def forget_all(cluster: ImportTarget) -> None:
+def forget_all(cluster: JobHandle) -> None:
     """Delete the records of all interrupted imports, and keep what they imported."""
     cluster.run(_FORGET_ALL, {})
 
 
-def undo_all(cluster: ImportTarget) -> Undone:
+def undo_all(cluster: JobHandle) -> Undone:
     """Delete the nodes and relationships that interrupted imports have created.
 
     A script's changes cannot be undone, so its record stays, and the script can still go on.

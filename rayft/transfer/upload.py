@@ -21,20 +21,22 @@ from typing import IO, Annotated, Any, Final
 import msgspec
 
 from rayft.actors.base import limits
+from rayft.client.base_handle import BaseHandle
 from rayft.client.cluster_address import ClusterAddress
 from rayft.client.connection_pool import ConnectionPool
 from rayft.client.discovery import place_at
 from rayft.client.errors import NotReachable, QueryError
-from rayft.client.handle import Database
+from rayft.client.job_handle import JobHandle
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.files import find_files
 from rayft.transfer.import_options import DEFAULTS, RENAMED, TABLE_OPTIONS, ImportOptions
-from rayft.transfer.import_target import ImportStopped, ImportTarget, failure_text, stores_nested
+from rayft.transfer.loads import ImportStopped, failure_text
 from rayft.transfer.mapping.description import describe
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.options import Choice, Question, encoding_question
 from rayft.transfer.plan import ImportPlan, carried_out, propose_for
 from rayft.transfer.tables.part_names import is_nameless
+from rayft.transfer.target_graph import stores_nested
 from rayft.transfer.text_files import UnknownEncoding
 from rayft.transfer.worker_limits import limit_this_process
 
@@ -75,8 +77,8 @@ def _answer(given: IO[bytes]) -> None:
                 raise FileProblem(f"{file.name} was not uploaded completely. Nothing was imported")
     options = _options(request.flags)
     place = place_at(ClusterAddress.parse(login.address), login.token)
-    with Database._made(ConnectionPool(place), login.database or None) as db:
-        cluster = ImportTarget(db)
+    with BaseHandle._made(ConnectionPool(place), login.database or None) as db:
+        cluster = JobHandle(db)
         paths = [Path(request.files[0].name if len(request.files) == 1 else ".")]
         try:
             files = find_files(paths, [], [], options.tables, stores_nested(cluster))

@@ -50,7 +50,7 @@ LAZY_EXPORTS = "rayft/__init__.py"
 # Ray stays behind few doors, so that all the rest is tested without it.
 RAY_FILES = {
     "rayft/client/embedded_registry.py",
-    "rayft/client/ray_datasets.py",
+    "rayft/handle/ray_datasets.py",
     "rayft/cli/launch_command.py",
     "rayft/cli/deployment/cloud.py",
     "actors/platform/placement.py",

@@ -24,7 +24,7 @@ USES = {
     "the expiry of branches": [
         "database/state_machine/commands.py",
         "database/state_machine/forks/branching.py",
-        "client/branch.py",
+        "handle/branch.py",
     ],
     "time to live": ["database/state_machine/expiry.py", "backup/restoring.py"],
     "Cypher's": [

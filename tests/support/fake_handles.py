@@ -4,8 +4,8 @@ from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any
 
-from rayft.client.handle import Database
 from rayft.client.query_runner import QueryOptions, QueryRunner
+from rayft.handle.database import Database
 
 
 def answering(run: Callable[[str, dict[str, Any]], Any]) -> Any:

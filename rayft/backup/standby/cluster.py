@@ -72,7 +72,7 @@ from rayft.client.errors import NotReachable, QueryError
 from rayft.graph.errors import ErrorText
 
 if TYPE_CHECKING:
-    from rayft.client.handle import Database
+    from rayft.client.base_handle import BaseHandle
 
 # The pause after a pass over the databases in which none was lagging.
 POLL_SECONDS: Final = 0.25
@@ -99,9 +99,9 @@ class StandbyCluster:
 
     def __init__(
         self,
-        source: Database,
+        source: BaseHandle,
         address: str,
-        target: Database,
+        target: BaseHandle,
         only: str = "",
         choice: FollowChoice = EVERYTHING,
         trusting: Trusting = nullcontext,
@@ -479,7 +479,7 @@ class StandbyCluster:
         in_system(self._target, statement, **parameters)
 
 
-def _without_leader(db: Database, directory: DatabaseDirectory, side: str) -> dict[str, str]:
+def _without_leader(db: BaseHandle, directory: DatabaseDirectory, side: str) -> dict[str, str]:
     """Map each database whose group has no leader to a message. The first group is not checked."""
     if not (further := [record for record in directory if record.group]):
         return {}

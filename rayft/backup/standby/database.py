@@ -42,7 +42,7 @@ from rayft.graph.errors import message_of
 from rayft.graph.library.procedures.cdc_procedures import DISABLED, INVALID
 
 if TYPE_CHECKING:
-    from rayft.client.handle import Database
+    from rayft.client.base_handle import BaseHandle
     from rayft.client.handle_result import Result
 
 # The size limits of one batch of transactions. A message to a server has at most 16 MiB.
@@ -91,9 +91,9 @@ class Standby:
 
     def __init__(
         self,
-        source: Database,
+        source: BaseHandle,
         address: str,
-        target: Database,
+        target: BaseHandle,
         database: str = DEFAULT_DATABASE,
     ) -> None:
         self._database = database
@@ -240,7 +240,7 @@ class Standby:
             )
         return StandbyProgress(0, 0.0, self.applied)
 
-    def _digest(self, db: Database) -> str:
+    def _digest(self, db: BaseHandle) -> str:
         with damage_refused("the server's answer"):
             first = next(iter(db._stream("BACKUP DATABASE", {"known": b""}, read=False)))["part"]
             return read_backup_head(FileReader(*read_parts([first]), MAGIC)).digest
@@ -325,7 +325,7 @@ class Standby:
         return found
 
 
-def cluster_id(db: Database) -> str:
+def cluster_id(db: BaseHandle) -> str:
     """The id of a cluster. Another cluster with a copy of the same graphs has a different id."""
     return str(in_system(db, "BACKUP LOG", after=-1, archived=0, archived_ms=0)[0]["cluster"])
 

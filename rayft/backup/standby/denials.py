@@ -18,7 +18,7 @@ from rayft.backup.remote_directory import in_system, listed
 from rayft.client.errors import QueryError
 
 if TYPE_CHECKING:
-    from rayft.client.handle import Database
+    from rayft.client.base_handle import BaseHandle
 
 # The batch size for sending denials. The standby's writes wait while its leader handles a batch.
 _DATABASES_PER_REQUEST: Final = 100
@@ -28,7 +28,7 @@ _DENIALS: Final = "RESTORE DATABASE DENIALS"
 class Denials:
     """Copies DENY privileges from a source cluster to its standby."""
 
-    def __init__(self, source: Database, target: Database) -> None:
+    def __init__(self, source: BaseHandle, target: BaseHandle) -> None:
         self._source = source
         self._target = target
         # The state of both clusters when denials were last sent. Each request is audited, so
@@ -73,7 +73,7 @@ class Denials:
         return remedies
 
 
-def _roles_by_user(db: Database) -> dict[str, set[str]]:
+def _roles_by_user(db: BaseHandle) -> dict[str, set[str]]:
     return {user: set(roles) for user, roles in in_system(db, "SHOW USERS YIELD user, roles")}
 
 

@@ -18,19 +18,19 @@ from rayft.bolt import status as codes
 from rayft.client.errors import QueryError
 
 if TYPE_CHECKING:
-    from rayft.client.handle import Database
+    from rayft.client.base_handle import BaseHandle
 
 # A report lists at most this many take-overs of its source. The others need a confirmation.
 TAKE_OVERS_MAX = 500
 
 
-def exchange_reports(db: Database, new: StandbyReport | None = None) -> Reports:
+def exchange_reports(db: BaseHandle, new: StandbyReport | None = None) -> Reports:
     """Store the standby report ``new`` in a cluster, or without ``new`` return its reports."""
     ((found,),) = in_system(db, "RESTORE DATABASE STATUS", report=new and json.encode(new))
     return {} if new else json.decode(found, type=dict[str, StandbyReport])
 
 
-def take_overs_of(source: Database) -> tuple[int, ...] | UnsetType:
+def take_overs_of(source: BaseHandle) -> tuple[int, ...] | UnsetType:
     """The times of the take-overs that a cluster has recorded. They serve as ids.
 
     They are unknown to a user who may copy the source, but not restore it.
@@ -44,7 +44,7 @@ def take_overs_of(source: Database) -> tuple[int, ...] | UnsetType:
     return tuple(one.time_ms for one in reports if one.taken_over_at is not None)[:TAKE_OVERS_MAX]
 
 
-def standbys_of(source: Database, target: Database, only: str) -> dict[str, Standby]:
+def standbys_of(source: BaseHandle, target: BaseHandle, only: str) -> dict[str, Standby]:
     """A ``Standby`` for each online database of the target, or just for the one named ``only``."""
     ours = read_directory(target)
     names = (one.name for one in ours if one.online and (not only or only.lower() in one.names))
@@ -52,8 +52,8 @@ def standbys_of(source: Database, target: Database, only: str) -> dict[str, Stan
 
 
 def check_source(
-    source: Database,
-    target: Database,
+    source: BaseHandle,
+    target: BaseHandle,
     wanted: StandbyReport,
     last: StandbyReport | None,
     confirmed: str,
@@ -84,7 +84,7 @@ def check_source(
 
 
 def _danger_after_take_over(
-    source: Database, target: Database, last: StandbyReport, is_known: bool
+    source: BaseHandle, target: BaseHandle, last: StandbyReport, is_known: bool
 ) -> str:
     own_id = cluster_id(target)
     for theirs in exchange_reports(source).values():
@@ -107,7 +107,7 @@ def _is_later(theirs: StandbyReport, ours: StandbyReport) -> bool:
 
 
 def _danger_of_stranger(
-    source: Database, target: Database, wanted: StandbyReport, *, is_recorded: bool
+    source: BaseHandle, target: BaseHandle, wanted: StandbyReport, *, is_recorded: bool
 ) -> str:
     copies = {
         n: one for n, one in standbys_of(source, target, wanted.only).items() if one.is_copy()

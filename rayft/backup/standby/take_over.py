@@ -24,7 +24,7 @@ from rayft.backup.standby.users_and_functions import FollowChoice, StandbyParts,
 from rayft.client.errors import QueryError
 
 if TYPE_CHECKING:
-    from rayft.client.handle import Database
+    from rayft.client.base_handle import BaseHandle
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,7 +60,7 @@ class TakenOver:
         return found
 
 
-def take_over(target: Database, only: str = "") -> TakenOver:
+def take_over(target: BaseHandle, only: str = "") -> TakenOver:
     """Promote all standby databases, or ``only`` one. Raises ``NotFollowing`` if none follows."""
     standbys = standbys_of(target, target, only)
     only = next(iter(standbys), only) if only else ""
@@ -85,8 +85,8 @@ def take_over(target: Database, only: str = "") -> TakenOver:
 
 
 def compare_with_source(
-    source: Database,
-    target: Database,
+    source: BaseHandle,
+    target: BaseHandle,
     taken: TakenOver,
     trusting: Trusting,
     *,

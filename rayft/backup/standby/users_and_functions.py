@@ -32,7 +32,7 @@ from rayft.client.errors import NotReachable, QueryError
 from rayft.graph.errors import ErrorText
 
 if TYPE_CHECKING:
-    from rayft.client.handle import Database
+    from rayft.client.base_handle import BaseHandle
 
 _STATE: Final = "RESTORE DATABASE DENIALS"
 
@@ -78,8 +78,8 @@ class StandbyParts:
 
     def __init__(
         self,
-        source: Database,
-        target: Database,
+        source: BaseHandle,
+        target: BaseHandle,
         choice: FollowChoice,
         last: StandbyReport | None,
         trusting: Trusting = nullcontext,
@@ -203,7 +203,7 @@ class StandbyParts:
         return ""
 
 
-def _state(db: Database, wanted: BackupRequest) -> FollowedState:
+def _state(db: BaseHandle, wanted: BackupRequest) -> FollowedState:
     return json.decode(
         in_system(db, _STATE, contents=json.encode(wanted))[0][0], type=FollowedState
     )

@@ -11,7 +11,7 @@ from typing import Final
 
 from rayft.actors.database.databases.directory import SYSTEM_DATABASE
 from rayft.client.errors import QueryError
-from rayft.client.handle import Database
+from rayft.handle.database import Database
 
 # Comparing large graphs takes time. A look that took longer than this many seconds is followed by a
 # pause of that many times its length, in which the last note is repeated.

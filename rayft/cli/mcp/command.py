@@ -17,8 +17,8 @@ from rayft.cli.mcp.answers import BYTES_MIN, AnswerLimits
 from rayft.cli.mcp.rights import Grants
 from rayft.cli.mcp.tools import AgentTools
 from rayft.cli.subcommand import Subcommand
-from rayft.client import connecting
-from rayft.client.handle import Database
+from rayft.handle import connecting
+from rayft.handle.database import Database
 
 
 @click.command(cls=Subcommand)

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 from rayft.actors.database.auth.confinement import Confinement
 from rayft.actors.database.databases.positions import split_position
-from rayft.client.handle import Database
+from rayft.handle.database import Database
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,8 +13,8 @@ from typing import Any, Final, NamedTuple
 
 from rayft.bolt import status as codes
 from rayft.client.errors import QueryError
-from rayft.client.handle import Database
 from rayft.graph.cypher.syntax.literals import cypher_name
+from rayft.handle.database import Database
 
 _NAMED_CHARS_MAX = 160  # the length of the list of what was not searched
 _LIMITS: Final = (

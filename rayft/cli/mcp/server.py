@@ -14,7 +14,7 @@ from rayft.actors.base.formats import installed_version
 from rayft.bolt import status as codes
 from rayft.cli.mcp.tools import AgentTools
 from rayft.client.errors import QueryError
-from rayft.client.handle import Branch
+from rayft.handle.database import Branch
 
 _INTRODUCTION = "A property graph that takes Neo4j's Cypher. Read its schema first."
 

@@ -20,8 +20,8 @@ from rayft.cli.mcp.rights import NO_GRANTS, Grants, confine
 from rayft.cli.mcp.search import Search
 from rayft.client.display.summaries import note_line, plan_text
 from rayft.client.errors import QueryError
-from rayft.client.handle import Database
 from rayft.client.handle_result import Record
+from rayft.handle.database import Database
 
 _CONFINED: Final = (
     "These tools run queries in one database, each in its own transaction. They take no USE, and "

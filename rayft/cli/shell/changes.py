@@ -10,10 +10,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from rayft.client.handle import Database
 from rayft.client.handle_result import Record
 from rayft.graph.cypher.syntax.literals import cypher_name, shown
 from rayft.graph.values.number_vectors import NumberVector
+from rayft.handle.database import Database
 
 COLUMNS: Final = ("change", "kind", "which", "values")
 # The limit applies to each kind of change, so that a few deletions show beside a million new nodes.

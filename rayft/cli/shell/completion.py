@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from rayft.actors.base.errors import RayftError
-from rayft.client.handle import Database
 from rayft.graph.cypher.syntax.literals import cypher_name
+from rayft.handle.database import Database
 
 _KEYWORDS: Final = """
     MATCH OPTIONAL WHERE RETURN WITH UNWIND CREATE MERGE SET REMOVE DELETE DETACH CALL YIELD UNION

@@ -24,7 +24,6 @@ from rayft.client.display.running import indicator
 from rayft.client.display.summaries import changes, note_line, notes, plan_text
 from rayft.client.display.tables import Row, table_lines
 from rayft.client.errors import QueryError
-from rayft.client.handle import Database
 from rayft.client.handle_result import Record, Result
 from rayft.client.query_runner import QueryOptions
 from rayft.client.schema import schema_tables
@@ -33,6 +32,7 @@ from rayft.client.transaction import Transaction
 from rayft.graph.cypher.parser.lexer import placed_tokens
 from rayft.graph.cypher.parser.scripts import ScriptStatement, split_script
 from rayft.graph.cypher.syntax.literals import cypher_name, shown
+from rayft.handle.database import Database
 
 # The time limit for retrying a statement that was not executed because there was no leader.
 RETRY_SECONDS_MAX: Final = 30.0

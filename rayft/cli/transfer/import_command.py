@@ -21,15 +21,17 @@ from rayft.cli.transfer.neo4j_admin import translated
 from rayft.cli.transfer.subscriber_command import follow, follow_options
 from rayft.client.cluster_address import ClusterAddress
 from rayft.client.errors import NotReachable, QueryError
+from rayft.client.job_handle import JobHandle
 from rayft.transfer.databases.copying import copy_database
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.file_import import FileImport
 from rayft.transfer.import_options import DEFAULTS, ImportOptions, WrongOptions, source_among
-from rayft.transfer.import_target import ImportStopped, ImportTarget, failure_text, keeps_past
 from rayft.transfer.importer import ImportReport
+from rayft.transfer.loads import ImportStopped, failure_text
 from rayft.transfer.mapping.options import ID_TYPES
 from rayft.transfer.refresh.summary import REMOVED_FRACTION_MAX
 from rayft.transfer.tables.csv_dialects import DIALECTS
+from rayft.transfer.target_graph import keeps_past
 
 
 def _text_option(flag: str, default: str, metavar: str, text: str) -> Callable[[Any], Any]:
@@ -353,7 +355,7 @@ def _target(
     *,
     writes: bool = True,
     is_optional: bool = False,
-) -> ImportTarget | None:
+) -> JobHandle | None:
     try:
         db = stack.enter_context(connected(address, writes=writes, waits=True))
     except Failed:
@@ -363,11 +365,11 @@ def _target(
             f"note: {address} cannot be reached, so the graph is assumed to be empty", err=True
         )
         return None
-    return stack.enter_context(_reported(ImportTarget(db.use(database or None), operation)))
+    return stack.enter_context(_reported(JobHandle(db.use(database or None), operation)))
 
 
 @contextmanager
-def _reported(target: ImportTarget) -> Iterator[ImportTarget]:
+def _reported(target: JobHandle) -> Iterator[JobHandle]:
     try:
         yield target
     except (NotReachable, QueryError) as error:

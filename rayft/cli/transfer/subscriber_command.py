@@ -15,12 +15,12 @@ import click
 
 from rayft.actors.launch.flags import flags as with_options
 from rayft.cli.command_client import NoAnswer
+from rayft.client.job_handle import JobHandle
 from rayft.transfer.files import Location
 from rayft.transfer.follow.job import FollowJob
 from rayft.transfer.follow.planning import FollowRequest
 from rayft.transfer.follow.slots import unfollow
 from rayft.transfer.import_options import ImportOptions
-from rayft.transfer.import_target import ImportTarget
 
 _STATUS_SECONDS: Final = 10.0
 _RETRY_SECONDS: Final = 1.0
@@ -64,7 +64,7 @@ follow_options = with_options(
 
 
 def follow(
-    connect: Callable[..., ImportTarget | None],
+    connect: Callable[..., JobHandle | None],
     paths: Sequence[Location],
     options: ImportOptions,
     slot: str,
@@ -96,7 +96,7 @@ def follow(
     report("Stopped. Run the same command to continue.")
 
 
-def _when_up(connect: Callable[[], ImportTarget | None]) -> ImportTarget | None:
+def _when_up(connect: Callable[[], JobHandle | None]) -> JobHandle | None:
     """Wait for the graph's servers. Returns None if a signal ends that."""
     reported = ""
     with suppress(KeyboardInterrupt):

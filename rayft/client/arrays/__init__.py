@@ -1,1 +1,1 @@
-"""The graph as arrays: subgraphs, samples of neighbourhoods, and random walks."""
+"""Reads a part of the graph as arrays."""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
@@ -13,7 +12,8 @@ import numpy as np
 from rayft.bolt import status as codes
 from rayft.client.errors import QueryError
 from rayft.client.handle_result import Result
-from rayft.client.query_runner import RECONNECT_SECONDS_MAX, QueryOptions, QueryRunner, retry_pauses
+from rayft.client.query_runner import RECONNECT_SECONDS_MAX, QueryOptions, QueryRunner
+from rayft.client.retries import retried
 from rayft.frames.subgraphs import Features, Subgraph, defaults_of, filled_feature
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.values.feature_arrays import Array
@@ -59,17 +59,13 @@ class Selection:
 
     def read(self, runner: QueryRunner, level: bool | str, procedure: str, **more: Any) -> Pages:
         """Call a procedure, and retry if its server is lost in the middle of the answer."""
-        pauses = retry_pauses(time.monotonic() + (self._timeout or RECONNECT_SECONDS_MAX))
         started = QueryOptions(level, timeout=self._timeout).started()
-        while True:
-            try:
-                return self._pages(runner.run, started, procedure, more)
-            except QueryError as error:
-                if error.code == codes.MEMORY_POOL_OUT_OF_MEMORY:  # a retry needs the same memory
-                    raise
-                if not error.retryable or (pause := next(pauses, None)) is None:
-                    raise
-            time.sleep(pause)
+        return retried(
+            lambda: self._pages(runner.run, started, procedure, more),
+            self._timeout or RECONNECT_SECONDS_MAX,
+            # A retry would need the same memory.
+            lambda error: error.retryable and error.code != codes.MEMORY_POOL_OUT_OF_MEMORY,
+        )
 
     def read_once(self, run: Run, procedure: str) -> Pages:
         """Call a procedure without retries, as a transaction must."""

@@ -1,1 +1,1 @@
-"""Imports and writes of many rows through a handle: frames, NetworkX graphs, files."""
+"""Runs a statement for the rows of a frame."""

@@ -14,12 +14,12 @@ import neo4j
 from neo4j.exceptions import AuthError, DriverError, Neo4jError
 
 from rayft.actors.platform.driver_zones import zero_offset_kept
+from rayft.client.base_handle import BaseHandle
 from rayft.client.bolt_connection import BoltConnection, ConnectionLost, Refused
 from rayft.client.cluster_address import ClusterAddress
 from rayft.client.connection_pool import JobPool
 from rayft.client.discovery import place_at, token_of
 from rayft.client.errors import NotReachable, QueryError
-from rayft.client.handle import Database
 from rayft.client.transaction import Transaction
 from rayft.transfer.databases.source_schema import Query
 from rayft.transfer.entities import FileProblem
@@ -27,7 +27,7 @@ from rayft.transfer.entities import FileProblem
 _CONNECT_SECONDS_MAX: Final = 10.0
 _FETCH_ROWS: Final = 2_000
 
-type BoltSource = Database | neo4j.Driver
+type BoltSource = BaseHandle | neo4j.Driver
 
 logging.getLogger("neo4j").addHandler(logging.NullHandler())  # its errors are raised, too
 
@@ -44,7 +44,7 @@ def opened_source(
             first = BoltConnection(place.known[0])
     except Refused as error:
         raise FileProblem(f"{address} refused the login: {error} {login_remedy}") from None
-    with Database._made(JobPool(place, first)) as db:
+    with BaseHandle._made(JobPool(place, first)) as db:
         if first is not None and first.is_rayft:
             try:
                 yield db
@@ -94,7 +94,7 @@ def one_state(
     source: BoltSource, database: str | None
 ) -> Iterator[Transaction | neo4j.Transaction]:
     """Open a read transaction, in which all statements see the same snapshot."""
-    if isinstance(source, Database):
+    if isinstance(source, BaseHandle):
         with source.use(database).independent().transaction(read=True) as own:
             yield own
     else:
@@ -104,7 +104,7 @@ def one_state(
 
 def read_alone(source: BoltSource, database: str | None, text: str, **values: Any) -> list[Any]:
     """Run a query outside of any transaction, as Memgraph demands for its schema."""
-    if isinstance(source, Database):
+    if isinstance(source, BaseHandle):
         return source.use(database).query(text, values, read=True).all()
     with _session(source, database) as session:
         return list(session.run(text, values))

@@ -7,9 +7,10 @@ from collections.abc import Sequence
 from contextlib import ExitStack
 from uuid import uuid4
 
+from rayft.client.base_handle import BaseHandle
 from rayft.client.cluster_address import ClusterAddress
 from rayft.client.errors import QueryError
-from rayft.client.handle import Database
+from rayft.client.job_handle import JobHandle
 from rayft.tool_output import ToolOutput
 from rayft.transfer.databases.automation import omitted_automation, other_databases
 from rayft.transfer.databases.bolt_source import opened_source, reading
@@ -18,16 +19,17 @@ from rayft.transfer.databases.source_schema import SourceSchema, missing_schema,
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.file_import import show_report
 from rayft.transfer.import_options import ImportOptions
-from rayft.transfer.import_target import ImportTarget, stores_nested
 from rayft.transfer.importer import SHOWN_MAX, Importer, ImportReport, check
 from rayft.transfer.keyed_rows import KeyedRows
+from rayft.transfer.loads import begin_load
 from rayft.transfer.plan import goes_on, import_rows
 from rayft.transfer.sources.address import PASSWORD_VARIABLE
+from rayft.transfer.target_graph import stores_nested
 from rayft.transfer.unfinished import id_at_start, unfinished
 
 
 def copy_database(
-    target: ImportTarget | None, source: ClusterAddress, options: ImportOptions, output: ToolOutput
+    target: JobHandle | None, source: ClusterAddress, options: ImportOptions, output: ToolOutput
 ) -> tuple[ImportReport, bool]:
     """Copy a database, and return the report, and whether its schema and counts are complete."""
     nested = stores_nested(target)
@@ -51,7 +53,7 @@ def copy_database(
         return _write(target, graph, schema, str(source), options.bad_tolerance, output)
 
 
-def _check_target(target: ImportTarget, source: str, options: ImportOptions) -> SourceSchema:
+def _check_target(target: JobHandle, source: str, options: ImportOptions) -> SourceSchema:
     """Return the target's schema. Raises ``FileProblem`` if the copy should not go there."""
     cut_off = unfinished(target)
     goes_on(target, [name for name, files in cut_off.items() if files == source])
@@ -66,7 +68,7 @@ def _check_target(target: ImportTarget, source: str, options: ImportOptions) -> 
 def _read(
     files: ExitStack,
     source: ClusterAddress,
-    target: ImportTarget | None,
+    target: JobHandle | None,
     options: ImportOptions,
     nested: bool,
     output: ToolOutput,
@@ -84,7 +86,7 @@ def _read(
                 output.note(f"note: {note}")
             graph = files.enter_context(SourceGraph(opened, database, nested))
             schema = read_schema(reading(opened, database), nested)
-            if isinstance(opened, Database):
+            if isinstance(opened, BaseHandle):
                 in_target = (lambda text: target.db.query(text).data()) if target else None
                 schema.problems += omitted_automation(reading(opened, database), in_target)
             with output.rows_bar(graph.counts.total) as progress:
@@ -95,7 +97,7 @@ def _read(
 
 
 def _write(
-    target: ImportTarget,
+    target: JobHandle,
     graph: SourceGraph,
     schema: SourceSchema,
     source: str,
@@ -110,7 +112,7 @@ def _write(
         )
     if not unfinished(target):
         check(KeyedRows([graph]), target).refuse_bad_rows(skipped_max)
-    target.begin_load(source, (), name)
+    begin_load(target, source, (), name)
     # Create constraints first, so that they check the imported rows. Create indexes last, because
     # building one from all rows is faster.
     refused = _create_all(target, schema.constraints, output)
@@ -133,7 +135,7 @@ def _write(
     return report, not (differences or refused or schema.problems)
 
 
-def _create_all(target: ImportTarget, statements: Sequence[str], output: ToolOutput) -> int:
+def _create_all(target: JobHandle, statements: Sequence[str], output: ToolOutput) -> int:
     """Run schema statements, and return how many failed, such as on data that violates them."""
     refused = 0
     for statement in statements:

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 import numpy as np
 
+from rayft.client.job_handle import JobHandle
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.confirmations import Confirmation, bounds_of
@@ -21,7 +22,6 @@ from rayft.transfer.follow.relinking import Relinking
 from rayft.transfer.follow.screening import RowScreen, refusal_for
 from rayft.transfer.follow.set_aside import Refusal, SetAside
 from rayft.transfer.follow.source_tables import Member, SourceColumn
-from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.refresh.constraint_check import check_constraints
 from rayft.transfer.refresh.difference import (
@@ -60,7 +60,7 @@ class Applier:
         labels = (mapped.mapping.labels[0] for mapped, _ in self._tables if mapped.mapping.labels)
         return [*(f"(:{label})" for label in labels), *map(str, self._links)]
 
-    def check_privileges(self, graph: ImportTarget) -> None:
+    def check_privileges(self, graph: JobHandle) -> None:
         """Raise ``FileProblem`` if a mapped property is hidden, and so would seem to be null."""
         for mapped, _ in self._tables:
             mapping = mapped.mapping
@@ -72,7 +72,7 @@ class Applier:
         return NetChanges({oid: member.identity for oid, member in self.members.items()})
 
     def difference(
-        self, graph: ImportTarget, source: Any, changes: NetChanges, *, is_checked: bool
+        self, graph: JobHandle, source: Any, changes: NetChanges, *, is_checked: bool
     ) -> Difference:
         """Find the writes that the changes need, and note in ``set_aside`` what they leave out.
 
@@ -97,7 +97,7 @@ class Applier:
 
     def _refuse_violations(
         self,
-        graph: ImportTarget,
+        graph: JobHandle,
         difference: Difference,
         entities: Sequence[IntArray],
         tables: Sequence[ChangedRows],
@@ -125,7 +125,7 @@ class Applier:
         return sum(map(len, refused)) > count
 
     def _difference(
-        self, graph: ImportTarget, found: Sequence[ChangedRows], changes: NetChanges
+        self, graph: JobHandle, found: Sequence[ChangedRows], changes: NetChanges
     ) -> tuple[Difference, list[IntArray]]:
         """Also returns, for each table, the node or relationship of each change."""
         of_nodes = [rows for rows in found if not rows.table.mapping.ends]
@@ -155,7 +155,7 @@ class Applier:
 
     def _truncate(
         self,
-        graph: ImportTarget,
+        graph: JobHandle,
         truncated: set[int],
         nodes: NodeChanges,
         relationships: RelationshipChanges,

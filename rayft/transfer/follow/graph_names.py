@@ -4,10 +4,11 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from typing import Final
 
+from rayft.client.job_handle import JobHandle
 from rayft.graph.storage.schema import EXISTS, KEY, UNIQUE
 from rayft.transfer.constraints import all_constraints
 from rayft.transfer.guarded_names import Place
-from rayft.transfer.import_target import ImportTarget, rows_if_allowed
+from rayft.transfer.target_graph import rows_if_allowed
 
 _IS_CLOSED: Final = "SHOW CURRENT GRAPH TYPE YIELD closed"
 
@@ -31,7 +32,7 @@ class GraphNames:
                 self.declared.add(place.names[0])
 
 
-def read_graph_names(graph: ImportTarget) -> GraphNames:
+def read_graph_names(graph: JobHandle) -> GraphNames:
     names = GraphNames({label for (label,) in rows_if_allowed(graph, "CALL db.labels()")})
     is_closed = rows_if_allowed(graph, _IS_CLOSED) == [[True]]
     for one in all_constraints(graph):
@@ -44,7 +45,7 @@ def read_graph_names(graph: ImportTarget) -> GraphNames:
     return names
 
 
-def schema_version(graph: ImportTarget) -> int:
+def schema_version(graph: JobHandle) -> int:
     """A hash that changes with the graph's constraints. It is valid within this process."""
     rules = frozenset(replace(one, name="", is_dependent=False) for one in all_constraints(graph))
     return hash((rules, str(rows_if_allowed(graph, _IS_CLOSED))))

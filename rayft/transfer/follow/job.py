@@ -12,6 +12,7 @@ from collections.abc import Callable
 from contextlib import ExitStack, closing
 from typing import Final
 
+from rayft.client.job_handle import JobHandle
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.follow.errors import CopyAbandoned, Interrupted, RefreshNeeded
 from rayft.transfer.follow.planning import FollowRequest
@@ -23,7 +24,6 @@ from rayft.transfer.follow.reporting import reported
 from rayft.transfer.follow.server_settings import server_problems, server_warnings
 from rayft.transfer.follow.session import JobMemory, Session
 from rayft.transfer.follow.slots import check_slot_name, second_slot_name, slot_name
-from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.refresh.difference import RefreshOptions
 
 _RETRY_SECONDS: Final = 0.5
@@ -51,7 +51,7 @@ class FollowJob:
 
     def __init__(
         self,
-        target: ImportTarget,
+        target: JobHandle,
         request: FollowRequest,
         slot: str,
         options: RefreshOptions,

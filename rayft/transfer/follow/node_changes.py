@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 
 import numpy as np
 
+from rayft.client.job_handle import JobHandle
 from rayft.graph.storage.base.distinct import among, common, distinct
 from rayft.graph.values.vector import IntArray
 from rayft.transfer.entity_batches import Batch, Keys
@@ -19,7 +20,6 @@ from rayft.transfer.existing import SEVERAL, Existing
 from rayft.transfer.follow.errors import RefreshNeeded
 from rayft.transfer.follow.followed_table import ChangedRows
 from rayft.transfer.id_table import NOWHERE
-from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.refresh.difference import NEW, RefreshChanges, RefreshRows
 from rayft.transfer.refresh.hashes import cell_hashes
 from rayft.transfer.refresh.matching import as_stored
@@ -58,7 +58,7 @@ def checked(batches: Iterable[Batch]) -> Iterator[Batch]:
 
 
 def compared(
-    database: ImportTarget, matched: Sequence[MatchedRows], *, of_nodes: bool
+    database: JobHandle, matched: Sequence[MatchedRows], *, of_nodes: bool
 ) -> list[RefreshRows]:
     """Return the rows of each batch, with the values marked that differ from the stored ones."""
     found = [
@@ -90,7 +90,7 @@ def _keep_omitted_values(rows: RefreshRows, batch: Batch, changes: ChangedRows) 
 class NodeChanges:
     """The nodes that one batch of transactions creates, changes and deletes."""
 
-    def __init__(self, database: ImportTarget) -> None:
+    def __init__(self, database: JobHandle) -> None:
         self._database = database
         self._existing = Existing(database)
         self._shared = SharedChanges(database, of_nodes=True)

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field, replace
 
 from msgspec.structs import replace as replace_fields
 
+from rayft.client.job_handle import JobHandle
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.files import Files, Location, find_files
 from rayft.transfer.follow import precedents
@@ -34,7 +35,6 @@ from rayft.transfer.follow.table_copies import replaced_tables
 from rayft.transfer.follow.taken_names import TakenNames
 from rayft.transfer.guarded_names import read_guards
 from rayft.transfer.import_options import ImportOptions
-from rayft.transfer.import_target import ImportTarget, stores_nested
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.mapping_file import MappingFile
 from rayft.transfer.mapping.model import TableMapping
@@ -46,6 +46,7 @@ from rayft.transfer.sources.address import SourceAddress
 from rayft.transfer.sources.catalog import Relation
 from rayft.transfer.sources.external import ExternalSources
 from rayft.transfer.sources.sql_tables import SourceTables, SqlTable, TableRequest
+from rayft.transfer.target_graph import stores_nested
 
 
 class _AddressFound(Exception):
@@ -113,7 +114,7 @@ class Planner:
     def __init__(
         self,
         request: FollowRequest,
-        graph: ImportTarget,
+        graph: JobHandle,
         snapshot: SourceSnapshot,
         source: str,
         earlier: AppliedMapping | None,

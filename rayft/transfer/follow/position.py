@@ -13,14 +13,14 @@ from uuid import uuid4
 
 from rayft.bolt import status as codes
 from rayft.client.errors import NotReachable, QueryError
+from rayft.client.job_handle import JobHandle, may_pass
 from rayft.graph.cypher.syntax.literals import shown
 from rayft.graph.errors import code_of
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.follow.errors import Interrupted
-from rayft.transfer.import_target import ImportTarget, may_pass
 
 if TYPE_CHECKING:
-    from rayft.client.handle import Database
+    from rayft.client.base_handle import BaseHandle
     from rayft.client.transaction import Transaction
 
 _NODE: Final = "(p:RayftImport {import: $slot, phase: 4})"
@@ -76,23 +76,23 @@ def _stored(properties: Mapping[str, Any]) -> StoredPosition:
     return StoredPosition(**{name: value for name, value in values.items() if value is not None})
 
 
-def stored_positions(graph: ImportTarget | Database) -> dict[str, StoredPosition]:
+def stored_positions(graph: JobHandle | BaseHandle) -> dict[str, StoredPosition]:
     """The position of each slot that a graph follows, with its address, patterns and counts."""
     return {slot: _stored(properties) for slot, properties in graph.run(_ALL, {})}
 
 
-def forget_position(graph: ImportTarget, slot: str) -> None:
+def forget_position(graph: JobHandle, slot: str) -> None:
     graph.run(_FORGET, {"slot": slot})
 
 
-class FencedGraph(ImportTarget):
+class FencedGraph(JobHandle):
     """The graph, for a subscriber. A failure that may pass is raised as ``Interrupted``.
 
     ``run`` takes a statement with an idempotency key for a write, which needs a ``writing`` block.
     Other statements do not see that block's uncommitted writes.
     """
 
-    def __init__(self, target: ImportTarget, slot: str, check_stop: Callable[[], None]) -> None:
+    def __init__(self, target: JobHandle, slot: str, check_stop: Callable[[], None]) -> None:
         self._target = target
         self._reader: Transaction | None = None
         self._slot = slot

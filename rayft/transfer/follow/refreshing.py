@@ -26,8 +26,8 @@ from rayft.transfer.follow.position import FencedGraph
 from rayft.transfer.follow.relationship_changes import RelationshipChanges
 from rayft.transfer.follow.screening import refusal_for
 from rayft.transfer.follow.set_aside import Place, Refusal
-from rayft.transfer.import_target import ImportStopped, first_reason
 from rayft.transfer.importer import OF_ROWS
+from rayft.transfer.loads import ImportStopped, first_reason
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.refresh.comparison import TableComparison
 from rayft.transfer.refresh.difference import (

@@ -11,6 +11,7 @@ from typing import Any, Final
 
 import numpy as np
 
+from rayft.client.job_handle import JobHandle
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.storage.base.names import PART, ROWS
 from rayft.graph.values.vector import BoolArray, IntArray
@@ -25,7 +26,6 @@ from rayft.transfer.follow.node_changes import (
     node_key,
 )
 from rayft.transfer.id_table import NOWHERE
-from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.model import Link
 from rayft.transfer.refresh.comparison import stored_foreign_keys
@@ -44,9 +44,7 @@ class RelationshipChanges:
     Those that lack a node are left out, and listed in ``unlinked``.
     """
 
-    def __init__(
-        self, database: ImportTarget, nodes: NodeChanges, *, is_stream: bool = True
-    ) -> None:
+    def __init__(self, database: JobHandle, nodes: NodeChanges, *, is_stream: bool = True) -> None:
         self._is_stream = is_stream
         self._database = database
         self._nodes = nodes

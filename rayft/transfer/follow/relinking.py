@@ -12,6 +12,7 @@ from typing import Any, Final, NamedTuple
 
 import numpy as np
 
+from rayft.client.job_handle import JobHandle
 from rayft.graph.values.vector import IntArray, Vector
 from rayft.transfer.entity_batches import Keys, NodeIdentity, key_text
 from rayft.transfer.follow.errors import RefreshNeeded
@@ -25,7 +26,6 @@ from rayft.transfer.follow.set_aside import (
     Unlinked,
     reference_place,
 )
-from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.mapping.model import Link
 from rayft.transfer.refresh.difference import NEW, RefreshRows
 from rayft.transfer.refresh.stored import read_rows
@@ -43,7 +43,7 @@ class _Loose(NamedTuple):
 
 @dataclass
 class Relinking:
-    _database: ImportTarget
+    _database: JobHandle
     _nodes: NodeChanges
     _relationships: RelationshipChanges
     _set_aside: SetAside

@@ -10,10 +10,10 @@ from typing import Final
 from rayft.actors.base.errors import RayftError
 from rayft.actors.database.databases.directory import SEPARATOR
 from rayft.actors.database.jobs.reports import SECONDS_MAX, JobKind, JobReport, JobState
+from rayft.client.job_handle import JobHandle
 from rayft.job_reporter import FORGET_JOB, LIST_JOBS, JobReporter
 from rayft.transfer.follow.session import JobMemory
 from rayft.transfer.follow.status import FollowStatus
-from rayft.transfer.import_target import ImportTarget
 
 # A subscriber that has reconnected for this long is failing. A first import becomes a job after
 # this time, so that one that is refused at once leaves nothing to forget.
@@ -62,7 +62,7 @@ class _Reports:
 
 
 @contextmanager
-def reported(graph: ImportTarget, memory: JobMemory) -> Iterator[None]:
+def reported(graph: JobHandle, memory: JobMemory) -> Iterator[None]:
     """Report the subscriber that runs within the ``with`` block, and how it ends."""
     reports = _Reports(memory)
     with JobReporter(graph.db, reports.describe, memory.progress.report):
@@ -73,7 +73,7 @@ def reported(graph: ImportTarget, memory: JobMemory) -> Iterator[None]:
             raise
 
 
-def forget_job(graph: ImportTarget, slot: str) -> None:
+def forget_job(graph: JobHandle, slot: str) -> None:
     """Forget a slot's jobs, as far as the servers' release and the user's rights allow."""
     with suppress(RayftError):
         ((name,),) = graph.run("CALL db.info() YIELD name", {})

@@ -16,6 +16,7 @@ from typing import Any, Final, NamedTuple
 
 import numpy as np
 
+from rayft.client.job_handle import JobHandle
 from rayft.graph.cypher.syntax.literals import CONTROLS
 from rayft.graph.values.vector import IntArray
 from rayft.transfer.constraints import Constraint
@@ -23,7 +24,6 @@ from rayft.transfer.entity_batches import Batch
 from rayft.transfer.existing import SEVERAL
 from rayft.transfer.follow.node_changes import NodeKey
 from rayft.transfer.follow.row_names import RowName, RowNames, shown_key
-from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.mapping.model import Link
 from rayft.transfer.refresh.difference import NEW, Difference, Violation
 
@@ -164,7 +164,7 @@ class SetAside:
 
     # ----------------------------------------------------------------- unique values
 
-    def _free_conflicts(self, graph: ImportTarget, written: Difference | None) -> Iterator[Place]:
+    def _free_conflicts(self, graph: JobHandle, written: Difference | None) -> Iterator[Place]:
         by_constraint: dict[Constraint, list[Place]] = defaultdict(list)
         for place, conflict in islice(self._conflicts.items(), _WATCHED_CONFLICTS_MAX):
             by_constraint[conflict.constraint].append(place)
@@ -174,11 +174,11 @@ class SetAside:
                 held = {number for number, _ in constraint.holders(graph, values)}
                 yield from (place for number, place in enumerate(places) if number not in held)
 
-    def has_free_values(self, graph: ImportTarget, written: Difference | None) -> bool:
+    def has_free_values(self, graph: JobHandle, written: Difference | None) -> bool:
         """Whether a unique value has become free, perhaps by ``written``, that a row waits for."""
         return any(self._free_conflicts(graph, written))
 
-    def ignore_free_values(self, graph: ImportTarget) -> None:
+    def ignore_free_values(self, graph: JobHandle) -> None:
         """Stop watching the values that are free already, such as those of hidden entities."""
         while free := list(self._free_conflicts(graph, None)):
             for place in free:

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from contextlib import ExitStack, closing
 from typing import TYPE_CHECKING, Any, Final
 
+from rayft.client.job_handle import JobHandle
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.follow.errors import Interrupted
 from rayft.transfer.follow.pgoutput import lsn_number, lsn_text
@@ -24,11 +25,10 @@ from rayft.transfer.follow.replication import (
     source_errors,
 )
 from rayft.transfer.follow.reporting import forget_job
-from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.sources.address import SourceAddress
 
 if TYPE_CHECKING:
-    from rayft.client.handle import Database
+    from rayft.client.base_handle import BaseHandle
 
 _SLOT: Final = re.compile(r"[a-z0-9_]{1,63}")  # PostgreSQL's rule
 _POLL_SECONDS: Final = 0.02
@@ -40,7 +40,7 @@ def check_slot_name(given: str) -> None:
         raise FileProblem("--slot takes up to 63 small letters, digits and underscores")
 
 
-def slot_name(address: SourceAddress, graph: ImportTarget) -> str:
+def slot_name(address: SourceAddress, graph: JobHandle) -> str:
     """Make a name from those of both databases. Raises ``FileProblem``."""
     ((target,),) = graph.run("CALL db.info() YIELD name", {})
     with closing(connected(primary_of(address))) as connection:
@@ -61,7 +61,7 @@ def _with_digest(name: str, text: str) -> str:
     return f"{re.sub('[^a-z0-9]', '_', name.lower())[:54]}_{digest}"
 
 
-def unfollow(address: SourceAddress, given: str, graph: ImportTarget | None) -> str:
+def unfollow(address: SourceAddress, given: str, graph: JobHandle | None) -> str:
     """Remove a slot, its publication, its job and the graph's position, and say what was done.
 
     Raises ``FileProblem``, for example while a subscriber runs.
@@ -143,7 +143,7 @@ class LogMarker:
 
 
 def wait_for_position(
-    graph: Database,
+    graph: BaseHandle,
     position: int,
     slot: str,
     timeout: float,
@@ -177,7 +177,7 @@ def wait_for_position(
 
 
 @passing_failures()
-def _position_of(graph: Database, slot: str) -> StoredPosition | None:
+def _position_of(graph: BaseHandle, slot: str) -> StoredPosition | None:
     found = stored_positions(graph)
     if not slot and len(found) > 1:
         raise FileProblem(f"the graph follows {', '.join(sorted(found))}: name one with slot=")

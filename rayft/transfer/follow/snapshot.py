@@ -10,6 +10,7 @@ from enum import Enum, auto
 from functools import cached_property
 from typing import Any, Final
 
+from rayft.client.job_handle import JobHandle
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.follow.errors import Interrupted
 from rayft.transfer.follow.progress import FollowProgress
@@ -24,7 +25,6 @@ from rayft.transfer.follow.source_tables import (
     used_types,
 )
 from rayft.transfer.follow.unreadable_tables import UnreadableTables
-from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.sources.address import SourceAddress, SourceLogin, reading
 from rayft.transfer.sources.catalog import Relation
 from rayft.transfer.sources.external import ExternalSources
@@ -109,7 +109,7 @@ class SourceSnapshot(ExternalSources):
     def __init__(
         self,
         source: Replication,
-        graph: ImportTarget,
+        graph: JobHandle,
         mode: Reading,
         progress: FollowProgress,
         check: Callable[[], None],

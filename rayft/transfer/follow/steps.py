@@ -14,7 +14,7 @@ from rayft.client.errors import QueryError
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.transfer.follow.applied import AppliedMapping, Step
 from rayft.transfer.follow.position import FencedGraph
-from rayft.transfer.import_target import pattern_of
+from rayft.transfer.target_graph import pattern_of
 
 _ENTITIES_A_STATEMENT: Final = 50_000
 

@@ -26,8 +26,8 @@ from rayft.transfer.follow.publication import withdraw_unsafe
 from rayft.transfer.follow.replication import Replication, source_errors
 from rayft.transfer.follow.snapshot import CatalogWatch
 from rayft.transfer.follow.transactions import TransactionBatch, TransactionGatherer
-from rayft.transfer.import_target import ImportStopped, first_reason
 from rayft.transfer.importer import OF_ROWS
+from rayft.transfer.loads import ImportStopped, first_reason
 from rayft.transfer.refresh.difference import Difference
 from rayft.transfer.refresh.writer import DifferenceWriter
 from rayft.transfer.sources.postgresql import TABLE_CHANGED

@@ -9,12 +9,13 @@ from dataclasses import replace
 from functools import cache
 from typing import Final
 
+from rayft.client.job_handle import JobHandle
 from rayft.transfer.follow.applied import AppliedTable, Scope
 from rayft.transfer.follow.lineage import Lineage
 from rayft.transfer.follow.precedents import with_renamed_keys
-from rayft.transfer.import_target import ImportTarget, has_any, rows_if_allowed
 from rayft.transfer.mapping.model import Reference, TableMapping
 from rayft.transfer.sources.sql_tables import SqlTable
+from rayft.transfer.target_graph import has_any, rows_if_allowed
 
 _NUMBERS_MAX: Final = 100
 
@@ -26,7 +27,7 @@ def _choices(name: str, prefix: str) -> list[str]:
 class TakenNames:
     """Adapts proposed mappings. The graph still has the names of ``lineage.earlier``."""
 
-    def __init__(self, graph: ImportTarget, lineage: Lineage, notes: list[str]) -> None:
+    def __init__(self, graph: JobHandle, lineage: Lineage, notes: list[str]) -> None:
         self._graph, self._lineage, self._notes = graph, lineage, notes
         self._links = {scope for old in lineage.earlier.tables for _, scope in old.links()}
         self._former_labels: dict[str, str] = {}

@@ -13,8 +13,8 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
+from rayft.client.job_handle import JobHandle
 from rayft.transfer.constraints import key_constraint_name
-from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.mapping import names
 from rayft.transfer.mapping.graph_types import GraphTypes
 from rayft.transfer.sources.catalog import Relation
@@ -44,7 +44,7 @@ class _Match(NamedTuple):
 
 
 def recognize_tables(
-    database: ImportTarget | None, catalog: Sequence[Relation], chosen: Sequence[Relation]
+    database: JobHandle | None, catalog: Sequence[Relation], chosen: Sequence[Relation]
 ) -> None:
     """Set ``label`` and ``relationship_type`` of the relations that the graph has."""
     if database is None or not (graph := GraphTypes(database)).labels:

@@ -12,16 +12,17 @@ from dataclasses import replace
 from functools import cache, cached_property
 from typing import Final
 
+from rayft.client.job_handle import JobHandle
 from rayft.frames.text_cells import TextCells
 from rayft.frames.typed_cells import TypedCells
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.transfer.constraints import Constraint, read_constraints
 from rayft.transfer.declared_schema import COLUMN_TYPES
-from rayft.transfer.import_target import ImportTarget, rows_if_allowed
 from rayft.transfer.mapping.model import TableMapping
 from rayft.transfer.table_import import has_range_index
 from rayft.transfer.tables.cell_forms import types_of_text
 from rayft.transfer.tables.table import Table
+from rayft.transfer.target_graph import rows_if_allowed
 from rayft.transfer.typed_text import DEFAULT_READING
 from rayft.transfer.unfinished import first_imported_id
 
@@ -47,7 +48,7 @@ RETURN count(x.{name}),
 class GraphTypes:
     """Looks up the column type for a property of a label or relationship type, on demand."""
 
-    def __init__(self, database: ImportTarget) -> None:
+    def __init__(self, database: JobHandle) -> None:
         self._database = database
         self.type_of = cache(self._type_of)
         self._properties: dict[str, set[str]] = {"": set()}
@@ -116,7 +117,7 @@ class GraphTypes:
         return _prevailing_type(*self._database.run(query, self._first_imported_ids)[0])
 
 
-def with_graph_types(database: ImportTarget, table: Table, mapping: TableMapping) -> TableMapping:
+def with_graph_types(database: JobHandle, table: Table, mapping: TableMapping) -> TableMapping:
     """Let a frame's columns take the types of their properties, where nothing is lost."""
     types = GraphTypes(database)
     owner = mapping.type or mapping.labels[0]

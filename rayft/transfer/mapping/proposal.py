@@ -15,9 +15,9 @@ from typing import Final
 
 import numpy as np
 
+from rayft.client.job_handle import JobHandle
 from rayft.graph.storage.base.distinct import distinct
 from rayft.transfer.entities import FileProblem
-from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.mapping import names
 from rayft.transfer.mapping.declarations import Declarations
 from rayft.transfer.mapping.documents import Documents, type_column
@@ -84,7 +84,7 @@ class Proposal:
 def propose(
     tables: Sequence[NamedTable],
     options: MappingOptions,
-    database: ImportTarget | None = None,
+    database: JobHandle | None = None,
     *,
     has_graph_files: bool = False,
     refreshes: bool = False,
@@ -156,7 +156,7 @@ class _Proposer:
         self,
         tables: Sequence[NamedTable],
         options: MappingOptions,
-        database: ImportTarget | None,
+        database: JobHandle | None,
         has_graphs: bool,
         refreshes: bool,
     ) -> None:

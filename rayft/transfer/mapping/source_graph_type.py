@@ -9,6 +9,7 @@ from collections.abc import Iterator, Sequence
 from types import NoneType
 from typing import Final, NamedTuple
 
+from rayft.client.job_handle import JobHandle
 from rayft.graph.library.graph_types.commands import dependent_constraint
 from rayft.graph.library.graph_types.specification import specification
 from rayft.graph.storage.schema import (
@@ -26,7 +27,6 @@ from rayft.graph.storage.schema import (
 )
 from rayft.transfer.constraints import all_constraints, key_constraint_name
 from rayft.transfer.declared_schema import COLUMN_TYPES
-from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.model import Reference
 from rayft.transfer.sources import cells
@@ -58,7 +58,7 @@ class _Element(NamedTuple):
 
 
 def source_graph_type(
-    tables: Sequence[MappedTable], database: ImportTarget | None, *, has_dangling: bool = False
+    tables: Sequence[MappedTable], database: JobHandle | None, *, has_dangling: bool = False
 ) -> str:
     """Return the text that follows ALTER CURRENT GRAPH TYPE SET; empty unless all tables are SQL.
 
@@ -162,7 +162,7 @@ def _rules(
 
 
 def _missing_keys(
-    tables: Sequence[MappedTable], database: ImportTarget | None, present: Sequence[ConstraintInfo]
+    tables: Sequence[MappedTable], database: JobHandle | None, present: Sequence[ConstraintInfo]
 ) -> Iterator[ConstraintInfo]:
     """Yield the uniqueness constraints that the import of these tables has yet to create."""
     known = {(one.label, one.properties) for one in present if one.kind in (UNIQUE, KEY)}

@@ -7,6 +7,7 @@ from typing import Final
 
 import numpy as np
 
+from rayft.client.job_handle import JobHandle
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.storage.base.distinct import among
 from rayft.graph.storage.base.names import MERGED
@@ -14,11 +15,11 @@ from rayft.graph.values.vector import BoolArray, IntArray
 from rayft.transfer.entity_batches import Keys, NodeIdentity
 from rayft.transfer.existing import Existing
 from rayft.transfer.id_table import NOWHERE
-from rayft.transfer.import_target import ImportTarget, pattern_of
 from rayft.transfer.mapping import names
 from rayft.transfer.mapping.model import Reference
 from rayft.transfer.mapping.profiles import TableProfile
 from rayft.transfer.table_import import unique_keys
+from rayft.transfer.target_graph import pattern_of
 from rayft.transfer.unfinished import first_imported_id
 
 ANY_LABEL: Final = "*"  # in a flag, stands for all tables that have a key of some name
@@ -70,7 +71,7 @@ class Target:
 class GraphKeys:
     """Finds the key properties of the graph's nodes, querying the database only on demand."""
 
-    def __init__(self, database: ImportTarget | None) -> None:
+    def __init__(self, database: JobHandle | None) -> None:
         self._database = database
 
     @cached_property

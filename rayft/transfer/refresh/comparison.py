@@ -14,6 +14,7 @@ from itertools import chain
 
 import numpy as np
 
+from rayft.client.job_handle import JobHandle
 from rayft.graph.storage.base.distinct import among, common, distinct, without
 from rayft.graph.values.vector import BoolArray, IntArray
 from rayft.transfer.checked_writes import key_rule
@@ -21,7 +22,6 @@ from rayft.transfer.entities import Origin, Skipped
 from rayft.transfer.entity_batches import Batch, Keys, Matching, NodeIdentity
 from rayft.transfer.existing import SEVERAL, Existing
 from rayft.transfer.id_table import NOWHERE
-from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.importer import not_found, unwritable
 from rayft.transfer.keyed_rows import KeyedRows
 from rayft.transfer.mapping.mapped_table import MappedTable
@@ -49,7 +49,7 @@ class TableComparison:
 
     def __init__(
         self,
-        database: ImportTarget,
+        database: JobHandle,
         tables: Sequence[MappedTable],
         progress: Callable[[int], None],
         options: RefreshOptions,
@@ -345,7 +345,7 @@ class TableComparison:
 
 
 def stored_foreign_keys(
-    database: ImportTarget, batches: Sequence[tuple[Batch, IntArray]], shared: Container[int] = ()
+    database: JobHandle, batches: Sequence[tuple[Batch, IntArray]], shared: Container[int] = ()
 ) -> Iterator[list[RefreshRows]]:
     """Yield, for each batch, the foreign key values to write as properties of its rows' nodes.
 

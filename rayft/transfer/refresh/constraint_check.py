@@ -9,18 +9,18 @@ from typing import Any
 
 import numpy as np
 
+from rayft.client.job_handle import JobHandle
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.base.keys import key_of
 from rayft.graph.values.vector import IntArray
 from rayft.transfer.constraints import Constraint, checkable_constraints
-from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.mapping.model import TableMapping
 from rayft.transfer.refresh.difference import NEW, Difference, Violation
 from rayft.transfer.refresh.stored import StoredEntities, joined_ids, read_rows
 
 
 def check_constraints(
-    database: ImportTarget, difference: Difference, mappings: Sequence[TableMapping]
+    database: JobHandle, difference: Difference, mappings: Sequence[TableMapping]
 ) -> None:
     """Check the constraints, and record violations and ``Handovers`` in ``difference``."""
     for constraint in checkable_constraints(database):
@@ -47,9 +47,7 @@ def _is_only_key(
 class _ConstraintCheck:
     """Checks a ``Difference`` against one constraint."""
 
-    def __init__(
-        self, database: ImportTarget, difference: Difference, constraint: Constraint
-    ) -> None:
+    def __init__(self, database: JobHandle, difference: Difference, constraint: Constraint) -> None:
         self._database = database
         self._difference = difference
         self._constraint = constraint

@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 import numpy as np
 
+from rayft.client.job_handle import JobHandle
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.storage.confirmations import Confirmation, bounds_of
@@ -22,7 +23,6 @@ from rayft.transfer.checked_writes import id_ranges
 from rayft.transfer.entities import FileProblem, Origin
 from rayft.transfer.entity_batches import Batch
 from rayft.transfer.existing import SEVERAL, Existing
-from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.importer import not_found
 from rayft.transfer.refresh.difference import (
     NEW,
@@ -73,7 +73,7 @@ class Matcher:
 
     def __init__(
         self,
-        database: ImportTarget,
+        database: JobHandle,
         options: RefreshOptions,
         *,
         of_nodes: bool,

@@ -14,10 +14,10 @@ from collections.abc import Iterator
 
 import numpy as np
 
+from rayft.client.job_handle import JobHandle
 from rayft.graph.storage.base.distinct import among, distinct, without
 from rayft.graph.values.vector import IntArray, Vector
 from rayft.transfer.entity_batches import Batch, Matching
-from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.refresh.difference import NEW, RefreshRows
 from rayft.transfer.refresh.stored import joined_ids, read_pages
 
@@ -45,7 +45,7 @@ class ResolvedKeys:
             self._resolved[name].append(resolved)
             self._dangling[name].append(nodes[dangles])
 
-    def removals(self, database: ImportTarget) -> Iterator[RefreshRows]:
+    def removals(self, database: JobHandle) -> Iterator[RefreshRows]:
         """Yield the writes that remove the properties. They must follow other writes of them."""
         for name, resolved in self._resolved.items():
             nodes = without(distinct(joined_ids(resolved)), joined_ids(self._dangling[name]))
@@ -55,6 +55,6 @@ class ResolvedKeys:
                 nulls, differs = Vector.from_values([None] * len(ids)), ids >= 0
                 yield RefreshRows((), ids, (), {name: nulls}, {name: differs})
 
-    def _is_stand_in(self, database: ImportTarget, name: str) -> bool:
+    def _is_stand_in(self, database: JobHandle, name: str) -> bool:
         pages = read_pages(database, joined_ids(self._linked[name]), [name], of_nodes=True)
         return self._is_followed or any(stored.null_mask().any() for _, (stored,) in pages)

@@ -9,14 +9,15 @@ from itertools import islice
 from typing import Final
 
 from rayft.client.errors import QueryError
+from rayft.client.job_handle import JobHandle
 from rayft.graph.errors import GraphError
 from rayft.graph.library.procedures.key_checks import OUTDATED
 from rayft.graph.values.vector import Kind
 from rayft.transfer.checked_writes import ATTEMPTS_MAX
 from rayft.transfer.declared_schema import fitted_to_graph_type
 from rayft.transfer.entities import FileProblem
-from rayft.transfer.import_target import ImportStopped, ImportTarget, first_reason
 from rayft.transfer.importer import OF_ROWS, SHOWN_MAX
+from rayft.transfer.loads import ImportStopped, begin_load, first_reason, name_part
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.plan import ImportPlan, goes_on
 from rayft.transfer.refresh.comparison import TableComparison
@@ -31,7 +32,7 @@ _REFUSALS: Final = (*OF_ROWS, "Neo.ClientError.Security.Forbidden")
 
 
 def refresh_plan(
-    database: ImportTarget,
+    database: JobHandle,
     plan: ImportPlan,
     options: RefreshOptions,
     progress: Callable[[int], None],
@@ -48,7 +49,7 @@ def refresh_plan(
                 f"{mapped.table.truncated[0]} seems to be cut off: its last row lacks cells and a "
                 f"line break. If the file is complete, end it with a line break. {NOT_DONE}"
             )
-    database.name_part(plan.options.part)
+    name_part(database, plan.options.part)
     goes_on(database, [])
     plan.use_zones_of(database)
     plan.refuse_renamed(database, plan.tables)
@@ -56,7 +57,7 @@ def refresh_plan(
 
 
 def refresh_tables(
-    database: ImportTarget,
+    database: JobHandle,
     tables: Sequence[MappedTable],
     options: RefreshOptions,
     progress: Callable[[int], None],
@@ -86,7 +87,7 @@ def refresh_tables(
     if problems:
         raise FileProblem("\n".join([*problems, NOT_DONE]))
     files = ", ".join(dict.fromkeys(one.table.origin for one in tables))
-    database.begin_load(files, [one.mapping for one in tables])
+    begin_load(database, files, [one.mapping for one in tables])
     constrain_keys(database, tables)
     state = "no node or relationship was deleted"
     if difference.node_handovers.deleted or difference.relationship_handovers.deleted:
@@ -107,7 +108,7 @@ def refresh_tables(
     return replace(difference.summary(), before=database.before, after=database.after)
 
 
-def _note_retyped(database: ImportTarget, difference: Difference) -> None:
+def _note_retyped(database: JobHandle, difference: Difference) -> None:
     """Fill in ``retyped`` of each label and type, by reading the values that change."""
     for changes in (*difference.labels.values(), *difference.types.values()):
         for rows, name in ((one, name) for one in changes.rows for name in one.differs):
@@ -122,7 +123,7 @@ def _note_retyped(database: ImportTarget, difference: Difference) -> None:
                         changes.retyped[name] = type_of(pair[0]), type_of(pair[1])
 
 
-def _add_and_update(database: ImportTarget, difference: Difference) -> DifferenceWriter | None:
+def _add_and_update(database: JobHandle, difference: Difference) -> DifferenceWriter | None:
     """Write all but the deletions. Returns None if the tables must be compared again.
 
     That is so if the ids of new nodes were lost, or another client has created the same entities.

@@ -6,10 +6,10 @@ from typing import Any
 
 import numpy as np
 
+from rayft.client.job_handle import JobHandle
 from rayft.graph.library.listings import is_merged, taken_back
 from rayft.graph.storage.base.names import MERGED
 from rayft.graph.values.vector import IntArray, Vector
-from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.refresh.difference import RefreshChanges, RefreshRows
 from rayft.transfer.refresh.shared_entities import ListedRows, SharedEntities
 from rayft.transfer.refresh.stored import joined_ids
@@ -18,7 +18,7 @@ from rayft.transfer.refresh.stored import joined_ids
 class SharedChanges(SharedEntities):
     """Takes all rows first, then the entities that may have lost theirs, and then ``finish``."""
 
-    def __init__(self, database: ImportTarget, *, of_nodes: bool, answer: str = "") -> None:
+    def __init__(self, database: JobHandle, *, of_nodes: bool, answer: str = "") -> None:
         super().__init__(database, of_nodes=of_nodes, answer=answer)
         self._rows: list[tuple[RefreshRows, IntArray, ListedRows]] = []
         self.lost_labels: dict[str, list[int]] = defaultdict(list)

@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
+from rayft.client.job_handle import JobHandle
 from rayft.graph.errors import GraphError
 from rayft.graph.library.listings import Listing, listings_of, recorded, with_label
 from rayft.graph.library.procedures.bulk_procedures import SEVERAL
@@ -16,7 +17,6 @@ from rayft.graph.storage.base.names import PART, ROWS
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.entity_batches import Batch, Matching, key_text
-from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.refresh.stored import owners, read_rows, rows_of
 
 
@@ -34,7 +34,7 @@ class SharedEntities:
     With the ``answer`` "take", a listing without a part becomes this part's, instead of staying.
     """
 
-    def __init__(self, database: ImportTarget, *, of_nodes: bool, answer: str = "") -> None:
+    def __init__(self, database: JobHandle, *, of_nodes: bool, answer: str = "") -> None:
         self.database = database
         self._of_nodes = of_nodes
         self._parts = {database.part, ""} if answer == "take" else {database.part}

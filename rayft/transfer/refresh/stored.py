@@ -8,6 +8,7 @@ import numpy as np
 
 from rayft.bolt.status import FORBIDDEN
 from rayft.client.errors import QueryError
+from rayft.client.job_handle import JobHandle
 from rayft.graph.library.procedures.bulk_procedures import encode_column
 from rayft.graph.library.procedures.bulk_reads import (
     PAGE_ROWS_MAX,
@@ -19,7 +20,6 @@ from rayft.graph.library.procedures.bulk_reads import (
 from rayft.graph.storage.base.names import PART, ROWS
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 from rayft.transfer.entities import FileProblem
-from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.refresh.hashes import RowIndex, cell_hashes, row_hashes
 
 # Each page is a slice of the ids that were asked for, and a column for each property.
@@ -38,7 +38,7 @@ _SHARED_PAGES_MAX: Final = 8  # in one answer; a page of large values has some m
 class StoredEntities:
     """The stored entities of one label or type, and which are already matched to input rows."""
 
-    def __init__(self, database: ImportTarget, name: str, *, of_nodes: bool) -> None:
+    def __init__(self, database: JobHandle, name: str, *, of_nodes: bool) -> None:
         self._database = database
         self._name = name
         self._of_nodes = of_nodes
@@ -87,7 +87,7 @@ class Owners(NamedTuple):
     shared: BoolArray  # several rows
 
 
-def owners(database: ImportTarget, ids: IntArray, *, of_nodes: bool) -> Owners:
+def owners(database: JobHandle, ids: IntArray, *, of_nodes: bool) -> Owners:
     unnamed, is_own, shared = np.zeros((3, len(ids)), np.bool_)
     try:
         for some, (parts, rows) in read_pages(database, ids, (PART, ROWS), of_nodes=of_nodes):
@@ -105,9 +105,7 @@ def owners(database: ImportTarget, ids: IntArray, *, of_nodes: bool) -> Owners:
     return Owners(is_own & ~shared, unnamed & ~shared, shared)
 
 
-def check_readable(
-    database: ImportTarget, name: str, keys: Sequence[str], *, of_nodes: bool
-) -> None:
+def check_readable(database: JobHandle, name: str, keys: Sequence[str], *, of_nodes: bool) -> None:
     """Raise ``FileProblem`` if the user may not read one of ``keys`` on some stored entity.
 
     No row could match that entity.
@@ -122,7 +120,7 @@ def check_readable(
 
 
 def rows_of(
-    database: ImportTarget, ids: IntArray, clauses: str, *, of_nodes: bool = True
+    database: JobHandle, ids: IntArray, clauses: str, *, of_nodes: bool = True
 ) -> Iterator[list[Any]]:
     """Run clauses for pages of entities, in which ``x`` is an entity and ``i`` is its id."""
     query = f"UNWIND $ids AS i MATCH {'(x)' if of_nodes else '()-[x]->()'} WHERE id(x) = i"
@@ -131,14 +129,14 @@ def rows_of(
         yield from database.run(f"{query} {clauses}", {"ids": some})
 
 
-def ids_where(database: ImportTarget, nodes: IntArray, condition: str) -> IntArray:
+def ids_where(database: JobHandle, nodes: IntArray, condition: str) -> IntArray:
     """Those of the nodes that exist, and meet a condition on ``x``."""
     pages = rows_of(database, nodes, f"AND {condition} RETURN collect(i)")
     return np.array([node for (some,) in pages for node in some], np.int64)
 
 
 def read_each(
-    database: ImportTarget, reads: Sequence[tuple[IntArray, Sequence[str]]], *, of_nodes: bool
+    database: JobHandle, reads: Sequence[tuple[IntArray, Sequence[str]]], *, of_nodes: bool
 ) -> Iterator[Pages]:
     """Do ``read_pages`` for pairs of ids and keys. Their first pages share round trips."""
     for start in range(0, len(reads), _SHARED_PAGES_MAX):
@@ -156,7 +154,7 @@ def read_each(
 
 
 def read_pages(
-    database: ImportTarget,
+    database: JobHandle,
     ids: IntArray,
     keys: Sequence[str],
     *,
@@ -179,7 +177,7 @@ def read_pages(
 
 
 def read_rows(
-    database: ImportTarget, ids: IntArray, keys: Sequence[str], *, of_nodes: bool
+    database: JobHandle, ids: IntArray, keys: Sequence[str], *, of_nodes: bool
 ) -> Iterator[tuple[Any, ...]]:
     """Yield the id of each entity, followed by its values of ``keys``."""
     for some, page in read_pages(database, ids, keys, of_nodes=of_nodes):

@@ -12,12 +12,12 @@ from typing import Final
 
 import numpy as np
 
+from rayft.client.job_handle import JobHandle
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.library.listings import Listing
 from rayft.graph.storage.base.distinct import distinct, without
 from rayft.graph.storage.base.names import MERGED, PART, ROWS
 from rayft.graph.values.vector import IntArray
-from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.refresh.difference import Difference, RefreshChanges
 from rayft.transfer.refresh.shared_entities import SharedEntities, kept_key
@@ -34,7 +34,7 @@ _SAMPLE_ROWS: Final = 1_000  # how many entities with rows show which properties
 class Sparing:
     """Takes entities out of the removals of a difference, or adds to its ``doubts``."""
 
-    _database: ImportTarget
+    _database: JobHandle
     _difference: Difference
     _tables: Sequence[MappedTable]
     _answer: str

@@ -16,6 +16,7 @@ from uuid import uuid4
 
 import numpy as np
 
+from rayft.client.job_handle import JobHandle
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.errors import LimitError
 from rayft.graph.library.procedures.bulk_procedures import MERGE_ROWS
@@ -27,11 +28,11 @@ from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.values.vector import IntArray
 from rayft.transfer.checked_writes import CheckedWrites, CreatedIds, confirm
 from rayft.transfer.entity_batches import Batch
-from rayft.transfer.import_target import ImportTarget, keeps_past
 from rayft.transfer.importer import BATCH_BYTES, check_size
 from rayft.transfer.refresh.difference import NEW, Difference, Handovers, RefreshRows
 from rayft.transfer.refresh.stored import joined_ids
 from rayft.transfer.tables.table import BLOCK_ROWS
+from rayft.transfer.target_graph import keeps_past
 from rayft.transfer.unfinished import DELETE_NODES, DELETE_RELATIONSHIPS
 
 _MERGE: Final = f"CALL {MERGE_ROWS}($rows) YIELD first RETURN first"
@@ -45,7 +46,7 @@ _DELETE_OWN: Final = f"{_EACH_NODE} AND {_IS_OWN} DETACH DELETE x"
 class DifferenceWriter:
     """Writes one difference: first ``write_nodes``, then ``write_relationships`` and ``remove``."""
 
-    def __init__(self, database: ImportTarget, difference: Difference) -> None:
+    def __init__(self, database: JobHandle, difference: Difference) -> None:
         self._database = database
         self._checked = CheckedWrites(database)
         self._difference = difference

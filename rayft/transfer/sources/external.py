@@ -6,8 +6,9 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final, Self
 
+from rayft.client.job_handle import JobHandle
 from rayft.transfer.entities import FileProblem
-from rayft.transfer.import_target import ImportStopped, ImportTarget
+from rayft.transfer.loads import ImportStopped
 from rayft.transfer.mapping.earlier_imports import recognize_tables
 from rayft.transfer.sources.address import SourceAddress, SourceLogin, reading
 from rayft.transfer.sources.catalog import Relation
@@ -44,7 +45,7 @@ class ExternalSources:
     """
 
     def __init__(
-        self, login: SourceLogin, database: ImportTarget | None = None, *, shows_values: bool = True
+        self, login: SourceLogin, database: JobHandle | None = None, *, shows_values: bool = True
     ) -> None:
         """``database`` is only read, for the names under which it has the source's tables.
 

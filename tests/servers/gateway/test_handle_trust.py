@@ -22,7 +22,7 @@ from rayft.bolt.packer import pack
 from rayft.client.bolt_connection import BoltConnection, ConnectionLost, Endpoint
 from rayft.client.connection_pool import ConnectionPool
 from rayft.client.discovery import HostPlace
-from rayft.client.handle import Database
+from rayft.handle.database import Database
 from tests.servers.gateway.running import GatewayProcess, eventually
 
 pytestmark = pytest.mark.extended(needs="subprocesses")

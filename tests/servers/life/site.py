@@ -14,7 +14,7 @@ from rayft.actors.database.auth import passwords
 from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
 from rayft.cli.administration_commands import _status_without_groups
 from rayft.cli.cluster_status import ClusterStatus
-from rayft.client.handle import Database
+from rayft.handle.database import Database
 from tests.servers.life.model import Graph, Node
 
 ADMINISTRATOR, PASSWORD = "ada", "a long password"

@@ -32,7 +32,7 @@ from rayft.actors.database.rpc.replies import Reply
 from rayft.client.cluster_address import ClusterAddress
 from rayft.client.connection_pool import JobPool
 from rayft.client.discovery import place_at, token_of
-from rayft.client.handle import Database
+from rayft.handle.database import Database
 
 PUMP_SECONDS = 0.002
 IDLE_SECONDS = 0.01  # the pump's interval when there has been no request for a tick

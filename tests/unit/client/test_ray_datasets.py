@@ -121,8 +121,8 @@ def test_what_cannot_be_read_in_parts(
 def test_a_write_task_that_runs_again_doubles_nothing(
     db: rayft.Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    from rayft.client import ray_datasets
     from rayft.client.bulk import batch_writer
+    from rayft.handle import ray_datasets
 
     monkeypatch.setattr(batch_writer, "BATCH_ROWS_MAX", 10)
     blocks = [pa.table({"x": range(start, start + 25)}) for start in (0, 25)]
@@ -145,7 +145,7 @@ def test_a_write_task_that_runs_again_doubles_nothing(
 
 
 def test_a_block_is_refused_if_the_dataset_may_lack_a_column(db: rayft.Database) -> None:
-    from rayft.client import ray_datasets
+    from rayft.handle import ray_datasets
 
     text = "CREATE (:Sparse {x: row.x, y: row.y})"
     blocks = [pa.table({"x": [1]})]
@@ -159,7 +159,7 @@ def test_a_block_is_refused_if_the_dataset_may_lack_a_column(db: rayft.Database)
 
 def test_a_batch_that_comes_late_does_nothing(db: rayft.Database) -> None:
     """Even if the servers have forgotten its transaction id."""
-    from rayft.client import ray_datasets
+    from rayft.handle import ray_datasets
 
     sink = ray_datasets.StatementDatasink(db, "CREATE (:Late {x: row.x})", {})
     sink.write([pa.table({"x": [1]})], SimpleNamespace(task_idx=0))
@@ -170,7 +170,7 @@ def test_a_batch_that_comes_late_does_nothing(db: rayft.Database) -> None:
 
 def test_servers_of_the_version_before_answer_the_first_task(db: rayft.Database) -> None:
     """They give the state no name. So one task reads all, and from one state, too."""
-    from rayft.client import ray_datasets
+    from rayft.handle import ray_datasets
 
     query = "MATCH (a:A) RETURN a.x AS x", {}
     plan = ray_datasets.ReadPlan("")
@@ -180,7 +180,7 @@ def test_servers_of_the_version_before_answer_the_first_task(db: rayft.Database)
 
 
 def test_all_blocks_have_one_schema(db: rayft.Database, monkeypatch: pytest.MonkeyPatch) -> None:
-    from rayft.client import ray_datasets
+    from rayft.handle import ray_datasets
 
     monkeypatch.setattr(ray_datasets, "BLOCK_ROWS", 100)
     query = (
@@ -198,7 +198,7 @@ def test_all_blocks_have_one_schema(db: rayft.Database, monkeypatch: pytest.Monk
 
 
 def test_a_wrong_query_fails_in_the_task(db: rayft.Database) -> None:
-    from rayft.client import ray_datasets
+    from rayft.handle import ray_datasets
 
     source = ray_datasets.QueryDatasource(db, "RETURN (", {}, None)
     task = pickle.loads(pickle.dumps(source.get_read_tasks(1)[0].read_fn))
@@ -210,8 +210,8 @@ def test_without_ray_data_the_remedy_is_said(
     db: rayft.Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setitem(sys.modules, "ray.data", None)
-    monkeypatch.delitem(sys.modules, "rayft.client.ray_datasets", raising=False)
-    monkeypatch.setattr("rayft.client.handle.ray_datasets.__dict__", {})
+    monkeypatch.delitem(sys.modules, "rayft.handle.ray_datasets", raising=False)
+    monkeypatch.setattr("rayft.handle.database.ray_datasets.__dict__", {})
     dataset = SimpleNamespace(write_datasink=None)
     for work in (lambda: db.read("RETURN 1 AS x"), lambda: db.write(dataset, "CREATE ()")):
         with pytest.raises(rayft.MissingPackageError, match=r"pip install 'ray\[data\]'"):

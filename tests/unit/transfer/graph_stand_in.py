@@ -40,7 +40,7 @@ class Crash(BaseException):
 
 
 class Graph:
-    """Stands in for an ``ImportTarget``, with the engine. It dies after call number ``crash``."""
+    """Stands in for a ``JobHandle``, with the engine. It dies after call number ``crash``."""
 
     part = ""
 
@@ -60,10 +60,7 @@ class Graph:
         self._committed(name)
         return rows
 
-    def name_part(self, part: str) -> None:
-        self.part = part
-
-    def begin_load(self, files: str, mappings: Any = (), name: str = "") -> None:
+    def begin_job(self, load: Any, token: str = "") -> None:
         self.before = self.after = None
 
     @property

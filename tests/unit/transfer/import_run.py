@@ -62,5 +62,5 @@ def command(
     monkeypatch.setattr(
         import_command, "connected", lambda *_, **__: nullcontext(SimpleNamespace(use=id))
     )
-    monkeypatch.setattr(import_command, "ImportTarget", lambda *_: found.graph)
+    monkeypatch.setattr(import_command, "JobHandle", lambda *_: found.graph)
     return found

@@ -9,9 +9,9 @@ from rayft.client.errors import QueryError
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
 from rayft.transfer.entity_batches import ImportInput
-from rayft.transfer.import_target import ImportStopped
 from rayft.transfer.importer import Importer, ImportReport
 from rayft.transfer.keyed_rows import KeyedRows
+from rayft.transfer.loads import ImportStopped
 from rayft.transfer.script_runner import ScriptRunner, check_script
 from rayft.transfer.unfinished import undo_all, unfinished
 from tests.unit.transfer.graph_stand_in import Crash, Graph, sources_in

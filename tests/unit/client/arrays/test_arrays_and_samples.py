@@ -148,7 +148,7 @@ def test_a_column_as_an_array(db, values, expected, dtype):
 def test_all_blocks_of_a_dataset_have_the_same_matrices(db):
     from ray.data.block import BlockAccessor
 
-    from rayft.client.ray_datasets import QueryDatasource
+    from rayft.handle.ray_datasets import QueryDatasource
 
     db.query("UNWIND range(1, 2000) AS i CREATE (:D {i: i})")
     query = """MATCH (n:D) WHERE n.i > $least RETURN [n.i, 0.5] AS narrow,

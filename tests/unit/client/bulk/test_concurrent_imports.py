@@ -14,10 +14,10 @@ import numpy as np
 import pytest
 
 import rayft
+from rayft.client.job_handle import JobHandle
 from rayft.graph.library.procedures import key_checks
 from rayft.graph.values.vector import Vector
 from rayft.transfer import checked_writes, importer, table_import
-from rayft.transfer.import_target import ImportTarget
 
 pytestmark = pytest.mark.extended(needs="whole servers")
 
@@ -44,7 +44,7 @@ def db(opened: rayft.Database) -> rayft.Database:
 @pytest.fixture
 def intrude(monkeypatch: pytest.MonkeyPatch) -> Intrude:
     """Runs an action just before some writes of batches, and lists those writes."""
-    run = ImportTarget.run
+    run = JobHandle.run
 
     def install(action: Callable[[], Any], before: range = range(1)) -> list[str]:
         writes: list[str] = []
@@ -53,12 +53,12 @@ def intrude(monkeypatch: pytest.MonkeyPatch) -> Intrude:
             if name and "rows" in parameters:
                 if len(writes) in before:
                     with monkeypatch.context() as patch:
-                        patch.setattr(ImportTarget, "run", run)
+                        patch.setattr(JobHandle, "run", run)
                         action()
                 writes.append(text)
             return run(self, text, parameters, name)
 
-        monkeypatch.setattr(ImportTarget, "run", interrupted)
+        monkeypatch.setattr(JobHandle, "run", interrupted)
         return writes
 
     return install

@@ -11,7 +11,7 @@ import pytest
 import rayft
 from rayft.cli.main import main
 from rayft.client.display import warned
-from rayft.transfer.import_target import ImportTarget
+from rayft.client.job_handle import JobHandle
 from tests.unit.client.both_kinds import KINDS, Servers, new_handle, started
 
 pytestmark = pytest.mark.extended(needs="whole servers")
@@ -159,7 +159,7 @@ def test_a_script_goes_on_after_its_correction(db: rayft.Database) -> None:
 def test_an_interrupted_import_goes_on_or_is_undone(
     db: rayft.Database, monkeypatch: pytest.MonkeyPatch, undoes: bool
 ) -> None:
-    run = ImportTarget.run
+    run = JobHandle.run
 
     def interrupted(*arguments: Any) -> Any:
         rows = run(*arguments)
@@ -168,7 +168,7 @@ def test_an_interrupted_import_goes_on_or_is_undone(
         return rows
 
     with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt, match="undo=True"):
-        patch.setattr(ImportTarget, "run", interrupted)
+        patch.setattr(JobHandle, "run", interrupted)
         db.import_files("club")
     db.import_files(undo=True) if undoes else db.import_files("club")
     assert size(db) == ([0, 0] if undoes else [5, 3])

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 import rayft
+from rayft.client.job_handle import JobHandle
 from rayft.transfer import importer
-from rayft.transfer.import_target import ImportTarget
 
 pytestmark = pytest.mark.extended(needs="whole servers")
 
@@ -33,7 +33,7 @@ def count(db: rayft.Database) -> int:
 
 def interrupt(db: rayft.Database, path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Import a file of 4 rows, and stop after the first of them."""
-    run = ImportTarget.run
+    run = JobHandle.run
 
     def stopping(self: Any, text: str, parameters: dict[str, Any], name: str = "") -> Any:
         if parameters.get("record", {}).get("place"):
@@ -43,7 +43,7 @@ def interrupt(db: rayft.Database, path: Path, monkeypatch: pytest.MonkeyPatch) -
     path.write_text("id\n1\n2\n3\n4\n")
     with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
         patch.setattr(importer, "BATCH_BYTES", 1)
-        patch.setattr(ImportTarget, "run", stopping)
+        patch.setattr(JobHandle, "run", stopping)
         db.import_files(path)
 
 

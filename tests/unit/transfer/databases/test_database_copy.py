@@ -20,6 +20,7 @@ from rayft.actors.database.auth.authentication_settings import AuthenticationSet
 from rayft.cli.transfer.export_command import export
 from rayft.cli.transfer.import_command import import_files
 from rayft.client.bolt_connection import NotBolt
+from rayft.client.job_handle import JobHandle
 from rayft.graph.cypher.syntax.literals import cypher_name
 from rayft.transfer.databases import bolt_source, source_graph
 from rayft.transfer.databases.source_schema import (
@@ -27,7 +28,6 @@ from rayft.transfer.databases.source_schema import (
     missing_schema,
     read_schema,
 )
-from rayft.transfer.import_target import ImportTarget
 from tests.unit.transfer.graph_stand_in import Crash
 from tests.unit.transfer.test_round_trip import NAMES, NESTED_VALUES, VALUES
 
@@ -275,16 +275,16 @@ def test_a_copy_that_was_cut_off(
 ) -> None:
     monkeypatch.setattr(source_graph, "_BLOCK_BYTES", 4_000)
     source(PEOPLE)
-    send = ImportTarget.run
+    send = JobHandle.run
 
-    def dies(cluster: ImportTarget, text: str, parameters: Any, name: str = "") -> Any:
+    def dies(cluster: JobHandle, text: str, parameters: Any, name: str = "") -> Any:
         rows = send(cluster, text, parameters, name)
         if parameters.get("record", {}).get("place"):
             raise Crash
         return rows
 
     with monkeypatch.context() as patch, pytest.raises(Crash):
-        patch.setattr(ImportTarget, "run", dies)
+        patch.setattr(JobHandle, "run", dies)
         run(source.address)
     if changes:
         source("MATCH (p:Person {id: 1}) SET p.name = 'new'")

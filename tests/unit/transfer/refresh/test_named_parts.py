@@ -9,8 +9,8 @@ import pandas as pd
 import pytest
 
 import rayft
+from rayft.client.job_handle import JobHandle
 from rayft.transfer import existing
-from rayft.transfer.import_target import ImportTarget
 
 pytestmark = pytest.mark.extended(needs="whole servers")
 
@@ -464,7 +464,7 @@ def test_a_revert_takes_back_later_values_and_keeps_a_later_merge(db: rayft.Data
 
 def before_statement(monkeypatch: pytest.MonkeyPatch, word: str, other: Any) -> None:
     """Let another client act once, just before a load's first statement with ``word``."""
-    run = ImportTarget.run
+    run = JobHandle.run
 
     def interleaved(self: Any, text: str, parameters: dict[str, Any], name: str = "") -> Any:
         if word in text:
@@ -472,7 +472,7 @@ def before_statement(monkeypatch: pytest.MonkeyPatch, word: str, other: Any) -> 
             other()
         return run(self, text, parameters, name)
 
-    monkeypatch.setattr(ImportTarget, "run", interleaved)
+    monkeypatch.setattr(JobHandle, "run", interleaved)
 
 
 @pytest.mark.parametrize("method", ["import_nodes", "refresh_nodes"])

@@ -15,8 +15,8 @@ from bolt_cluster import BoltCluster
 import rayft
 from rayft.actors.database.auth import passwords
 from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
+from rayft.client.job_handle import JobHandle
 from rayft.frames.frame import Frame
-from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.refresh import stored, writer
 from rayft.transfer.tables import frame_tables
 
@@ -274,16 +274,16 @@ def test_a_refresh_survives_a_lost_answer_to_any_write(
     db.import_files(".")
     files(**second)
     expected = imported(db)
-    run = ImportTarget.run
+    run = JobHandle.run
 
-    def lossy(self: ImportTarget, text: str, parameters: Any, name: str = "") -> Any:
+    def lossy(self: JobHandle, text: str, parameters: Any, name: str = "") -> Any:
         if name:
             run(self, text, parameters, name)
             if fails:
                 raise RuntimeError
         return run(self, text, parameters, name)
 
-    monkeypatch.setattr(ImportTarget, "run", lossy)
+    monkeypatch.setattr(JobHandle, "run", lossy)
     for _ in range(5 * fails):
         with pytest.raises(RuntimeError):
             db.refresh_files(".")

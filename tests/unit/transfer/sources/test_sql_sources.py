@@ -15,7 +15,7 @@ from neo4j.time import Duration
 
 import rayft
 from rayft.cli.transfer.import_command import import_files
-from rayft.transfer.import_target import ImportTarget
+from rayft.client.job_handle import JobHandle
 from rayft.transfer.sources import external
 from rayft.transfer.sources.mysql import MysqlConnection
 from rayft.transfer.sources.spool import Spool
@@ -233,7 +233,7 @@ def test_a_query_cannot_write(db, source):
 @pytest.mark.parametrize("changes", [False, True])
 def test_an_interrupted_import_goes_on_only_with_the_same_rows(db, source, monkeypatch, changes):
     source.run(SHOP)
-    run = ImportTarget.run
+    run = JobHandle.run
 
     def interrupted(self, text, parameters, name=""):
         if "/2/" in name:
@@ -241,7 +241,7 @@ def test_an_interrupted_import_goes_on_only_with_the_same_rows(db, source, monke
         return run(self, text, parameters, name)
 
     with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
-        patch.setattr(ImportTarget, "run", interrupted)
+        patch.setattr(JobHandle, "run", interrupted)
         db.import_files(source.address)
     assert "s3cr" not in str(db.query("MATCH (p:RayftImport) RETURN properties(p)").data())
     if changes:

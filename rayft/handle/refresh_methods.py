@@ -11,12 +11,12 @@ from rayft.client.awaitable_methods import awaitable
 from rayft.transfer.refresh.summary import REMOVED_FRACTION_MAX, RefreshSummary
 
 if TYPE_CHECKING:
-    from rayft.client.bulk import file_import, frame_import
-    from rayft.client.handle import Database
+    from rayft.handle.bulk import file_import, frame_import
+    from rayft.handle.database import Database
     from rayft.transfer.refresh import difference as refresh
 else:
-    file_import = LazyModule("rayft.client.bulk.file_import")
-    frame_import = LazyModule("rayft.client.bulk.frame_import")
+    file_import = LazyModule("rayft.handle.bulk.file_import")
+    frame_import = LazyModule("rayft.handle.bulk.frame_import")
     refresh = LazyModule("rayft.transfer.refresh.difference")
 
 

@@ -18,8 +18,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 import numpy as np
 
-from rayft.client.bulk.import_summary import ImportSummary
 from rayft.client.bulk.progress import notebook_progress
+from rayft.client.job_handle import JobHandle
 from rayft.frames.frame import Frame, FrameError
 from rayft.frames.networkx_tables import Elements, edge_tables, node_tables
 from rayft.frames.python_values import plain
@@ -28,6 +28,7 @@ from rayft.frames.typed_cells import TypedCells
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
+from rayft.handle.bulk.import_summary import ImportSummary
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.entity_batches import (
     GRAPH_IDS,
@@ -39,7 +40,7 @@ from rayft.transfer.entity_batches import (
 )
 from rayft.transfer.existing import SEVERAL, Existing
 from rayft.transfer.id_table import NOWHERE
-from rayft.transfer.import_target import ImportStopped, ImportTarget, stores_nested
+from rayft.transfer.loads import ImportStopped, name_part
 from rayft.transfer.mapping.graph_types import with_graph_types
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.model import Reference, TableMapping
@@ -53,9 +54,10 @@ from rayft.transfer.tables.csv_columns import NATIVE, ImportColumn
 from rayft.transfer.tables.frame_tables import Adjust, FrameTable, plain_cells
 from rayft.transfer.tables.native_values import PLAIN_TYPES, native_value
 from rayft.transfer.tables.table import Table
+from rayft.transfer.target_graph import stores_nested
 
 if TYPE_CHECKING:
-    from rayft.client.handle import Database
+    from rayft.handle.database import Database
 
 _EXACT_FLOAT_MAX: Final = 2**53
 _SURROGATE: Final = re.compile("[\ud800-\udfff]")
@@ -176,7 +178,7 @@ def _check_relationships(kind: str, missing_nodes: str) -> None:
 
 
 def _relationship_table(
-    database: ImportTarget,
+    database: JobHandle,
     frame: _KeyedFrame,
     kind: str,
     ends: tuple[Any, Any],
@@ -391,7 +393,7 @@ def _whole(column: str, number: float) -> float | int | None:
     return int(number) if number.is_integer() else number if number == number else None
 
 
-def _reference(database: ImportTarget, frame: _KeyedFrame, end: Any, create: bool) -> Reference:
+def _reference(database: JobHandle, frame: _KeyedFrame, end: Any, create: bool) -> Reference:
     """Build the reference to nodes from ``(label, column)`` or ``(label, {property: column})``."""
     if not isinstance(end, (tuple, list)) or len(end) != 2 or end[1] in (None, {}, [], ()):
         raise _refused(
@@ -416,7 +418,7 @@ def _reference(database: ImportTarget, frame: _KeyedFrame, end: Any, create: boo
 
 
 def _end_nodes(
-    database: ImportTarget, frame: _KeyedFrame, ends: Sequence[Reference], missing_nodes: str
+    database: JobHandle, frame: _KeyedFrame, ends: Sequence[Reference], missing_nodes: str
 ) -> list[IntArray]:
     """Look up the node id for both ends of each row. A row to be skipped gets ``NOWHERE``."""
     for end in ends if missing_nodes != "skip" else ():
@@ -487,22 +489,22 @@ def _frame_of(
 def _zones(db: Database) -> Adjust:
     """Return a function that gives the date-times among some cells the server's offsets."""
     # A writer takes over the calling coroutine's work, which is for the one that writes the rows.
-    return ServerZones(copy_context().run(ImportTarget, db)).adjusted
+    return ServerZones(copy_context().run(JobHandle, db)).adjusted
 
 
 @contextmanager
-def _database(db: Database, operation: str = "import", part: str = "") -> Iterator[ImportTarget]:
-    """Yield an ``ImportTarget`` for the handle, and convert import errors to public ones."""
+def _database(db: Database, operation: str = "import", part: str = "") -> Iterator[JobHandle]:
+    """Yield a ``JobHandle`` for the handle, and convert import errors to public ones."""
     try:
-        database = ImportTarget(db, operation)
-        database.name_part(part)
+        database = JobHandle(db, operation)
+        name_part(database, part)
         yield database
     except (FileProblem, ImportStopped) as error:
         raise FrameError(str(error)) from None
 
 
 def _import(
-    database: ImportTarget,
+    database: JobHandle,
     tables: Mapped,
     append: bool,
     skip_existing: bool,

@@ -13,16 +13,16 @@ from typing import TYPE_CHECKING, Any, Literal, Self
 import numpy as np
 
 from rayft.bolt import status as codes
-from rayft.client.arrays.neighbor_loader import NeighborLoader, seed_nodes
 from rayft.client.arrays.selection import Pages, Selection, joined_ids
 from rayft.client.awaitable_methods import awaitable
-from rayft.client.branch import BranchMethods
 from rayft.client.errors import QueryError
 from rayft.frames.subgraphs import RowNumbering, Subgraph, id_array
 from rayft.graph.values.feature_arrays import Array
+from rayft.handle.arrays.neighbor_loader import NeighborLoader, seed_nodes
+from rayft.handle.branch import BranchMethods
 
 if TYPE_CHECKING:
-    from rayft.client.handle import Database
+    from rayft.handle.database import Database
 
 Direction = Literal["in", "out", "both"]
 

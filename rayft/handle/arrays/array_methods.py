@@ -14,10 +14,10 @@ from rayft.frames.subgraphs import Features, Subgraph
 if TYPE_CHECKING:
     import ray.data
 
-    from rayft.client import ray_datasets
-    from rayft.client.handle import Database
+    from rayft.handle import ray_datasets
+    from rayft.handle.database import Database
 else:
-    ray_datasets = LazyModule("rayft.client.ray_datasets")
+    ray_datasets = LazyModule("rayft.handle.ray_datasets")
 
 
 class ArrayMethods:

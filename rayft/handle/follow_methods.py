@@ -12,12 +12,12 @@ from rayft.transfer.follow.status import FollowStatus
 from rayft.transfer.refresh.summary import REMOVED_FRACTION_MAX
 
 if TYPE_CHECKING:
-    from rayft.client.bulk import following
-    from rayft.client.bulk.following import FollowThread
-    from rayft.client.handle import Database
+    from rayft.handle.bulk import following
+    from rayft.handle.bulk.following import FollowThread
+    from rayft.handle.database import Database
     from rayft.transfer.refresh import difference as refresh
 else:
-    following = LazyModule("rayft.client.bulk.following")
+    following = LazyModule("rayft.handle.bulk.following")
     refresh = LazyModule("rayft.transfer.refresh.difference")
 
 

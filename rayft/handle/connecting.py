@@ -14,11 +14,12 @@ from rayft.actors.base.config import ConfigurationError
 from rayft.actors.base.cypher_dialects import DIALECTS
 from rayft.actors.base.errors import RayftError
 from rayft.client import embedded_registry
+from rayft.client.base_handle import checked_name
 from rayft.client.cluster_address import default_database, names_directory
 from rayft.client.connection_pool import ConnectionPool
 from rayft.client.discovery import HostPlace, find
 from rayft.client.errors import NotReachable
-from rayft.client.handle import Database, checked_name
+from rayft.handle.database import Database
 
 if TYPE_CHECKING:
     from rayft.actors.launch import embedded as clusters

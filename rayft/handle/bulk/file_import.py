@@ -12,21 +12,22 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from rayft._lazy_modules import LazyModule
-from rayft.client.bulk.import_summary import FileImportSummary
-from rayft.client.program_output import ProgramOutput
+from rayft.client.job_handle import JobHandle
 from rayft.frames.frame import FrameError
+from rayft.handle.bulk.import_summary import FileImportSummary
+from rayft.handle.program_output import ProgramOutput
 from rayft.transfer import import_options
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.file_import import FileImport
 from rayft.transfer.files import Location
 from rayft.transfer.import_options import DEFAULTS, RENAMED, TABLE_OPTIONS, ImportOptions
-from rayft.transfer.import_target import ImportStopped, ImportTarget
 from rayft.transfer.importer import ImportReport
+from rayft.transfer.loads import ImportStopped
 from rayft.transfer.refresh.summary import RefreshSummary
 from rayft.transfer.sources.address import SourceAddress, has_password, is_address
 
 if TYPE_CHECKING:
-    from rayft.client.handle import Database
+    from rayft.handle.database import Database
     from rayft.transfer.databases import copying
     from rayft.transfer.follow import planning
 else:
@@ -56,7 +57,7 @@ def import_files(db: Database, paths: Paths, given: Mapping[str, Any]) -> FileIm
         options = _options("import_files", paths, given, DEFAULTS.keys() - _GUARDS - {"refresh"})
         addresses = [import_options.graph_address(str(one)) for one in paths]
         source = import_options.source_among(addresses, options)
-        target = ImportTarget(db)
+        target = JobHandle(db)
         report = ImportReport()
         with FileImport(target, options, output) as job:
             plan = job.plan([] if source else list(map(_location, paths)))
@@ -83,7 +84,7 @@ def refresh_files(db: Database, paths: Paths, given: Mapping[str, Any]) -> Refre
     output = _output()
     with public_errors():
         options = _options("refresh_files", paths, given, {*_OF_SOURCES, *_GUARDS, "dry_run"})
-        with FileImport(ImportTarget(db, "refresh"), replace(options, refresh=True), output) as job:
+        with FileImport(JobHandle(db, "refresh"), replace(options, refresh=True), output) as job:
             if (plan := job.plan(list(map(_location, paths)))) is None:
                 raise FileProblem("there are no tables to refresh from. Nothing was written.")
             summary = job.refresh(plan)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import secrets
-import time
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
@@ -18,10 +17,10 @@ from rayft.client.asynchronous import Aside
 from rayft.client.awaitable_methods import awaitable
 from rayft.client.errors import MergeConflictError, QueryError
 from rayft.client.handle_result import Record, Result
-from rayft.client.query_runner import RETRY_SECONDS_MAX, retry_pauses
+from rayft.client.retries import retried
 
 if TYPE_CHECKING:
-    from rayft.client.handle import Database
+    from rayft.handle.database import Database
 
 # The limit on the merge conflicts that are fetched. ``MergeConflictError`` holds them in memory,
 # and two bulk loads can cause millions.
@@ -187,14 +186,8 @@ class BranchMethods:
     def _command(self, statement: str, **more: Any) -> list[Record]:
         """Run a statement about this branch, with retries after errors such as a failover."""
         system = self._handle.use(SYSTEM_DATABASE)
-        pauses = retry_pauses(time.monotonic() + RETRY_SECONDS_MAX)
-        while True:
-            try:
-                return system.query(statement, more, branch=self._branch, parent=self._parent).all()
-            except QueryError as error:
-                if not error.retryable or (pause := next(pauses, None)) is None:
-                    raise
-            time.sleep(pause)
+        values = {**more, "branch": self._branch, "parent": self._parent}
+        return retried(lambda: system.query(statement, values).all())
 
 
 def create_branch[B: "BranchMethods"](

@@ -9,19 +9,19 @@ from collections.abc import Mapping
 from contextlib import closing
 from typing import TYPE_CHECKING, Any, Final
 
-from rayft.client.bulk.file_import import follow_request, public_errors
 from rayft.client.cancellation import check_not_given_up
+from rayft.client.job_handle import JobHandle
 from rayft.frames.frame import FrameError
+from rayft.handle.bulk.file_import import follow_request, public_errors
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.follow.job import FollowJob
 from rayft.transfer.follow.pgoutput import lsn_number
 from rayft.transfer.follow.position import StoredPosition
 from rayft.transfer.follow.slots import LogMarker, unfollow, wait_for_position
-from rayft.transfer.import_target import ImportTarget
 from rayft.transfer.refresh.difference import RefreshOptions
 
 if TYPE_CHECKING:
-    from rayft.client.handle import Database
+    from rayft.handle.database import Database
 
 _POLL_SECONDS: Final = 0.1
 # A statement that waits for a lost cluster ends later. The thread then writes nothing more.
@@ -114,7 +114,7 @@ def start_following(
     """Start a subscriber, for ``Database.follow``."""
     with public_errors():
         request = follow_request("follow", source, given)
-        target = ImportTarget(db, "follow")
+        target = JobHandle(db, "follow")
         job = FollowJob(target, request, slot, guards, _report, connect_timeout=connect_timeout)
     thread = FollowThread(db, job, warns=not guards.skip_missing_nodes)
     thread.start()
@@ -125,7 +125,7 @@ def end_following(db: Database, source: str, slot: str, given: Mapping[str, Any]
     """Remove a slot, for ``Database.unfollow``."""
     with public_errors():
         return unfollow(
-            follow_request("unfollow", source, given).address(), slot, ImportTarget(db, "follow")
+            follow_request("unfollow", source, given).address(), slot, JobHandle(db, "follow")
         )
 
 

@@ -9,20 +9,21 @@ from __future__ import annotations
 
 from rayft.actors.base.config import ConfigurationError
 from rayft.actors.base.errors import DirectoryRefused, RayftError
-from rayft.client.branch import Review
-from rayft.client.bulk.import_summary import FileImportSummary, ImportSummary
 from rayft.client.bulk.write_summary import WriteSummary
-from rayft.client.connecting import connect, open
 from rayft.client.errors import MergeConflictError, NotReachable, QueryError, ResultError
-from rayft.client.follow_methods import Follower
-from rayft.client.handle import Branch, Database, Sampler, Transaction
 from rayft.client.handle_result import Record, Result
 from rayft.client.parameters import ParameterError
 from rayft.client.schema import Schema
+from rayft.client.transaction import Transaction
 from rayft.frames.extras import MissingPackageError
 from rayft.frames.frame import FrameError
 from rayft.frames.subgraphs import Subgraph
 from rayft.graph.values import Node, Path, Relationship
+from rayft.handle.branch import Review
+from rayft.handle.bulk.import_summary import FileImportSummary, ImportSummary
+from rayft.handle.connecting import connect, open
+from rayft.handle.database import Branch, Database, Sampler
+from rayft.handle.follow_methods import Follower
 from rayft.transfer.follow.status import FollowStatus
 from rayft.transfer.refresh.summary import RefreshSummary
 

@@ -10,14 +10,14 @@ from typing import TYPE_CHECKING, Any, cast
 from rayft._lazy_modules import LazyModule
 from rayft.client.awaitable_methods import awaitable
 from rayft.client.handle_result import Result
-from rayft.client.program_output import ProgramOutput
 from rayft.client.query_runner import QueryOptions, QueryRunner
 from rayft.client.schema import Schema, read_schema
 from rayft.frames.frame import FrameError
+from rayft.handle.program_output import ProgramOutput
 
 if TYPE_CHECKING:
     from rayft.client import scripts
-    from rayft.client.handle import Database
+    from rayft.handle.database import Database
     from rayft.transfer import entities, exporting
 else:
     entities = LazyModule("rayft.transfer.entities")

@@ -12,7 +12,7 @@ from rayft.actors.database.rpc.local_sockets import database_name
 from rayft.actors.launch.options import LaunchPlan
 from rayft.client.connection_pool import ConnectionPool
 from rayft.client.discovery import HostPlace
-from rayft.client.handle import Database
+from rayft.handle.database import Database
 
 POLL_SECONDS = 0.1
 # The timeout for a new server to copy all data, which it must do before it can vote.

@@ -39,7 +39,7 @@ from ray.data.datasource import Datasink, Datasource, ReadTask  # noqa: E402
 from ray.data.extensions import ArrowTensorArray  # noqa: E402
 
 if TYPE_CHECKING:
-    from rayft.client.handle import Database
+    from rayft.handle.database import Database
 
 # The interval between keep-alive queries. The servers close a transaction that is idle for a
 # minute.

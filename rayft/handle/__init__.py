@@ -1,0 +1,1 @@
+"""The handle that users see, with its methods for imports, backups, branches and arrays."""

@@ -1,0 +1,1 @@
+"""The handle's methods that import frames and files, or follow a source."""
