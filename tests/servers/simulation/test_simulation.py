@@ -46,13 +46,14 @@ QUIET = replace(
 )
 
 
-@pytest.mark.sampled(2)
+@pytest.mark.sampled(6)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_seeds(seed: int) -> None:
     result = run_seed(seed)
     assert result.failure is None, report(result)
 
 
+@pytest.mark.slow
 def test_seeds_with_many_checkpoints() -> None:
     results = list(map(run_with_checkpoints, range(4)))
     for result in results:
@@ -60,6 +61,7 @@ def test_seeds_with_many_checkpoints() -> None:
     assert any(result.count.get("checkpoints that merge") for result in results)
 
 
+@pytest.mark.slow
 def test_seeds_with_slow_and_hung_servers():
     results = list(map(run_with_ailments, range(4)))
     for result in results:
@@ -67,11 +69,13 @@ def test_seeds_with_slow_and_hung_servers():
     assert any(result.count.get("stopped as status allows") for result in results)
 
 
+@pytest.mark.slow
 def test_seeds_with_a_faulty_host():
     for result in map(run_with_a_faulty_host, (1, 27)):
         assert result.failure is None, report(result)
 
 
+@pytest.mark.slow
 def test_seeds_at_a_distance() -> None:
     results = list(map(run_with_distance, range(2)))
     for result in results:
@@ -79,6 +83,7 @@ def test_seeds_at_a_distance() -> None:
     assert any(result.count.get("loads") for result in results)
 
 
+@pytest.mark.slow
 def test_seeds_with_a_growing_lease() -> None:
     for result in map(run_with_growing_lease, range(2)):
         assert result.failure is None, report(result)
@@ -92,6 +97,7 @@ def test_seeds_with_branches() -> None:
     assert any(result.count.get("past states that equal their dumps") for result in results)
 
 
+@pytest.mark.slow
 def test_seeds_with_clock_steps() -> None:
     results = list(map(run_with_clock_steps, range(2)))
     for result in results:
@@ -99,6 +105,7 @@ def test_seeds_with_clock_steps() -> None:
     assert any(result.count.get("states found by their true times") for result in results)
 
 
+@pytest.mark.slow
 def test_seeds_with_readers() -> None:
     results = list(map(run_with_readers, range(4)))
     for result in results:
@@ -114,6 +121,7 @@ def test_seeds_with_damaged_logs() -> None:
     assert any(result.count.get("starts below the floor") for result in results)
 
 
+@pytest.mark.slow
 def test_seeds_with_a_witness() -> None:
     """Run batches of ``WITNESS_SEEDS`` seeds until a witness has led."""
     led = 0

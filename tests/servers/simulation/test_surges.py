@@ -16,6 +16,7 @@ from tests.servers.simulation.swarm import Swarm
 pytestmark = pytest.mark.extended(needs="generated cases")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "seeds", [range(1, len(KINDS)), pytest.param(range(4, 24), marks=pytest.mark.slow)], ids=str
 )
