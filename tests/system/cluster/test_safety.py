@@ -134,6 +134,7 @@ def small_disk(path: Path, size: int) -> Iterator[Path]:
         subprocess.run(["umount", "-l", str(path)], check=True)
 
 
+@pytest.mark.slow
 def test_a_disk_that_fills_up_refuses_writes_and_recovers(place: Place) -> None:
     with small_disk(place.path / "data", DISK_FREE_BYTES_MIN + 128 * 2**20) as disk:
         cluster = Cluster(place)

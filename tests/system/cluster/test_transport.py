@@ -194,6 +194,7 @@ def test_a_page_in_a_browser_reads_and_writes(
 # --- Large results --------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_a_large_result_is_held_nowhere_and_survives_an_election(cluster: Cluster) -> None:
     leader = cluster.leader()
     home = next(server for server in SERVERS if server != leader)

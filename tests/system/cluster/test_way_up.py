@@ -8,7 +8,7 @@ from running import SERVERS, START_SECONDS, Cluster, eventually, free_ports, new
 import rayft
 from rayft.actors.launch.options import parse, plan_launch
 
-pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
+pytestmark = [pytest.mark.slow, pytest.mark.cluster]
 
 
 def _share_the_machine(db: rayft.Database) -> bool:
@@ -53,7 +53,6 @@ def test_an_opened_directory_becomes_a_cluster_that_survives_its_leader() -> Non
             assert db.backup(place.path / "copy").digest == later != digest
 
 
-@pytest.mark.slow
 def test_one_server_of_the_command_is_opened_and_grows_to_five() -> None:
     with new_place() as place:
         port = free_ports(5)
@@ -102,7 +101,6 @@ rayft.open("graph").close()
 """
 
 
-@pytest.mark.slow
 def test_a_ray_task_and_a_second_connect() -> None:
     with new_place() as place:
         python = ["env", "RAY_USAGE_STATS_ENABLED=0", sys.executable]

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from running import ROOT, Cluster
 
-pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
+pytestmark = [pytest.mark.slow, pytest.mark.cluster]
 
 
 def _graphrag(cluster: Cluster, *arguments: str) -> str:
@@ -26,7 +26,6 @@ def test_the_example_answers_from_communities_at_several_levels(cluster: Cluster
     assert len(points) == 4 and all(name in " ".join(points) for name in damaged)
 
 
-@pytest.mark.slow
 def test_the_example_reads_a_folder_and_runs_leiden_as_a_task(
     cluster: Cluster, tmp_path: Path
 ) -> None:

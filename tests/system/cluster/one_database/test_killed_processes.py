@@ -98,6 +98,7 @@ def test_everything_is_killed_at_once_and_started_again(cluster: Cluster) -> Non
     assert graphs[0] == graphs[1] == graphs[2]
 
 
+@pytest.mark.slow
 def test_the_page_says_who_leads_after_its_server_was_killed(cluster: Cluster) -> None:
     leader = cluster.wait_until_whole()
     with opened_page() as page:
@@ -120,6 +121,7 @@ main()
 """
 
 
+@pytest.mark.slow
 def test_an_import_goes_on_after_its_leader_and_its_own_process_were_killed(
     cluster: Cluster, tmp_path: Path
 ) -> None:

@@ -92,6 +92,7 @@ def test_a_busy_bolt_port_is_named(cluster: Cluster) -> None:
     assert cluster.wait_until_whole()
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("whole_group", [False, True])
 def test_a_signal_in_the_middle_of_the_start_is_obeyed(place: Place, whole_group: bool) -> None:
     """Also where it ends Ray's processes under the command's feet, as Ctrl-C and timeout(1) do."""
