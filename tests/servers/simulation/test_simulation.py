@@ -114,6 +114,7 @@ def test_seeds_with_readers() -> None:
     assert any(result.count.get("rights revoked") for result in results)
 
 
+@pytest.mark.slow
 def test_seeds_with_damaged_logs() -> None:
     results = list(map(run_with_log_damage, range(6)))
     for result in results:
@@ -134,6 +135,7 @@ def test_seeds_with_a_witness() -> None:
     raise AssertionError("no seed needs a witness that leads")
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("seed", sorted({found.seed for found in FOUND} - set(SEEDS)))
 def test_seeds_that_failed(seed: int) -> None:
     result = run_seed(seed)
@@ -149,6 +151,7 @@ def test_what_was_found_has_a_test(test: str) -> None:
 # --- Determinism ----------------------------------------------------------------------------------
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("seed", [1, 4, 11])
 def test_the_same_seed_gives_the_same_trace(seed: int) -> None:
     first, second = run_seed(seed), run_seed(seed)
@@ -156,6 +159,7 @@ def test_the_same_seed_gives_the_same_trace(seed: int) -> None:
     assert first.events == second.events
 
 
+@pytest.mark.slow
 def test_the_same_seed_gives_the_same_trace_in_another_process() -> None:
     """Nothing depends on the hashes of strings, on addresses or on the time of day."""
     said = subprocess.check_output(

@@ -53,6 +53,7 @@ def program(root, **environment):
             other.kill()
 
 
+@pytest.mark.slow
 def test_no_program_depends_on_the_first_one(root, capsys):
     with program(root) as first:
         assert "shared" in first.open("background=True, query_timeout=77")
@@ -97,6 +98,7 @@ def pretend_release(folder: Path, release: str, code: str = "") -> dict[str, str
     return {"PYTHONPATH": str(folder)}
 
 
+@pytest.mark.slow
 def test_a_server_gives_way_to_a_newer_release(root, tmp_path):
     newer_format = "from rayft.actors.base import formats; formats.NEWEST += 1"
     environment = pretend_release(tmp_path / "newer", "100.0.0", newer_format)
@@ -139,6 +141,7 @@ with rayft.open("a graph", background=True, idle_timeout=1) as db:
 EVENTS = ["end", "kill", "suspend", "kill the server", "stop the server"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("seed", "rounds"), [(0, 1), *(pytest.param(n, 4, marks=pytest.mark.slow) for n in (1, 2, 3))]
 )
@@ -214,6 +217,7 @@ def test_each_handle_has_its_own_timeout(root):
         patient.query(nap).consume()
 
 
+@pytest.mark.slow
 def test_the_first_program_does_not_choose_the_settings(root, tmp_path):
     (tmp_path / "rows.csv").write_text("1\n")
     load = "LOAD CSV FROM 'file:///rows.csv' AS row RETURN row"

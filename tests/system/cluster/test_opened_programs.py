@@ -22,6 +22,7 @@ def run(folder: Path, program: str) -> None:
     assert (done.returncode, done.stdout + done.stderr) == (0, ""), done.stderr
 
 
+@pytest.mark.slow
 def test_it_is_a_good_guest(tmp_path: Path) -> None:
     run(
         tmp_path,

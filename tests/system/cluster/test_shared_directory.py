@@ -208,6 +208,7 @@ def test_a_web_service_counts_each_request_once(tmp_path):
     assert set(statuses.values()) <= {200, None} and list(statuses.values()).count(None) <= 12
 
 
+@pytest.mark.slow
 def test_commands_take_a_directory(tmp_path):
     def command(*arguments, status=0):
         done = subprocess.run(
@@ -323,6 +324,7 @@ def test_a_write_that_was_sent_is_not_said_to_be_undone(root, other, monkeypatch
     assert "Nothing was done" not in str(caught.value)
 
 
+@pytest.mark.slow
 def test_a_suspended_server_is_named(root, other, monkeypatch):
     monkeypatch.setattr(shared, "SUSPENDED_SECONDS_MAX", 0.1)
     monkeypatch.setattr(shared, "SILENT_SECONDS", 0.05)
@@ -342,6 +344,7 @@ def test_a_suspended_server_is_named(root, other, monkeypatch):
         assert count(db) == 0
 
 
+@pytest.mark.slow
 def test_the_port_of_a_guest_outlives_the_server_and_ends_with_its_handle(root, other):
     other.open()
     with rayft.open(root, shared=True) as db:
@@ -398,6 +401,7 @@ def test_the_port_of_a_reader_routes_no_driver_to_a_port_that_writes(root):
                 driver.execute_query("CREATE ()")
 
 
+@pytest.mark.slow
 def test_an_unreadable_directory_is_called_so(root, other):
     rayft.open(root).close()
     other.ask("(export := __import__('rayft.cli.transfer.export_command', {}, {}, 'x'))")

@@ -88,6 +88,7 @@ def test_rows_of_many_types_find_what_the_graph_has(tmp_path, denied) -> None:
     assert (report.relationships, report.existing) == (30, 21)
 
 
+@pytest.mark.slow
 def test_twice_the_rows_with_twice_the_names_cost_twice_as_much(tmp_path, monkeypatch) -> None:
     monkeypatch.setattr("rayft.transfer.importer._ahead", iter)  # in this thread
 
@@ -102,6 +103,7 @@ def test_twice_the_rows_with_twice_the_names_cost_twice_as_much(tmp_path, monkey
     assert more_statements == statements
 
 
+@pytest.mark.slow
 def test_the_mapping_of_an_export_takes_as_long_for_each_of_many_files(tmp_path) -> None:
     def cost(names):
         writer = CsvWriter(folder := tmp_path / str(names))

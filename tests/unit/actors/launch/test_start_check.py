@@ -47,6 +47,7 @@ def check(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, stopped: threading.Ev
     directory.close()
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("change", "text"),
     [
@@ -80,6 +81,7 @@ def test_another_directory_in_the_place_of_the_running_one(
     assert "mounted over it" in check.rehearse()
 
 
+@pytest.mark.slow
 def test_a_broken_package_counts_until_a_full_rehearsal_succeeds(
     check: StartCheck, tmp_path: Path
 ) -> None:

@@ -54,6 +54,7 @@ def import_values(db, form, declared, cells):
     return [row[0] for row in db.query("MATCH (t:Tool) RETURN t.v ORDER BY t.id")]
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("form", ["frame", "parquet", "json"])
 @pytest.mark.parametrize(
     ("declared", "cells", "stored"),

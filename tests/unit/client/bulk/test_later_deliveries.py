@@ -49,6 +49,7 @@ def values(db, expression="n.v", pattern="(n:Item)"):
     return [row[0] for row in db.query(f"MATCH {pattern} RETURN {expression} ORDER BY id(n)")]
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("first", "second", "expected"),
     [
@@ -225,6 +226,7 @@ def test_a_mapping_names_a_data_set_and_not_its_parts(db, address):
     assert db.refresh_files(mapping="m.yaml").added == 3
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("rule", "rows", "message"),
     [
@@ -288,6 +290,7 @@ def test_a_missing_row_may_cost_only_the_label(db, address):
     assert values(db, "n:Pilot", "(n:Person)") == [True, False]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("marker", ["_delta_log/0.json", ".hoodie/x", "metadata/v1.metadata.json"])
 def test_the_files_of_a_lake_are_never_read_without_its_metadata(db, marker):
     for name in (marker, "day=1/part-0.parquet"):
@@ -298,6 +301,7 @@ def test_the_files_of_a_lake_are_never_read_without_its_metadata(db, marker):
             db.import_files(path)
 
 
+@pytest.mark.slow
 def test_parquet_of_ray_data(db, address):
     import numpy as np
     from ray.data.datasource import FilenameProvider

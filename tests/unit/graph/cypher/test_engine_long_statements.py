@@ -41,6 +41,7 @@ def _operators(plan: Any) -> list[dict[str, Any]]:
     return found
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("form", "runs"),
     [
@@ -60,6 +61,7 @@ def test_a_failure_in_a_late_clause_is_reported() -> None:
         Graph(_UNIQUE).run(_merges(60) + " SET n0.x = 1 / (n59.id - 59)")
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("text", "expected"),
     [
@@ -99,6 +101,7 @@ def test_the_plan_can_be_sent_and_has_every_clause(mode: str, nodes: int) -> Non
     assert all(each.get("rows", 1) == 1 for each in merges)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("start", "part", "steps"),
     [
@@ -235,6 +238,7 @@ def patterns(monkeypatch):
     return sizes
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("clause", _LONG.values(), ids=_LONG)
 def test_the_work_for_a_clause_does_not_grow_with_the_statement(clause, patterns):
     assert Graph().run(_repeated(clause, 150) + " RETURN n149.id") in ([(149,)], [(None,)])
@@ -308,6 +312,7 @@ def _calls_to_plan(graph, text):
     return next(calls)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("text", _GROWING.values(), ids=_GROWING)
 def test_the_work_of_planning_grows_linearly(text):
     graph = Graph(_UNIQUE, _merges(5))

@@ -99,6 +99,7 @@ def test_each_syntax_follows_a_chain(method, first_id):
     assert ask(chain(12, first_id), SEARCHES) == [[[12]]] * len(SEARCHES)
 
 
+@pytest.mark.slow
 @pytest.mark.undrawn
 def test_a_method_changes_no_answer():
     texts = [
@@ -183,6 +184,7 @@ def test_a_cached_filter_belongs_to_its_parameters(method):
         assert ask(chain(12), [text], parameters={"w": value}) == [[[expected]]]
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.undrawn
 @pytest.mark.parametrize(
     ("denial", "removal"),

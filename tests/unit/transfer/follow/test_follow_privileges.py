@@ -74,6 +74,7 @@ def site(cluster, source, graph):
         cluster.ada.query(f"DROP CONSTRAINT `{name}`")
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("denial", "migration"),
     [
@@ -105,6 +106,7 @@ def test_the_renamed_column_goes_on_and_other_names_follow(site, source):
     assert rows(site.ada, "MATCH (p:Person) RETURN p.nick, p.salary") == [["Ann", 1], ["Bo", 1]]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("denial", "migration", "remedy"),
     [
@@ -146,6 +148,7 @@ def test_hidden_data_that_must_move_stops_the_subscriber(site, source, denial, m
         assert {*map(tuple, rows(site.cy, SEEN))} <= {*map(tuple, before)}
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(("denial", "migration"), RENAMES)
 @pytest.mark.parametrize("method", ["import_files", "refresh_files"])
 def test_a_later_import_refuses_what_may_be_renamed(site, source, denial, migration, method):

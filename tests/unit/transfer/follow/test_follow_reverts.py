@@ -13,6 +13,7 @@ BAD = (
 )
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("change", "kinds"),
     [

@@ -75,6 +75,7 @@ def test_a_copy_gives_way_to_a_migration(db, source, monkeypatch, caplog):
         assert "given way" in caplog.text and dump(db) == fresh_import(source.address)
 
 
+@pytest.mark.slow
 def test_a_restored_source_is_noticed_although_its_log_has_grown(graph, run):
     fill = "SELECT pg_logical_emit_message(true, 'x', repeat(md5('x'), 10000))"
     with sql_servers.postgresql_server() as server:
@@ -112,6 +113,7 @@ def test_a_switchover_is_followed_and_the_former_primary_loses_the_slot(graph, r
             until(lambda: follower.catch_up() == 0 and not run(pair.standby, slots))
 
 
+@pytest.mark.slow
 def test_databases_of_the_same_name_on_two_servers_get_their_own_slots(
     db, source, run, monkeypatch
 ):
@@ -136,6 +138,7 @@ def test_databases_of_the_same_name_on_two_servers_get_their_own_slots(
         assert rows(db, "MATCH (c:Customer) RETURN count(c)") == [[2]]
 
 
+@pytest.mark.slow
 def test_a_follower_may_wait_for_a_source_that_is_not_running_yet(graph, run, caplog):
     with sql_servers.postgresql_server() as server, ThreadPoolExecutor() as pool:
         run(server, SHOP)
@@ -151,6 +154,7 @@ def test_a_follower_may_wait_for_a_source_that_is_not_running_yet(graph, run, ca
             assert dump(graph) == fresh_import(server.address)
 
 
+@pytest.mark.slow
 def test_a_timeout_for_idle_sessions_does_not_end_a_refresh_that_waits(db, source, caplog):
     source.run(SHOP)
     if source.connection.info.server_version >= 140_000:

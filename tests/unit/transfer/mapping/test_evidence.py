@@ -36,6 +36,7 @@ PEOPLE = table(12, id=int, name="Person {}x".format)
 CODES = [a + b for a in "ACDGIU" for b in "AELNRSTZ"]
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("name", "text"),
     [
@@ -78,6 +79,7 @@ def test_the_answer_no_keeps_the_rows_as_nodes(command: Command) -> None:
     assert len(command.nodes("WebSale")) == 9 and "not linked" not in command.said
 
 
+@pytest.mark.sampled(7)
 @pytest.mark.parametrize(
     ("other", "keys", "column", "cells", "is_linked"),
     [

@@ -226,6 +226,7 @@ def test_a_nullable_foreign_key_makes_no_end_of_a_relationship(db, source):
     assert is_unchanged(db.refresh_files(source.address, leave_out="*"))
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("is_older", [False, True])
 def test_each_table_keeps_its_name_in_a_refresh_of_its_own(db, source, is_older):
     source.run(SHOP)

@@ -95,6 +95,7 @@ def test_followers_take_the_state_of_the_leader_that_executed_the_entry(monkeypa
     assert cluster.write("CREATE ()").status is Status.DONE
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("failing", [[3], [2, 3]])
 @pytest.mark.parametrize("leader_returns_after", [0, 2])
 def test_followers_that_replay_before_they_meet_a_leader_take_its_state(
@@ -125,6 +126,7 @@ def test_entries_that_fail_only_together_are_applied_one_by_one(monkeypatch):
     assert node_counts(cluster) == [3, 3, 3]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("error", [AssertionError, GraphError, CorruptionError])
 def test_the_entry_is_named_and_a_corrected_version_loses_nothing(error, monkeypatch):
     cluster = new_cluster()

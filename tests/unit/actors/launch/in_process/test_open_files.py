@@ -28,6 +28,8 @@ def run(folder: Path, hard_limit: int, program: str) -> None:
     assert ended.returncode == 0, ended.stderr
 
 
+@pytest.mark.sampled(1)
+@pytest.mark.slow
 @pytest.mark.parametrize(("hard_limit", "shared"), [(0, False), (256, False), (256, True)])
 def test_gathered_writes(tmp_path: Path, hard_limit: int, shared: bool) -> None:
     program = f"""

@@ -516,6 +516,7 @@ def test_readers_get_the_same_answers_while_blocks_are_read_and_adopted() -> Non
     assert found == [expected] * 3
 
 
+@pytest.mark.slow
 def test_writes_checkpoints_and_reads_in_three_threads(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(DECODED, "bytes_max", 300_000)
     rng, store, head, twin = Random(3), BlockStore(), people(), people()

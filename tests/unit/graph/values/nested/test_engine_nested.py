@@ -262,6 +262,7 @@ def _parameters(rng: Random) -> dict[str, Any]:
     }
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.undrawn
 @pytest.mark.parametrize("seed", range(2))
 def test_indexes_on_parts_give_what_scans_give(graph: Graph, seed: int) -> None:
