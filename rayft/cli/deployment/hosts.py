@@ -350,7 +350,7 @@ def _versions_for_new_host(shell: Shell, head: HostFacts) -> str:
     A host with other versions could not join the Ray cluster. A host that has Rayft already keeps
     its versions, because its server may be running.
     """
-    if shell.run("if command -v rayft; then echo yes; else echo no; fi").endswith("yes"):
+    if "found rayft" in shell.run("command -v rayft && echo found rayft || true"):
         return ""
     shell.run(f"echo {shlex.quote(f'ray=={head.ray}')} > {CONSTRAINTS}")
     return (

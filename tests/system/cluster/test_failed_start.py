@@ -8,6 +8,8 @@ from pathlib import Path
 import pytest
 from running import Command, Place, free_ports, write_configuration
 
+from rayft.cli.deployment.last_start import save_start
+
 pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
 
 CRONTAB = """#!/bin/sh
@@ -24,7 +26,7 @@ class Host:
         (self.home / "bin").mkdir()
         (self.home / "bin/crontab").write_text(CRONTAB)
         (self.home / "bin/crontab").chmod(0o700)
-        self.flags = [*write_configuration(place), f"--port={free_ports(1)}", "--at-boot"]
+        self.flags = [*write_configuration(place), f"--port={free_ports(1)}", "--server_id=1"]
         members = [[1, "127.0.0.1", free_ports(3)]]
         (place.path / "coordination.json").write_text(json.dumps(members))
 
@@ -33,9 +35,9 @@ class Host:
         settings = [f"{name}={value}" for name, value in variables.items()]
         return self.place.run_program(["env", *settings, sys.executable, "-m", "rayft", *words])
 
-    def start(self, directory: Path, *flags: str, **variables: str) -> Command:
+    def start(self, directory: Path, **variables: str) -> Command:
         named = f"--durability_directory={directory}"
-        return self.rayft("start", *self.flags, named, *flags, **variables)
+        return self.rayft("start", "--at-boot", *self.flags, named, **variables)
 
     def records(self) -> dict[str, object]:
         """All that says what this host starts later."""
@@ -44,15 +46,13 @@ class Host:
         return {"link": link.resolve()} | {str(file): file.read_text() for file in files}
 
 
-def test_a_start_that_fails_does_not_change_what_the_host_starts(place: Place) -> None:
+def test_another_directory_is_refused_on_a_running_host(place: Place) -> None:
     host = Host(place)
     other = place.path / "other"
-    no_token = {"RAY_AUTH_TOKEN_PATH": str(place.path / "missing")}  # the server's command fails
     started = host.start(place.data)
     assert started.wait(240) == 0, started.output
+    assert f"{place.data}/at_boot.sh" in (host.home / "crontab").read_text()
     before = host.records()
-    line_at_boot = (host.home / "crontab").read_text()
-    assert f"{place.data}/at_boot.sh" in line_at_boot
 
     refused = host.start(other)
     assert refused.wait(120) == 1, refused.output
@@ -62,17 +62,25 @@ def test_a_start_that_fails_does_not_change_what_the_host_starts(place: Place) -
 
     stopped = host.rayft("stop")
     assert stopped.wait(120) == 0, stopped.output
-    place.wait_until_empty()
-    before = host.records()
-    for directory in (other, place.data):
-        failed = host.start(directory, **no_token)
-        assert failed.wait(120) == 1, failed.output
-        assert "missing cannot be read" in failed.output
-        assert host.records() == before
-        assert not other.exists()
-        place.wait_until_empty()
+    assert "server 1 has stopped" in stopped.output
 
-    # The start that the crontab names goes on trying, because its cause may pass during a boot.
-    (host.home / "crontab").write_text(line_at_boot)
+
+def test_a_failed_start_is_taken_back_unless_it_is_the_one_at_boot(place: Place) -> None:
+    host = Host(place)
+    other = place.path / "other"
+    no_token = {"RAY_AUTH_TOKEN_PATH": str(place.path / "missing")}  # fails before Ray starts
+    script = place.data / "at_boot.sh"
+    save_start(script, ["--at-boot", *host.flags, f"--durability_directory={place.data}"])
+    (host.home / "crontab").write_text(f"@reboot sh {script} # memgraph_ha start --at-boot\n")
+    before = host.records()
+
+    failed = host.start(other, **no_token)
+    assert failed.wait(120) == 1, failed.output
+    assert "missing cannot be read" in failed.output
+    assert host.records() == before
+    assert not other.exists()
+    place.wait_until_empty()
+
+    # The start at boot goes on trying, because the cause may be gone a moment later.
     assert host.start(place.data, **no_token).wait(120) == 1
     assert any(" keep " in command for command in place.processes().values())
