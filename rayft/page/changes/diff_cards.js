@@ -146,12 +146,20 @@ function shares(kinds, limit) {
     });
 }
 
+/** How a sentence begins for each kind of change: as it was made, and as a revert undoes it. */
+const DONE = { created: "Created", changed: "Changed", deleted: "Deleted" };
+export const UNDONE = {
+  created: "Will be deleted",
+  changed: "Will be changed back",
+  deleted: "Will be restored",
+};
+
 /** Sentences that count the changes, each with its remark `about`; empty if there are none. */
-export function summaryOf(counts) {
+export function summaryOf(counts, words = DONE) {
   const noun = (entity, total) =>
     entity === "index" && total > 1 ? `${total} indexes` : counted(total, entity);
-  const sentences = ["Created", "Changed", "Deleted"].flatMap((word) => {
-    const own = counts.filter(({ change }) => change === word.toLowerCase());
+  const sentences = Object.entries(words).flatMap(([kind, word]) => {
+    const own = counts.filter(({ change }) => change === kind);
     const parts = own.map(
       ({ entity, total, about }) => noun(entity, total) + (about ? ` (${about})` : ""),
     );

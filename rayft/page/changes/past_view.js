@@ -78,7 +78,7 @@ export class PastView {
     const isCut = mayBeCut(conflicts);
     const shown = conflicts.slice(0, conflictsMax).map(typedConflict);
     const showsAll = shown.length === conflicts.length && !isCut;
-    const buttons = counts.length > 0 && revertButtons(named, { summary, conflicts, showsAll });
+    const buttons = counts.length > 0 && revertButtons(named, { counts, conflicts, showsAll });
     const card = {
       total: conflicts.length,
       sides: ["Before", "After", "Now"],

@@ -6,6 +6,7 @@ import { chooseNew, isBranch, reopen } from "../client/databases.js";
 import { counted } from "../client/values.js";
 import { confirmed } from "../common/dialogs.js";
 import { button, h } from "../common/dom.js";
+import { summaryOf, UNDONE } from "./diff_cards.js";
 
 const RANGE = "$name BETWEEN $before AND $after";
 const IN_BRANCH = "IN BRANCH $branch";
@@ -64,10 +65,10 @@ async function revertInBranch(range, shown, winner) {
 }
 
 /**
- * The buttons for a range that is shown with this `summary` and these `conflicts`. Conflicts are
+ * The buttons for a range with these `counts` of changes and these `conflicts`. Conflicts are
  * resolved only if `showsAll`, and in a branch, whose changes can be reviewed before they count.
  */
-export function revertButtons(range, { summary, conflicts, showsAll }) {
+export function revertButtons(range, { counts, conflicts, showsAll }) {
   const { name, before, after } = range;
   const controls = h("fieldset", { class: "bar end" });
   const commits = `the commits after ${before}, up to ${after}`;
@@ -77,7 +78,7 @@ export function revertButtons(range, { summary, conflicts, showsAll }) {
       ...common,
       question: `Revert these commits in ${name}?`,
       verb: "Revert",
-      details: [`This undoes ${commits}. ${summary}`, ...EFFECTS],
+      details: [`This undoes ${commits}. ${summaryOf(counts, UNDONE)}`, ...EFFECTS],
       work: async () =>
         (await revert(range))
           ? `Reverted ${commits}.`

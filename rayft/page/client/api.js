@@ -12,6 +12,7 @@ export const ON_SYSTEM = { database: "system" };
 export const chosen = { database: "system" };
 const TYPED_JSON = "application/vnd.neo4j.query.v1.2";
 const LOGIN_REFUSED = /\.Security\.(Unauthorized|CredentialsExpired)$/;
+const LOGIN_THROTTLED = /\.Security\.AuthenticationRateLimit$/;
 const LOGIN_ENDED =
   "Your login has ended: the password has changed, or the user is suspended or gone. Log in again.";
 
@@ -48,9 +49,14 @@ async function post(path, options) {
   );
 }
 
-/** The error for a server's refusal. If the server refuses the login itself, that ends here. */
+/**
+ * The error for a server's refusal. If the server refuses the login itself, that ends here. This
+ * includes a refusal for too many wrong passwords, which further requests would only prolong.
+ */
 function failureOf(login, refusal) {
   if (login.isAccepted && LOGIN_REFUSED.test(refusal.code)) login.end(LOGIN_ENDED);
+  if (login.isAccepted && LOGIN_THROTTLED.test(refusal.code))
+    login.end(`Your login has ended. ${refusal.message}`);
   return login.owned(Promise.resolve(new QueryFailed(refusal)));
 }
 

@@ -103,10 +103,14 @@ export class ClusterView {
   }
 
   async #update() {
+    // The server counts each request with an outdated password as a guess, and locks a guesser out.
+    // So one request goes first. If its login is refused, it never returns, and no other is sent.
+    const first = poll("SHOW TRANSACTIONS").catch((error) => error);
+    if (this.#login.name) await first;
     const [groups, jobs, transactions, events, rate] = await Promise.all([
       listGroups(),
       inTime(listJobs).catch((error) => error),
-      poll("SHOW TRANSACTIONS").catch((error) => error),
+      first,
       poll("CALL rayft.cluster.events()").catch((error) => error),
       this.#rate(),
     ]);

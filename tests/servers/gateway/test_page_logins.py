@@ -6,15 +6,18 @@ from typing import Any
 import neo4j
 import pytest
 
+from rayft.bolt import status as codes
 from tests.servers.gateway.browser import (
     PATIENCE_MS,
     answer,
+    held,
     intercepted,
     opened_page,
     run_query,
     wait_for_rest,
 )
 from tests.servers.gateway.running import GatewayProcess
+from tests.system.cluster.running import eventually
 
 pytestmark = pytest.mark.extended(needs="other programs")
 
@@ -194,6 +197,33 @@ def test_a_revoked_login_takes_its_results_along(page: Any, db: neo4j.Session, c
     page.evaluate("dispatchEvent(new Event('focus'))")
     page.get_by_text("Your login has ended").wait_for()
     assert "4711" not in page.content() and page.get_by_role("dialog").count() == 0
+
+
+def open_cluster_view(page: Any) -> None:
+    page.get_by_role("link", name="Cluster").click()
+    page.locator(".server").first.wait_for()
+
+
+def test_polling_with_an_outdated_password_locks_nobody_out(page: Any, db: neo4j.Session) -> None:
+    log_in(page, "cy")
+    open_cluster_view(page)
+    sent: list[Any] = []
+    with held(page, "SHOW TRANSACTIONS") as waiting:  # the password changes between two polls
+        eventually(lambda: page.title() and waiting, "the next poll begins")
+        page.on("request", lambda request: sent.append(request.url))
+        db.run("ALTER USER cy SET PASSWORD 'another one' CHANGE NOT REQUIRED").consume()
+    page.get_by_text("Your login has ended").wait_for()
+    assert sent == []
+    log_in(page, "cy", "another one")
+
+
+def test_a_login_that_is_locked_out_ends_and_stops_polling(page: Any) -> None:
+    """The first refusals may have come too late for the deadline of their poll."""
+    error = {"code": codes.AUTHENTICATION_RATE_LIMIT, "message": "Too many wrong passwords."}
+    log_in(page, "cy")
+    open_cluster_view(page)
+    with intercepted(page, lambda route: route.fulfill(status=429, json={"errors": [error]})):
+        page.get_by_text("Your login has ended. Too many wrong passwords.").wait_for()
 
 
 @pytest.mark.slow

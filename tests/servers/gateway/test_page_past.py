@@ -55,6 +55,14 @@ def press(page, title, confirmation):
     page.get_by_role("dialog").get_by_role("button", name=confirmation, exact=True).click()
 
 
+def test_the_dialog_says_what_the_revert_will_do(page, db):
+    commit = write(db, "MATCH (i {name: 'old'}) DELETE i CREATE (:Item), (:Item)")
+    show_range(page, db, commit)
+    page.get_by_role("button", name="Revert", exact=True).click()
+    said = page.get_by_role("dialog").inner_text()
+    assert "Will be deleted: 2 nodes. Will be restored: 1 node." in said and "Created" not in said
+
+
 def test_a_load_is_found_shown_and_reverted(page, db):
     first = write(db, "CREATE (:Item {name: 'bad'})-[:OF]->(:Item {name: 'worse'})", load="<b>")
     write(db, "CREATE (:Item {name: 'between'})", app="shop")
