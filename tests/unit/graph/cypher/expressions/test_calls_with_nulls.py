@@ -93,6 +93,7 @@ def test_a_null_is_not_found_in_a_string(graph: Graph) -> None:
     assert {place for text, place in found if text is None} == {alone} == {-1}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", FUNCTIONS)
 def test_each_way_equals_the_rows_in_turn(graph: Graph, name: str) -> None:
     for call in dict.fromkeys(calls_of(graph, name)):
