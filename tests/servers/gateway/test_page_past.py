@@ -103,6 +103,20 @@ def test_conflicts_are_resolved_in_a_branch(page, db):
     page.locator("tr", has_text="Reverted by").get_by_label(load, exact=True).wait_for()
 
 
+def test_the_merge_of_a_leftover_revert_reports_no_changes(page, db):
+    span = {"before": db.bookmark, "after": write(db, "MATCH (i) SET i.name = 'bad'")}
+    show_range(page, db, span["after"])
+    press(page, "Review in a branch", "Create")
+    page.get_by_text("Changes in neo4j@revert").wait_for()
+    db.query("REVERT DATABASE neo4j BETWEEN $before AND $after", span)
+    page.locator(".changes").get_by_role("button", name="Refresh").click()
+    page.get_by_text("The parent already has 1 of the 1 changes").wait_for()
+    page.get_by_role("button", name="Merge").click()
+    answer(page, "Merge")
+    assert "Nothing has changed in neo4j" in outcome(page)
+    page.get_by_label("Database", exact=True).select_option("neo4j")
+
+
 def rows(page):
     """The column "Changes" of the states that have one, once it is counted."""
     cells = page.locator("[data-heading=Changes]")
