@@ -153,12 +153,8 @@ class Operator:
 
     def forget_jobs(self):
         """A scheduled backup that was stopped is a problem, until it is forgotten."""
-
-        def forget_all():
-            for job, *_ in self.run("CALL rayft.cluster.jobs()"):
-                expect(jobs, f"--forget={job}", self.flag)
-
-        until_it_passes(forget_all)
+        for job, *_ in self.run("CALL rayft.cluster.jobs()"):
+            expect(jobs, f"--forget={job}", self.flag)
 
     def expect_count(self, name, count, **options):
         found = self.run(COUNT, name, **options)

@@ -13,6 +13,7 @@ from neo4j.exceptions import ClientError, TransientError
 from rayft import job_reporter
 from rayft.actors.base import formats
 from rayft.actors.base.server_notes import is_obstacle
+from rayft.actors.database.gateway.cluster.caller import Caller
 from rayft.actors.database.gateway.connections.metrics import Metrics
 from rayft.actors.database.jobs.rows import JOB_COLUMNS
 from rayft.actors.database.state_machine import job_board, log_commands
@@ -185,6 +186,20 @@ def test_a_schedule_and_the_archive_of_each_group(tmp_path: Path, monkeypatch) -
         assert status([site.flag]) == 1
         assert jobs(["--forget=main", site.flag]) == 0
         assert (status([site.flag]), site.jobs()) == (0, [])
+
+
+def test_a_job_is_forgotten_although_its_group_lists_its_jobs_too_late(monkeypatch) -> None:
+    async def too_late(*_) -> None:
+        return None
+
+    with OperatedGroups(1) as site:
+        site.report(at=f"system@{site.add_group()}", kind="archive", state="stopped")
+        (job,) = site.jobs()
+        with monkeypatch.context() as patch:
+            patch.setattr(Caller, "try_ask", too_late)
+            assert jobs([f"--forget={job['id']}", site.flag]) == 0
+            assert jobs(["--forget=unknown", site.flag]) == 1
+        assert site.jobs() == []
 
 
 def test_jobs_outlive_leaders_and_restarts() -> None:

@@ -37,13 +37,23 @@ async def _jobs_of_group(caller: Caller) -> Any:
     return None
 
 
+async def _may_have(caller: Caller, job: str) -> bool:
+    """Whether a further group must be asked to forget the job with this id or name.
+
+    A busy leader may list its jobs too late, and still have the job. A silent group without a
+    leader is left out, so that it does not hold up the jobs of the others.
+    """
+    jobs = await _jobs_of_group(caller)
+    if jobs is None:
+        return bool(caller.view.serving_leader)
+    return any(job in (one["id"], one["name"]) for one in jobs)
+
+
 async def forget_job(context: CommandContext, job: str) -> list[list[Any]]:
     """Forget the jobs with this id or name, and return their ids."""
     forgotten: list[str] = []
     for caller in map(context.caller.in_group, context.caller.groups()):
-        # A group without a leader must not hold up the jobs of the others.
-        jobs = None if caller.group == FIRST_GROUP else await _jobs_of_group(caller) or ()
-        if jobs is None or any(job in (one["id"], one["name"]) for one in jobs):
+        if caller.group == FIRST_GROUP or await _may_have(caller, job):
             reply = await caller.write(requests.ForgetJob(job=job))
             # If the leader was lost, its successor only confirms the commit.
             forgotten += value_of(reply) if reply.body else [job]
