@@ -85,6 +85,7 @@ def test_a_load_is_found_shown_and_reverted(page, db):
     assert db.query(NAMES).single()[0] == ["good", "old"]
 
 
+@pytest.mark.slow
 def test_conflicts_are_resolved_in_a_branch(page, db):
     load = write(db, "MATCH (i) SET i.name = 'bad'")
     write(db, "MATCH (i) SET i.name = 'later'")
@@ -139,6 +140,7 @@ def test_a_review_decides_only_the_conflicts_that_were_shown(page, db, winner, l
     assert db.query("SHOW BRANCHES").all() == []
 
 
+@pytest.mark.slow
 def test_conflicts_are_decided_once_all_are_shown(page, db):
     db.query("UNWIND range(1, 500) AS i CREATE (:Item {name: 'old'})")
     load = write(db, "MATCH (i) SET i.name = 'bad'", load=1)
@@ -150,6 +152,7 @@ def test_conflicts_are_decided_once_all_are_shown(page, db):
     assert page.get_by_role("button", name="Review, the past wins").is_enabled()
 
 
+@pytest.mark.slow
 def test_a_revert_shows_its_work_its_outcome_and_its_mark(page, db):
     load = write(db, "MATCH (i) SET i.name = 'bad', i.price = 0", load=1)
     show_range(page, db, load)
@@ -181,6 +184,7 @@ def test_a_revert_shows_its_work_its_outcome_and_its_mark(page, db):
     assert ["Reverted by" in row for row in rows(page)[:3]] == [False, True, False]
 
 
+@pytest.mark.slow
 def test_a_load_is_one_row(page, db):
     """It has more states than the page reads at first, and another client writes meanwhile."""
     for number in range(510):
@@ -206,6 +210,7 @@ def test_a_load_is_one_row(page, db):
     page.get_by_text("Changes of 1 state").wait_for()
 
 
+@pytest.mark.slow
 def test_a_load_that_numbers_its_batches_or_connects_for_each_is_one_row(page, db):
     for number in range(12):
         write(db, "CREATE (:Numbered)", load="x", batch=number)
@@ -223,6 +228,7 @@ def test_a_load_that_numbers_its_batches_or_connects_for_each_is_one_row(page, d
     assert page.locator("[data-heading=Metadata]").nth(2).inner_text() == '{load: "x"}'
 
 
+@pytest.mark.slow
 def test_a_large_load_is_not_counted_to_its_end(page, db):
     db.query("UNWIND range(1, 20001) AS i CREATE (:Many)")
     show_range(page, db)
@@ -230,6 +236,7 @@ def test_a_large_load_is_not_counted_to_its_end(page, db):
     assert page.locator("[data-heading=Nodes]").first.inner_text() == "+20,001"
 
 
+@pytest.mark.slow
 def test_an_import_is_one_row_without_its_bookkeeping(page, db, tmp_path):
     (tmp_path / "people.csv").write_text("id,name\n1,Ada\n2,Bob\n")
     db.import_files(tmp_path / "people.csv")
@@ -238,6 +245,7 @@ def test_an_import_is_one_row_without_its_bookkeeping(page, db, tmp_path):
     assert imported == "Created: 1 constraint, 2 nodes (Person)."
 
 
+@pytest.mark.slow
 def test_long_values_show_where_they_differ(page, db):
     def values(word, number):
         text = f"{'lorem ipsum ' * 200}{word}{' dolor sit' * 200}"
@@ -260,6 +268,7 @@ def test_long_values_show_where_they_differ(page, db):
     screenshot(page, "long-values")
 
 
+@pytest.mark.slow
 def test_an_error_goes_when_the_user_tries_again(page, db):
     show_range(page, db)
     rows(page)
@@ -272,6 +281,7 @@ def test_an_error_goes_when_the_user_tries_again(page, db):
     assert page.locator("#notice").is_hidden()
 
 
+@pytest.mark.slow
 def test_a_named_load_is_one_row_and_an_unchanged_refresh_has_none(page, db):
     db.import_nodes([{"id": 1, "name": "a"}], "Person", key="id", part="crm")
     people = [{"id": 1, "name": "b"}, {"id": 2, "name": "c"}]
@@ -287,6 +297,7 @@ def test_a_named_load_is_one_row_and_an_unchanged_refresh_has_none(page, db):
     page.get_by_text("2 conflicts with later commits").wait_for()
 
 
+@pytest.mark.slow
 def test_a_database_without_a_past_says_how_to_keep_one(page, db):
     db.query("ALTER DATABASE neo4j REMOVE OPTION pastRetention")
     show_range(page, db)

@@ -88,6 +88,7 @@ def test_every_benchmark_is_tried() -> None:
     assert {path.stem for path in BENCHMARKS.glob("*.py")} == known
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("name", TINY)
 def test_benchmark(
     name: str, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]

@@ -94,6 +94,7 @@ READ_REST: dict[str, Reader] = {
 }
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.filterwarnings("ignore:all rows of this result have been read")
 @pytest.mark.parametrize("way", READ_REST)
 def test_any_mix_of_ways_to_read_gives_each_row_once(db: rayft.Database, way: str) -> None:

@@ -33,6 +33,7 @@ def prefix(request, monkeypatch):
     return request.param
 
 
+@pytest.mark.sampled(14)
 @pytest.mark.parametrize(
     ("bad", "later", "kinds"),
     [
@@ -145,6 +146,7 @@ def test_a_match_that_is_rolled_back_or_reverted_does_not_count(db):
     assert conflicts(db, span) == []
 
 
+@pytest.mark.sampled(7)
 @pytest.mark.parametrize("isolation", ["snapshot", "serializable"])
 @pytest.mark.parametrize("way", ["", " IN BRANCH undo"])
 @pytest.mark.parametrize(
@@ -467,6 +469,7 @@ def refresh_people(db):
     db.refresh_relationships(KNOWS, "KNOWS", start=("P", "start"), end=("P", "end"), max_removed=1)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("is_refreshed", [False, True])
 @pytest.mark.parametrize("merges_relationships", [False, True])
 @pytest.mark.parametrize("properties", ["discard", "overwrite"])

@@ -190,6 +190,7 @@ def random_tables(rng: Random) -> dict[str, list[dict[str, str]]]:
     return tables
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("seed", [0, 3, 4, 5, 6, 17, 20, 22, 24, 33])  # others reach no more code
 def test_random_tables_with_random_answers(command: Command, capsys, seed: int) -> None:
     rng = Random(seed)

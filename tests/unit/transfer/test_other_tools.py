@@ -231,6 +231,7 @@ SCHEMAS: dict[str, tuple[dict[str, str], dict[str, int]]] = {
 }
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("has_index", [False, True], ids=["plain", "with the index of pandas"])
 @pytest.mark.parametrize("name", SCHEMAS)
 def test_schemas(command: Command, name: str, has_index: bool) -> None:

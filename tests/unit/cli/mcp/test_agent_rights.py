@@ -186,6 +186,7 @@ def test_an_agent_that_is_given_the_past_stays_there(db: rayft.Database) -> None
     assert answer.startswith('{"n": 2}\n1 row.\nThis branch is 1 change behind')
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("flag", ["", "files", "functions"])
 def test_each_flag_grants_its_own_right(
     opened: rayft.Database, monkeypatch: pytest.MonkeyPatch, flag: str

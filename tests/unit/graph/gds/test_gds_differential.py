@@ -269,6 +269,7 @@ NEEDED = {
 WRITING = [each for each in GDS_ALGORITHMS if "write" in each.form.MODES]
 
 
+@pytest.mark.sampled(7)
 @pytest.mark.parametrize("algorithm", WRITING, ids=lambda each: each.name)
 def test_write_and_mutate_store_what_stream_gives(undirected, algorithm):
     database, _ = undirected

@@ -99,6 +99,7 @@ PARTS = [
 ]
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("form", FORMS)
 @pytest.mark.parametrize("subject", ["n.t", "toLower(n.t)", "toUpper(n.t)", "trim(n.t)"])
 def test_tests_of_strings(form, subject, monkeypatch):
@@ -117,6 +118,7 @@ def test_tests_of_strings(form, subject, monkeypatch):
         assert graph(form).fork(128).run(statement, p=part) == expected, part
 
 
+@pytest.mark.sampled(5)
 @pytest.mark.parametrize("form", FORMS)
 @pytest.mark.parametrize(
     "text",

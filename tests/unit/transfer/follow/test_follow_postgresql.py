@@ -467,6 +467,7 @@ def test_a_user_of_the_graph_is_told_what_it_may_not_read(source):
                     bob.follow(source.address)
 
 
+@pytest.mark.slow
 def test_a_shared_key_column_is_a_property_until_all_its_foreign_keys_are_whole(db, source):
     source.run(
         "CREATE TABLE teams (org int, id int, PRIMARY KEY (org, id));"
@@ -504,6 +505,7 @@ def test_extracted_nodes_and_inheriting_tables_are_followed(db, source):
         assert follower.status().refreshes == 1
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("flags", "message"),
     [

@@ -23,6 +23,7 @@ INSERT INTO gifts VALUES (1, 2), (1, 2)
 ENDS = {"start": "giver=Customer", "end": "taker=Customer", "reference": "customer_id=Customer"}
 
 
+@pytest.mark.slow
 def test_references_come_and_go_with_their_nodes_without_a_refresh(db, source):
     source.run(SHOP + LOOSE)
     with db.follow(source.address, **ENDS) as follower:
@@ -41,6 +42,7 @@ def test_references_come_and_go_with_their_nodes_without_a_refresh(db, source):
         assert follower.status().refreshes == 1
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("leave_out", [[], ["gifts:incomplete"]])
 @pytest.mark.parametrize("identity", ["DEFAULT", "FULL"])
 def test_a_row_with_a_null_end_is_set_aside(db, source, identity, leave_out):
@@ -157,6 +159,7 @@ def test_a_row_that_breaks_a_constraint_waits_until_it_fits(db, source):
         assert dump(db) == fresh_import(source.address)
 
 
+@pytest.mark.slow
 def test_a_row_that_a_trigger_refuses_is_found_among_others(db, source):
     source.run(SHOP)
     db.query(
@@ -172,6 +175,7 @@ def test_a_row_that_a_trigger_refuses_is_found_among_others(db, source):
         assert follower.catch_up() == 0 and dump(db) == fresh_import(source.address)
 
 
+@pytest.mark.slow
 def test_rows_whose_chosen_key_is_null_or_repeats_are_set_aside(db, source):
     source.run(SHOP + "ALTER TABLE customers REPLICA IDENTITY FULL")
     flags = {"table": "customers", "id": "name"}
@@ -188,6 +192,7 @@ def test_rows_whose_chosen_key_is_null_or_repeats_are_set_aside(db, source):
             assert dump(db) == fresh_import(source.address, **flags), change
 
 
+@pytest.mark.slow
 def test_a_table_that_cannot_be_followed_is_set_aside_and_can_be_updated(db, source):
     source.run(SHOP)
     with db.follow(source.address) as follower:

@@ -151,6 +151,7 @@ def advised_flags(command: Command) -> str:
     raise AssertionError(flags)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(("document", "expected"), DOCUMENTS.values(), ids=DOCUMENTS)
 def test_the_notes_lead_to_the_graph(command: Command, document: Any, expected: list[str]) -> None:
     command.write({"d.json": json.dumps(document)})

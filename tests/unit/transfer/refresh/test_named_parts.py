@@ -131,6 +131,7 @@ def test_a_part_asks_before_it_detaches_what_no_part_has_loaded(db: rayft.Databa
     assert refresh(db, people(1), part="a", unclaimed="take").detached == 1
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("procedure", ["apoc.refactor.mergeNodes", "rayft.refactor.mergeNodes"])
 @pytest.mark.parametrize("labels", [("Federal", "State"), ("Person", "Person")])
 def test_a_refresh_without_parts_asks_after_a_merge(
@@ -289,6 +290,7 @@ def served(label: str, key: str) -> dict[str, Any]:
     return {"start": (label, {key: "who"}), "end": ("Seat", {"id": "seat"})}
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("procedure", "federal", "state", "column"),
     [
@@ -339,6 +341,7 @@ def test_a_refresh_asks_before_it_deletes_a_wholly_merged_register(
         db.refresh_nodes([{federal[1]: 2}], federal[0], key=federal[1], max_removed=1)
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     "application",
     [

@@ -89,6 +89,7 @@ def test_the_files_of_the_program_do_not_lock_it_out(tmp_path: Path) -> None:
     run(tmp_path, 256, program)
 
 
+@pytest.mark.slow
 def test_many_connections_of_other_processes(tmp_path: Path) -> None:
     program = """
         import subprocess

@@ -123,6 +123,7 @@ def test_the_filter_of_an_index_range_is_kept(graph: Graph) -> None:
     graph.run("MATCH (n:User) WHERE n.id > date('2024-01-01') DELETE n")
 
 
+@pytest.mark.sampled(17)
 @pytest.mark.parametrize("word", ["MATCH", "OPTIONAL MATCH"])
 @pytest.mark.parametrize("selector", ["", "SHORTEST 2"])
 @pytest.mark.parametrize("start", [1, -1])
@@ -397,6 +398,7 @@ def test_values_of_one_chunk_are_counted_before_they_fill_the_memory(text: str) 
         graph.run(text, long="x" * 20_000, list=list(range(20_000)))
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("text", "result"),
     [

@@ -176,6 +176,7 @@ def _outcome(text: str) -> tuple[p.Plan, list[str]]:
     return plan, sorted(map(repr, plain(graph.run(text))))
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("rule", rewrite.RULES)
 def test_a_rule_changes_plans_and_no_answers(rule: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ends, "_WALKS_MIN", 0)
@@ -193,6 +194,7 @@ def test_each_path_gets_its_own_random_value(value: str) -> None:
     assert _outcome(f"{PATHS} WITH t, {value} AS u RETURN count(DISTINCT u)")[1] == ["[5]"]
 
 
+@pytest.mark.slow
 def test_the_work_of_a_script_of_creations_is_linear() -> None:
     def lines(clauses: int) -> int:
         text = " ".join(f"CREATE (n{i}:N {{i: {i}}})-[:R]->(n{i // 2})" for i in range(1, clauses))

@@ -107,6 +107,7 @@ def index_blocks(top: bytes, store: BlockStore) -> list[bytes]:
     return list(blocks_of(searches_of(DirectoryReader(store, top)), store))
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("seed", [0, 1])
 def test_hits_and_scores_do_not_depend_on_the_history(seed: int, monkeypatch: Any) -> None:
     monkeypatch.setattr(search_entries, "_PENDING_MAX", (10, 1)[seed])
@@ -166,6 +167,7 @@ def test_long_texts_do_not_wait_for_a_search(text: str, rows: int) -> None:
     assert sum(part.size for part in graph.root.searches["words"].recent_parts()) == rows
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("harm", ["damaged", "missing", "damaged, then written"])
 def test_an_index_does_without_any_of_its_blocks(harm: str) -> None:
     graph, store = planted(3), BlockStore()

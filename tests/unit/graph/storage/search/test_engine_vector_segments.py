@@ -100,6 +100,7 @@ SHAPES = {
 }
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("shape", SHAPES)
 @also_with_lists
 def test_recall_holds_and_few_vectors_are_read(shape, scored):
@@ -183,6 +184,7 @@ def test_single_writes_are_found_at_once_and_leave_few_segments():
     assert all(segment.is_coded == (segment.size >= 16) for segment in segments(graph))
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("seed", [0, 1])
 @also_with_lists
 def test_each_root_finds_exactly_its_own_vectors(seed):

@@ -70,6 +70,7 @@ def entries(root: Root) -> dict[str, list[int]]:
     return {name: list(found.walk(b"", b"\xff" * 9)) for name, found in root.ranges.items()}
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("seed", range(len(POOLS)))
 def test_transactions_together_do_what_they_do_one_by_one(
     seed: int, monkeypatch: pytest.MonkeyPatch

@@ -144,6 +144,7 @@ USES = [
 ]
 
 
+@pytest.mark.sampled(7)
 @pytest.mark.parametrize(
     ("step", "first"),
     [

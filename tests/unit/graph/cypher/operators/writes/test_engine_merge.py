@@ -179,6 +179,7 @@ def test_fast_and_general_ways_agree(rows: list[tuple[Any, int]], index: bool) -
     assert dumps[0] == dumps[1]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.undrawn
 @pytest.mark.parametrize("chunk_rows", [7, 4_096])
 @pytest.mark.parametrize(

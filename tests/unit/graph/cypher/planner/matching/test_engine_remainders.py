@@ -47,6 +47,7 @@ def assert_only_a_match_fails(graph, text):
         graph.run(text, good=False)
 
 
+@pytest.mark.sampled(13)
 @pytest.mark.parametrize(
     "result",
     [
@@ -221,6 +222,7 @@ def test_a_failed_row_that_cannot_match_gets_no_candidates(chains, match):
     assert rows_made(result.plan) < 12 * SIZE
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.undrawn
 @pytest.mark.parametrize("seed", range(6))
 def test_a_search_fails_exactly_if_a_listed_match_has_a_failed_step(seed, monkeypatch):
