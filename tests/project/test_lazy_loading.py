@@ -73,6 +73,7 @@ FEATURES = (
 
 # A module costs about a millisecond. The limits leave a tenth for growth; beyond that, look for a
 # feature that can wait for its first use.
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("program", "modules_max", "unused"),
     [
@@ -133,6 +134,7 @@ def test_a_csv_file_without_dates_needs_neither_the_driver_nor_pandas(tmp_path):
     run(tmp_path, program)
 
 
+@pytest.mark.slow
 def test_each_command_is_imported_without_pyarrow(tmp_path):
     program = """
         import pkgutil
@@ -194,7 +196,7 @@ def test_features_can_be_first_used_in_many_threads_and_at_exit(tmp_path):
     assert (tmp_path / "last.backup").exists()
 
 
-@pytest.mark.sampled(1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("mistake", "meant"),
     [("RETURN apoc.coll.summ([1])", "apoc.coll.sum"), ("CALL db.lables()", "db.labels")],
@@ -220,6 +222,7 @@ for statement in ("RETURN apoc.coll.sum([1])", "SHOW DATABASES"):
 """
 
 
+@pytest.mark.slow
 def test_a_program_whose_files_were_replaced_is_told_to_restart(tmp_path):
     run(tmp_path, LEFT_BEHIND)
 

@@ -20,6 +20,7 @@ def test_that_swallows_its_timeout():
 """
 
 
+@pytest.mark.slow
 def test_a_test_that_outlives_its_timeout_is_ended(tmp_path: Path) -> None:
     conftest = (Path(__file__).parents[1] / "conftest.py").read_text("utf-8")
     (tmp_path / "conftest.py").write_text(f"{conftest}\nGRACE_SECONDS = 0.2\n", "utf-8")

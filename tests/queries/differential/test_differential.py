@@ -74,6 +74,7 @@ def test_rewrites_change_no_answer(script):
     assert _compared(script, range(3))["with rows"] > 15, "no rows cannot tell a wrong plan"
 
 
+@pytest.mark.slow
 def test_counted_matches_give_the_answers_of_listed_ones():
     assert _compared(scripts.counted, range(4), *COUNTING)["with rows"] > 30
 

@@ -103,6 +103,7 @@ def check_seed(seed):
     return kinds
 
 
+@pytest.mark.slow
 def test_parts_give_the_answer_of_one_piece():
     kinds = sum(map(check_seed, range(30)), Counter())
     assert kinds["PARALLEL"] > 80 and min(kinds["here"], kinds["sent"], kinds["lost"]) > 100, kinds

@@ -142,6 +142,7 @@ def test_comments_and_keywords_hide_no_literal_from_the_planner(text):
         assert _steps(engine.prepare(other).shape.statement) == expected, other
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", _SEEDS)
 def test_generated_statements_with_comments_and_keywords(seed):
     engine, random = Engine(), Random(seed)

@@ -18,6 +18,7 @@ def test_a_restricted_user_gets_what_an_administrator_gets_on_a_copy() -> None:
     assert kinds["read"] > 20 and kinds["written"] > 10 and kinds["refused"], kinds
 
 
+@pytest.mark.slow
 def test_every_procedure_answers_as_on_a_copy() -> None:
     kinds = check_seed(29, list(PROCEDURES), conditions=False)
     assert kinds["read"] > 60 and kinds["written"] > 20 and kinds["refused"], kinds

@@ -110,7 +110,7 @@ def test_a_load_writes_each_byte_a_few_times(
     load.check_lists()
 
 
-@pytest.mark.sampled(1)
+@pytest.mark.slow
 @pytest.mark.parametrize("batches", [24, 96])
 def test_a_restore_writes_each_byte_of_its_temporary_files_a_few_times(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, batches: int
@@ -134,7 +134,7 @@ def test_a_restore_writes_each_byte_of_its_temporary_files_a_few_times(
     assert written_bytes <= 4 * load.store.blocks.base.size
 
 
-@pytest.mark.sampled(1)
+@pytest.mark.slow
 @pytest.mark.parametrize("checkpoints", [24, 96])
 def test_random_keys_are_rewritten_a_few_times(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, checkpoints: int

@@ -126,6 +126,7 @@ def test_a_spread_write_costs_what_it_changes(stored: Stored, kind: str) -> None
     assert quick_digest(branch) != quick_digest(stored.root)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", WRITES)
 def test_small_batches_in_the_order_of_a_scan_copy_no_table(stored: Stored, kind: str) -> None:
     write, held_max, _ = WRITES[kind]

@@ -32,6 +32,7 @@ def current():
         yield version
 
 
+@pytest.mark.slow
 def test_statements_keep_the_answers_of_the_last_release(current, tmp_path):
     if not has_commit(LAST_RELEASE):
         pytest.skip("the repository's history lacks the last release")

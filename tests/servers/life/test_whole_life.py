@@ -35,6 +35,7 @@ def test_a_promise_holds_in_its_corners(name: str) -> None:
     live(0, script=["create_user", "grant", name])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fix", ["damage_ends_the_server", "erasure_keeps_the_graphs"])
 def test_a_life_fails_without_a_fix(fix: str) -> None:
     assert failure_without(fix)

@@ -9,6 +9,7 @@ from tests.servers.simulation.simulation import run_with_meetings
 pytestmark = pytest.mark.extended(needs="generated cases")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "seeds", [range(3), pytest.param(range(3, 15), marks=pytest.mark.slow)], ids=str
 )

@@ -20,6 +20,7 @@ def test_a_known_bug_is_found(mutation: Mutation) -> None:
     assert not caught.passed_over, f"the product itself fails seeds {caught.passed_over}"
 
 
+@pytest.mark.slow
 def test_a_mutation_leaves_no_trace() -> None:
     before = run_seed(4).digest
     for mutation in MUTATIONS.values():

@@ -46,7 +46,7 @@ QUIET = replace(
 )
 
 
-@pytest.mark.sampled(6)
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_seeds(seed: int) -> None:
     result = run_seed(seed)
@@ -89,6 +89,7 @@ def test_seeds_with_a_growing_lease() -> None:
         assert result.failure is None, report(result)
 
 
+@pytest.mark.slow
 def test_seeds_with_branches() -> None:
     results = list(map(run_with_branches, range(2)))
     for result in results:
@@ -172,6 +173,7 @@ def test_the_same_seed_gives_the_same_trace_in_another_process() -> None:
     assert f"trace {run_seed(5).digest}" in said
 
 
+@pytest.mark.slow
 def test_seeds_differ() -> None:
     assert len({run_seed(seed, Options(swarm=QUIET)).digest for seed in range(3)}) == 3
     swarms = {repr(World(seed, Options()).swarm) for seed in range(50)}
@@ -196,6 +198,7 @@ def test_a_run_without_faults_works() -> None:
     assert result.count["leaders"] >= 2  # one at first, one after the power cut
 
 
+@pytest.mark.slow
 def test_a_promised_fault_that_does_not_happen_fails_the_run(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -245,6 +245,7 @@ def test_a_busy_server_is_not_replaced_for_other_settings(root):
         transaction.query("CREATE ()")
 
 
+@pytest.mark.slow
 def test_serve_and_status_take_a_directory(root, capsys):
     with rayft.open(root, dialect="memgraph") as db:
         db.branch("agent").query("CREATE ()")

@@ -189,6 +189,7 @@ def test_a_missing_database_is_no_dropped_branch(db):
         tools.answer(tools.schema)
 
 
+@pytest.mark.slow
 def test_a_new_database_is_announced(tmp_path):
     mcp = pytest.importorskip("mcp")
     (entry,) = (one.code for one in examples("guides/local-tools.md", {}) if one.kind == "client")

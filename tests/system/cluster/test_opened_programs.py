@@ -65,6 +65,7 @@ def test_it_is_a_good_guest(tmp_path: Path) -> None:
         assert db.query("MATCH (n) RETURN count(n)").single()[0] == 50_000
 
 
+@pytest.mark.slow
 def test_a_forked_child_cannot_damage_it(tmp_path: Path) -> None:
     run(
         tmp_path,
@@ -132,7 +133,7 @@ threading.Thread(target=outlive).start()
 """
 
 
-@pytest.mark.sampled(1)
+@pytest.mark.slow
 @pytest.mark.parametrize("start", ["", "import rayft; opened = rayft.open('graph')"])
 def test_it_works_until_the_very_end_of_the_program(tmp_path: Path, start: str) -> None:
     with rayft.open(tmp_path / "graph") as db:
@@ -181,7 +182,7 @@ sys.modules.update(dict.fromkeys(["fcntl", "resource", "pwd", "grp", "termios", 
 """
 
 
-@pytest.mark.sampled(1)
+@pytest.mark.slow
 @pytest.mark.parametrize(("start", "word"), [(WITH_GEVENT, "gevent"), (AS_ON_WINDOWS, "WSL")])
 def test_where_no_server_can_run_the_client_does(tmp_path: Path, start: str, word: str) -> None:
     with rayft.open() as db:

@@ -76,6 +76,7 @@ def test_a_kill_in_the_middle_of_a_transaction_and_a_result(root, other):
     assert not folder.exists() and announcement(root) is None
 
 
+@pytest.mark.slow
 def test_a_server_that_closes_lets_its_guests_finish(root, other, monkeypatch):
     monkeypatch.setattr("rayft.actors.base.limits.DRAIN_SECONDS_MAX", 50.0)
     db = rayft.open(root, shared=True)
@@ -91,6 +92,7 @@ def test_a_server_that_closes_lets_its_guests_finish(root, other, monkeypatch):
     assert announcement(root).process == other.process.pid
 
 
+@pytest.mark.slow
 def test_where_different_ways_to_open_meet(root, other):
     with rayft.open(root):
         for arguments in ("", "shared=True", "read_only=True"):
@@ -124,6 +126,7 @@ def test_a_guest_never_reaches_or_makes_another_database(root, other, tmp_path):
     assert not root.exists()
 
 
+@pytest.mark.slow
 def test_a_forked_child_holds_nothing_of_its_parent(root, other):
     other.open()
     with rayft.open(root, shared=True) as db, db.independent().transaction() as unfinished:
@@ -288,6 +291,7 @@ def pauses_look_like_hangs(monkeypatch):
     monkeypatch.setattr(shared, "is_suspended", lambda _: False)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("pauses_look_like_hangs")
 def test_a_timeout_holds_while_the_serving_process_hangs(root, other, monkeypatch):
     other.open()
@@ -377,6 +381,7 @@ WRITES = (
 )
 
 
+@pytest.mark.slow
 def test_a_reader_joins_and_keeps_no_writer_out(root, other):
     other.open()
     with rayft.open(root, read_only=True) as db, rayft.connect(db.serve()) as client:

@@ -261,6 +261,7 @@ def test_a_database_that_was_dropped_with_its_lost_group_comes_back(site, tmp_pa
     assert site.read("one") == FIFTY
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lost", [1, 2], ids=["source", "target"])
 @pytest.mark.parametrize(
     "stage", [pytest.param(MoveStage.LEFT, marks=pytest.mark.slow), MoveStage.SERVING]
@@ -361,6 +362,7 @@ def recover_from(site, group, folder):
     site.leader_of(group)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("recovered", [1, 2], ids=["source", "target"])
 def test_a_database_whose_move_a_group_has_lost_is_restored(site, tmp_path, monkeypatch, recovered):
     save = [f"{tmp_path}/one", "--database=one", site.flag]
@@ -383,6 +385,7 @@ def test_a_database_whose_move_a_group_has_lost_is_restored(site, tmp_path, monk
     assert site.run("SHOW GROUPS YIELD status") == [["online"]] * 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lost", ["database", "move"])
 def test_all_is_saved_after_the_first_group_has_lost_a_change(site, other, tmp_path, lost):
     site.run(NEW_USER)

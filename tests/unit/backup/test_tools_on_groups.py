@@ -137,6 +137,7 @@ def test_denials_come_back_in_further_groups(site: Groups, other: Groups, tmp_pa
     assert other.texts("bob") == {**FIRST_TEXTS, "one": [None]}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "group"), [("one", 2), ("two", 1)], ids=["in none", "in both"])
 def test_a_database_moves_between_the_instants_of_two_groups(
     site: Groups,
@@ -243,6 +244,7 @@ def test_each_group_is_restored_to_its_bookmark(
     assert written == {"one": {"first", "second"}, "two": {"first"}, "neo4j": {"first"}}
 
 
+@pytest.mark.slow
 def test_the_logs_of_all_groups_lead_to_a_moment(
     site: Groups, other: Groups, tmp_path: Path, capsys: Capture
 ) -> None:
@@ -332,6 +334,7 @@ def test_a_schedule_finds_a_new_group_and_deletes_its_old_log(
     assert other.read("copy") == ["a", "b", "c"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("only", ["", "one"])
 def test_a_standby_follows_across_moves_on_both_sides(
     site: Groups, other: Groups, monkeypatch: pytest.MonkeyPatch, only: str
@@ -366,6 +369,7 @@ def test_a_standby_follows_across_moves_on_both_sides(
     other.write("one", "its own")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("side", ["source", pytest.param("standby", marks=pytest.mark.slow)])
 def test_a_standby_passes_over_a_group_without_a_leader(other: Groups, side: str) -> None:
     with Groups(3) as site:

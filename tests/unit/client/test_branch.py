@@ -144,6 +144,7 @@ def test_counting(rayft_branch):
 """
 
 
+@pytest.mark.slow
 def test_the_fixtures_on_a_running_database(
     cluster: Servers, db: rayft.Database, tmp_path: Path
 ) -> None:

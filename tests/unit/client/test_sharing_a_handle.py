@@ -67,7 +67,7 @@ def counted(db, work):
     return db.query("MATCH (c:Counter) RETURN c.value").single()[0]
 
 
-@pytest.mark.sampled(1)
+@pytest.mark.slow
 @pytest.mark.parametrize("tasks", [80, 300])
 def test_many_tasks_write_one_counter_with_few_threads(db, tasks):
     attempts, threads = [], threading.active_count()

@@ -139,6 +139,7 @@ def test_no_rows_and_no_columns(db: rayft.Database) -> None:
     assert db.run("CREATE (:Nobody)").to_arrow().num_columns == 0
 
 
+@pytest.mark.slow
 def test_data_frames(db: rayft.Database) -> None:
     query = "UNWIND range(1, 3) AS x RETURN x, date('2020-01-02') AS day"
     assert db.run(query).to_pandas()["x"].sum() == 6

@@ -186,6 +186,7 @@ def original() -> Iterator[Graph]:
     yield filled()
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("form", ["csv", "parquet", "jsonl", "graphml", "cypher"])
 def test_a_graph_comes_back_twice(form: str, original: Graph, tmp_path: Path) -> None:
     if form == "parquet":

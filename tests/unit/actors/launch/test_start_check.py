@@ -71,6 +71,7 @@ def test_what_would_end_a_start(
     assert text in check.problem
 
 
+@pytest.mark.slow
 def test_another_directory_in_the_place_of_the_running_one(
     check: StartCheck, tmp_path: Path
 ) -> None:

@@ -8,7 +8,7 @@ import pytest
 pytestmark = pytest.mark.extended(needs="subprocesses")
 
 
-@pytest.mark.sampled(1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "module", ["server.server_process", "server.reader_actor", "gateway.gateway"]
 )

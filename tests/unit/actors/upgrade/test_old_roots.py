@@ -79,6 +79,7 @@ def unlike_steps(steps: list[str]) -> set[int]:
     return set(positions.values())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("with_repeated_steps", [False, pytest.param(True, marks=pytest.mark.slow)])
 def test_the_conversion_survives_a_kill_at_each_step(with_repeated_steps: bool) -> None:
     disk, ends = released()

@@ -266,7 +266,7 @@ def test_the_past_that_release_0_10_has_migrated_keeps_its_columns(site):
         assert offsets_of_columns(ask) == ["-08:00"]
 
 
-@pytest.mark.sampled(1)
+@pytest.mark.slow
 @pytest.mark.parametrize("is_saved", [False, True])
 @pytest.mark.parametrize("runs_triggers_first", [False, True])
 def test_the_first_entry_fixes_the_rules(site, monkeypatch, is_saved, runs_triggers_first):
@@ -306,7 +306,7 @@ def complete_by_the_old_rules(site: Site, name: str) -> None:
         assert copies == [["-08:00", "-08:00"]] * 40
 
 
-@pytest.mark.sampled(1)
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["amid_log", "amid_checkpoint", "after_log", "after_checkpoint"])
 def test_what_release_0_11_left_half_migrated_is_completed(site, monkeypatch, name):
     with monkeypatch.context() as paused:
@@ -384,6 +384,7 @@ def test_old_past_states_check_an_index_once_and_only_if_it_is_used(site, monkey
         assert len(compared) == 40
 
 
+@pytest.mark.slow
 def test_a_leader_that_lacks_a_zone_says_so_and_loses_nothing(site):
     with site.opened("whole", "none") as (bolt, ask):
         notes = bolt.cluster.servers[bolt.leader()].machine.stuck

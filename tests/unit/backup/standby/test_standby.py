@@ -178,6 +178,7 @@ def test_a_cluster_that_took_over_meanwhile_is_not_replaced(handles: Any) -> Non
     catch_up(StandbyCluster(source, "there", target), replace=True)
 
 
+@pytest.mark.slow
 def test_all_databases_are_followed(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(standby_cluster, "DIRECTORY_SECONDS", 0.0)
 

@@ -84,6 +84,7 @@ def before_each_upload(monkeypatch: pytest.MonkeyPatch, act: Callable[[], object
     monkeypatch.setattr(Uploader, "send", lambda *given, **more: (act(), send(*given, **more)))
 
 
+@pytest.mark.slow
 def test_a_database_is_copied_anew(
     pair: Pair, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
@@ -115,6 +116,7 @@ def test_a_database_is_copied_anew(
     assert seen[-1][0] == pair.count("older") == 3
 
 
+@pytest.mark.slow
 def test_stopped_databases_are_whole(pair: Pair, capsys: Capture) -> None:
     pair.source.run("CREATE DATABASE archive")
     for name in ("archive", "sales"):
@@ -215,6 +217,7 @@ def test_writes_after_a_take_over_need_a_decision(pair: Pair) -> None:
     assert (pair.count("sales"), pair.problems()) == (2, "")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("hours", [-1, 1])
 def test_no_clock_decides_which_take_over_was_the_last(pair: Pair, hours: int) -> None:
     runtime = pair.target.servers[0].machine.executor.runtime

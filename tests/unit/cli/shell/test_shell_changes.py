@@ -82,6 +82,7 @@ def test_long_words_leave_the_table_a_table_and_a_node_its_old_name(db):
     assert "".join(lines[2:-1]).count("x") == 300 and max(map(len, lines)) <= 120
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("stored", ["$vector", "vector($vector, 384, FLOAT32)"])
 def test_replaced_vectors_are_counted_first_and_shortened(db, stored):
     if stored != "$vector":

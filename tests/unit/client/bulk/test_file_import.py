@@ -40,6 +40,7 @@ def size(db: rayft.Database) -> list[int]:
     return db.query("RETURN COUNT { () }, COUNT { ()-->() }").single().values()
 
 
+@pytest.mark.slow
 def test_a_folder_is_imported_once(db: rayft.Database) -> None:
     done = db.import_files("club")
     assert (done.nodes_created, done.relationships_created) == (5, 3)

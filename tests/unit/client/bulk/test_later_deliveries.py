@@ -263,6 +263,7 @@ def test_a_trigger_may_supply_a_required_property(db):
     assert db.refresh_nodes([{"id": 1}], "Item", key="id").added == 1
 
 
+@pytest.mark.slow
 def test_unique_values_may_change_hands(db, monkeypatch):
     monkeypatch.setattr(writer, "BLOCK_ROWS", 1)
     db.run_script("""CREATE CONSTRAINT FOR (n:Item) REQUIRE n.v IS KEY;

@@ -76,6 +76,7 @@ def test_a_parquet_file_gets_the_offsets_of_parameters(db, tmp_path):
     assert stored(db, "(e:Filed)") == [STORED]
 
 
+@pytest.mark.slow
 def test_a_zone_that_the_server_lacks_keeps_its_offset(db):
     db.import_nodes([{"at": AT.astimezone(pytz.timezone("Europe/Paris"))}], "Unknown")
     assert stored(db, "(e:Unknown)") == ["2027-01-15T09:00:00+01:00[Europe/Paris]"]

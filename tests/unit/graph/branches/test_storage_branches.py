@@ -283,6 +283,7 @@ def test_a_winner_keeps_its_changes_whether_it_is_the_parent_or_the_branch():
                 assert new.get(fact) == lost.get(fact), seed
 
 
+@pytest.mark.slow
 @pytest.mark.undrawn
 def test_a_merge_without_listed_conflicts_keeps_all_constraints():
     empty, reasons = Root.empty(), Counter()

@@ -76,6 +76,7 @@ def _sorted_lists(row: Any) -> Any:
     return [sorted(v, key=repr) if isinstance(v, list) else v for v in row]
 
 
+@pytest.mark.slow
 @given(_edges, st.integers(0, _NODES), st.integers(0, _NODES))
 def test_indexes_and_chunks_change_nothing(edges: Edges, x: int, y: int) -> None:
     graphs = [

@@ -182,6 +182,7 @@ def test_a_refused_query_is_parsed_once_and_not_to_its_end(monkeypatch):
     assert len(read) == QUERY_STEPS_MAX // 3 + 1
 
 
+@pytest.mark.slow
 def test_create_clauses_have_no_limit():
     graph = Graph(_repeated("CREATE (n#)", QUERY_STEPS_MAX + 1))
     assert graph.value("MATCH (n) RETURN count(*)") == QUERY_STEPS_MAX + 1

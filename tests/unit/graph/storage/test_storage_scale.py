@@ -68,6 +68,7 @@ def triples(found: tuple[np.ndarray, ...]) -> list[tuple[int, ...]]:
     return list(zip(*(part.tolist() for part in found), strict=True))
 
 
+@pytest.mark.slow
 def test_expand_stays_right_while_flat_forms_come_and_go(loaded: Root, edges: np.ndarray) -> None:
     random = np.random.default_rng(6)
     root = loaded.fork()

@@ -269,6 +269,7 @@ def test_counts_that_differ_are_shown(source: Database, target: Database, run: R
     assert "2 :A nodes in the source, 1 here" in said and "1 row was left out" in said
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("changes", [False, True])
 def test_a_copy_that_was_cut_off(
     source: Database, target: Database, run: Run, monkeypatch: pytest.MonkeyPatch, changes: bool

@@ -49,6 +49,7 @@ def test_a_renamed_key_stops_the_subscriber(db, source):
     assert found == [[1], [3], [4], [5]]
 
 
+@pytest.mark.slow
 def test_a_subscriber_has_no_part(db, source):
     source.run(SHOP)
     with (

@@ -118,7 +118,7 @@ UNLOGGED = "ALTER TABLE part SET UNLOGGED; INSERT INTO part VALUES (2, '2');"
 LOGGED = "ALTER TABLE part SET LOGGED"
 
 
-@pytest.mark.sampled(1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "tables",
     [KEYED_PARTS.format("text"), KEYED_PARTS.format("int"), ALL_TABLES],
@@ -200,6 +200,7 @@ def test_a_batch_has_five_writes_however_many_tables_it_changes(db, source, monk
     assert dump(db) == fresh_import(source.address)
 
 
+@pytest.mark.slow
 def test_tables_share_their_reads_and_a_deletion_asks_only_about_its_own_label(
     db, source, monkeypatch, caplog
 ):
@@ -284,6 +285,7 @@ def test_a_restart_continues_and_a_gap_is_healed(db, source):
     assert refreshes_after("TRUNCATE events") == 1
 
 
+@pytest.mark.slow
 def test_a_second_follower_waits_and_takes_over(db, source, monkeypatch):
     monkeypatch.setattr(job, "_STRANGER_SECONDS_MAX", 0)
     source.run(SHOP + PARTS)
@@ -505,7 +507,7 @@ def test_extracted_nodes_and_inheriting_tables_are_followed(db, source):
         assert follower.status().refreshes == 1
 
 
-@pytest.mark.sampled(1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("flags", "message"),
     [

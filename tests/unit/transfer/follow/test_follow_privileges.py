@@ -96,6 +96,7 @@ def test_a_name_that_a_denial_has_stays(site, source, denial, migration):
         assert rows(site.cy, SEEN) == before != rows(site.ada, SEEN)
 
 
+@pytest.mark.slow
 def test_the_renamed_column_goes_on_and_other_names_follow(site, source):
     site.ada.query(f"DENY {SALARY} TO clerk")
     with site.bob.follow(source.address) as follower:

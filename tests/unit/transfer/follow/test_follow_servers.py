@@ -24,6 +24,7 @@ def run(psycopg):
     return execute
 
 
+@pytest.mark.slow
 def test_generated_columns_do_not_make_updates_fail(db, source):
     source.run(
         SHOP
@@ -97,6 +98,7 @@ def test_a_restored_source_is_noticed_although_its_log_has_grown(graph, run):
                 assert follower.status().refreshes == 1 and follower.status().last_error
 
 
+@pytest.mark.slow
 def test_a_switchover_is_followed_and_the_former_primary_loses_the_slot(graph, run, monkeypatch):
     monkeypatch.setattr(former_primary, "_SWEEP_SECONDS", 0.1)
     slots = f"SELECT 1 FROM pg_replication_slots WHERE slot_name = '{SLOT}'"

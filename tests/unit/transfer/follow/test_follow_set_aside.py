@@ -63,6 +63,7 @@ def test_a_row_with_a_null_end_is_set_aside(db, source, identity, leave_out):
             assert rows(db, "MATCH ()-[r]->() RETURN r.id") == linked, change
 
 
+@pytest.mark.slow
 def test_waiting_warns_and_a_new_follower_knows_what_is_set_aside(db, source, caplog):
     source.run(SHOP + "ALTER TABLE orders DISABLE TRIGGER ALL; INSERT INTO orders VALUES (9, 3)")
     name = "orders (id = 9): it refers to no node :Customer with id = 3"
@@ -144,6 +145,7 @@ def test_a_list_counts_with_the_size_that_it_has_in_the_graph(db, source, monkey
         assert follower.catch_up() == 1 and rows(db, "MATCH (s:Series) RETURN s.id") == [[1]]
 
 
+@pytest.mark.slow
 def test_a_row_that_breaks_a_constraint_waits_until_it_fits(db, source):
     source.run(SHOP)
     db.query("CREATE CONSTRAINT names FOR (c:Customer) REQUIRE c.name IS UNIQUE")

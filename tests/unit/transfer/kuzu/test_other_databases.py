@@ -43,6 +43,7 @@ def links(command: Command) -> list[Any]:
     return command.graph.values(f"{query} ORDER BY x")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("folder", FOLDERS)
 def test_an_export_of_kuzu_keeps_its_keys_and_types(command: Command, folder: str) -> None:
     shutil.copytree(EXPORTS / folder, "x")

@@ -229,6 +229,7 @@ def test_a_refresh_keeps_a_doubtful_link_of_the_graph_up_to_date(
     assert command.shape() == {link: 10} and "not linked" not in command.said
 
 
+@pytest.mark.slow
 def test_the_rates_in_drawn_schemas() -> None:
     databases = [Drawing(seed).database for seed in range(15)]
     found = [proposed(database) for database in databases]

@@ -150,6 +150,7 @@ def test_a_mapping_that_reads_text_as_numbers_drops_no_zeros(db, source):
     assert db.query("MATCH (b:B) RETURN b.v").data() == stored
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_terminal", [False, True])
 def test_values_are_printed_only_to_a_terminal(db, source, capsys, monkeypatch, is_terminal):
     source.run("CREATE TABLE a AS SELECT 1 AS id, 'hash' AS password, 'words'::tsvector AS search")

@@ -229,6 +229,7 @@ def test_a_query_cannot_write(db, source):
         db.import_files(source.address, mapping="m.yaml")
 
 
+@pytest.mark.slow
 @only_postgresql
 @pytest.mark.parametrize("changes", [False, True])
 def test_an_interrupted_import_goes_on_only_with_the_same_rows(db, source, monkeypatch, changes):

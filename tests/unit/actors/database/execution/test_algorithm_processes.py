@@ -57,6 +57,7 @@ def test_one_process_gives_the_results_and_the_errors_of_several_jobs(processes)
     assert workers() == [worker]
 
 
+@pytest.mark.slow
 def test_an_idle_process_that_was_killed_is_replaced(processes):
     processes.run(chain(3), budget())
     (worker,) = workers()

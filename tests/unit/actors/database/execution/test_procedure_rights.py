@@ -211,6 +211,7 @@ def test_every_procedure_that_takes_a_statement_is_among_the_ways() -> None:
             assert name in RUNNERS or name.startswith("apoc.trigger.")  # which only store it
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("way", WAYS)
 def test_restricted_procedures_in_every_way(server: Server, way: str) -> None:
     for name in (*RESTRICTED, "db.labels", "apoc.create.node"):

@@ -86,7 +86,7 @@ def before_each_part(monkeypatch: pytest.MonkeyPatch, hook: Callable[[int], None
     monkeypatch.setattr(split_changes, "_apply", hooked)
 
 
-@pytest.mark.sampled(1)
+@pytest.mark.slow
 @pytest.mark.parametrize("text", [NATIVE, BY_ROWS], ids=["native", "by rows"])
 def test_algorithms_read_all_of_it(session: neo4j.Session, text: str) -> None:
     session.run(text).consume()
@@ -340,6 +340,7 @@ def test_a_sort_in_memory_is_refused_at_once_but_only_if_it_would_fail(
     assert message.startswith("The projection needs about") and "--query_disk_limit" in message
 
 
+@pytest.mark.slow
 def test_a_restricted_reader_makes_one_in_a_read_only_database_within_its_quota() -> None:
     administrator = "admin", passwords.hash_password("secret")
     settings = AuthenticationSettings(enabled=True, administrator=administrator)

@@ -150,6 +150,7 @@ def test_a_statement_that_changes_ways_before_commit_is_no_conflict(
     assert value(driver, "MATCH (n:New) RETURN collect(elementId(n))") == seen
 
 
+@pytest.mark.slow
 def test_results_that_are_read_by_turns_or_in_part_are_no_conflict(driver):
     many = "UNWIND range(1, 100000) AS x RETURN rand()"
     with (

@@ -90,6 +90,7 @@ def test_a_revocation_ends_an_open_transaction_in_a_further_group(cluster):
             transaction.commit()
 
 
+@pytest.mark.slow
 def test_a_new_user_does_not_inherit_the_triggers_of_a_dropped_one(cluster):
     cluster.run("CREATE DATABASE stamped OPTIONS {group: 1}")
     cluster.add_user("tom", "admin")
@@ -101,6 +102,7 @@ def test_a_new_user_does_not_inherit_the_triggers_of_a_dropped_one(cluster):
         cluster.run("CREATE ()", "stamped")
 
 
+@pytest.mark.slow
 def test_branches_follow_and_protect_a_database_of_a_further_group(cluster):
     cluster.run("CREATE DATABASE old OPTIONS {group: 1}")
     cluster.run("CREATE BRANCH try", "old")

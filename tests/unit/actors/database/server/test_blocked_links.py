@@ -70,7 +70,7 @@ def test_a_leader_whose_large_messages_are_lost_goes_and_is_named():
     assert "Check its network: the MTU" in status.servers[first.id - 1].note
 
 
-@pytest.mark.sampled(1)
+@pytest.mark.slow
 @pytest.mark.parametrize(("size", "bytes_max"), [(5, 1_400), (3, 50_000)])
 def test_a_preferred_leader_returns_only_once_it_is_repaired(size, bytes_max):
     cluster = Cluster(size, preferred_leaders=(1,))

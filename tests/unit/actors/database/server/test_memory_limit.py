@@ -118,6 +118,7 @@ def use_up_reserve(cluster: LittleCluster) -> int:
     return next(count for count in range(200) if is_refused(cluster.write(write)))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("of_leader", [True, False])
 def test_small_writes_have_a_reserve_each_time_that_memory_is_full(of_leader: bool) -> None:
     cluster = limited_cluster()
@@ -504,6 +505,7 @@ def names_in_memory(server: Server) -> int:
     return int(heap.count - heap.adopted.count)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("by_command", [False, True])
 def test_what_is_compacted_after_the_last_write_goes_to_files(by_command: bool) -> None:
     cluster = limited_cluster(log_size_snapshot_threshold=100_000)

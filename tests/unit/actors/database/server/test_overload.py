@@ -72,6 +72,7 @@ def test_a_flood_is_refused_beyond_its_bound_and_the_term_stays(
     assert leader.machine.writer.waiting == leader.machine.writer.waiting_bytes == 0
 
 
+@pytest.mark.slow
 def test_a_flood_that_cannot_be_replicated_is_bounded_too(monkeypatch: pytest.MonkeyPatch) -> None:
     """The majority is silent: nothing piles up, everybody is answered or not called undone."""
     monkeypatch.setattr(limits, "WAITING_WRITES_BYTES_MAX", 300 * len("CREATE (:N)"))

@@ -34,6 +34,7 @@ def prefer(server, *order):
     health.settings = replace(health.settings, preferred=order)
 
 
+@pytest.mark.slow
 def test_it_goes_back_each_time_and_down_the_list() -> None:
     cluster = LittleCluster(preferred_leaders=(2, 3))
     assert waits_for(cluster, 2)

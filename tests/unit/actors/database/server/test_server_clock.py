@@ -19,6 +19,7 @@ for clock in ServerEnvironment(run_reads=print, fail=print).clock, Mailbox(print
 """
 
 
+@pytest.mark.slow
 def test_the_time_of_a_sleep_is_counted() -> None:
     if sys.platform != "linux" or subprocess.run([*AFTER_SLEEP, "true"]).returncode:
         pytest.skip("needs the right to make a time namespace")

@@ -104,6 +104,7 @@ def outcomes(schema, batches):
     return found, [sorted(rows_of(cluster.write(text)), key=repr) for text in _CONTENTS]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("schema", [_SCHEMA, (*_SCHEMA, _REQUIRED)], ids=["plain", "required"])
 def test_a_chain_equals_its_statements_one_by_one(monkeypatch, schema):
     lengths, chain, rng = [], intake.Intake._chain, Random(2)

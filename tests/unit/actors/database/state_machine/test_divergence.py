@@ -93,6 +93,7 @@ def test_equal_servers_agree_again_and_again() -> None:
     assert all(s.alive and s.machine.health == "" for s in cluster.servers.values())
 
 
+@pytest.mark.slow
 def test_an_idle_cluster_compares_nothing() -> None:
     cluster = cluster_with_data()
     cluster.pass_time(5.0)

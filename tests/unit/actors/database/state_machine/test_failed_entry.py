@@ -85,6 +85,7 @@ def node_counts(cluster):
     return [each.databases.named("shop").view().node_count for each in replicas]
 
 
+@pytest.mark.slow
 def test_followers_take_the_state_of_the_leader_that_executed_the_entry(monkeypatch):
     cluster = new_cluster()
     add_bug(monkeypatch)

@@ -208,6 +208,7 @@ def is_interrupted(read, point):
     return False
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("step", [23, pytest.param(1, marks=pytest.mark.slow)])
 def test_an_interrupt_anywhere_in_a_first_read_of_the_files_spoils_nothing(tmp_path, sent, step):
     with rayft.open(tmp_path) as db:

@@ -24,6 +24,7 @@ db.query("CREATE VECTOR INDEX unfinished FOR (n:B) ON n.e")
 """
 
 
+@pytest.mark.slow
 def test_a_program_with_many_indexed_vectors_ends_quietly_without_close():
     command = [sys.executable, "-c", PROGRAM]
     done = subprocess.run(command, capture_output=True, text=True, timeout=300, check=False)

@@ -51,6 +51,7 @@ def test_gathered_writes(tmp_path: Path, hard_limit: int, shared: bool) -> None:
     run(tmp_path, hard_limit, program)
 
 
+@pytest.mark.slow
 def test_connections_leave_room_for_files(tmp_path: Path) -> None:
     program = """
         import subprocess
@@ -79,6 +80,7 @@ def test_connections_leave_room_for_files(tmp_path: Path) -> None:
     run(tmp_path, 256, program)
 
 
+@pytest.mark.slow
 def test_the_files_of_the_program_do_not_lock_it_out(tmp_path: Path) -> None:
     program = """
         files = [open(os.devnull) for _ in range(190)]

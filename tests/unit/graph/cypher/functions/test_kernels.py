@@ -745,5 +745,6 @@ assert KERNELS in sys.modules
 """
 
 
+@pytest.mark.slow
 def test_only_long_columns_load_the_kernels(tmp_path):
     subprocess.run([sys.executable, "-c", PROGRAM], cwd=tmp_path, check=True, timeout=200)

@@ -112,6 +112,7 @@ def check(text: str) -> None:
         assert again.parameters == found.parameters | set(literals)
 
 
+@pytest.mark.slow
 @settings(max_examples=300, deadline=None)
 @given(soup)
 @example("MATCH (n) WHERE n.x = 5 5 RETURN n")

@@ -37,6 +37,7 @@ def test_a_script_is_split_alike_in_pieces_of_any_size(size: int) -> None:
     assert [(s.line, s.text) for s in split_script(pieces)] == EXPECTED
 
 
+@pytest.mark.slow
 def test_a_long_string_is_read_few_times() -> None:
     """Each line of it would be read again with every line after it."""
     text = "CREATE (:A {x: '" + "some words;\n" * 20_000 + "'});\nRETURN 1"

@@ -65,6 +65,7 @@ def graph(monkeypatch: pytest.MonkeyPatch) -> Graph:
     return graph
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(2))
 @pytest.mark.usefixtures("operators_only")
 def test_both_ways_agree(graph: Graph, seed: int, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -48,6 +48,7 @@ def test_a_small_write_does_not_copy_the_list_of_all_chunks() -> None:
     assert held < 8 * chunks
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("lone_surrogates")
 def test_a_root_with_paged_parts_is_stored_and_forked(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(part_map, "_COPIED_MAX", 0)

@@ -207,7 +207,7 @@ def test_large_values_behind_an_expansion_are_decoded_in_pieces(end: str) -> Non
             tracemalloc.stop()
 
 
-@pytest.mark.sampled(1)
+@pytest.mark.slow
 @pytest.mark.parametrize("is_stored", [False, True])
 def test_embeddings_become_lists_in_pieces(is_stored: bool) -> None:
     graph = Graph("UNWIND range(1, 2000) AS i CREATE (:Plain {i: i})")

@@ -213,7 +213,7 @@ def run_history(seed, patcher):
     return held
 
 
-@pytest.mark.sampled(1)
+@pytest.mark.slow
 @pytest.mark.parametrize("first", range(0, 24, 8))
 def test_servers_that_take_buffers_have_the_graph_of_one_that_takes_objects(first):
     held = 0

@@ -87,6 +87,7 @@ def differences(old: Root, new: Root) -> dict[str, list[int]]:
     return {name: ids.tolist() for name, ids in (nodes.properties | nodes.labels).items()}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "seed", [0, *[pytest.param(n, marks=pytest.mark.slow) for n in range(1, 20)]]
 )

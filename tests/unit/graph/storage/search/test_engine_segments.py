@@ -107,7 +107,7 @@ def index_blocks(top: bytes, store: BlockStore) -> list[bytes]:
     return list(blocks_of(searches_of(DirectoryReader(store, top)), store))
 
 
-@pytest.mark.sampled(1)
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [0, 1])
 def test_hits_and_scores_do_not_depend_on_the_history(seed: int, monkeypatch: Any) -> None:
     monkeypatch.setattr(search_entries, "_PENDING_MAX", (10, 1)[seed])

@@ -444,6 +444,7 @@ def test_adoption_lets_go_of_blocks_that_have_moved() -> None:
     assert answers(root, 1) == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(2))
 def test_deferred_merges_change_no_answer_and_keep_no_old_block(
     monkeypatch: pytest.MonkeyPatch, seed: int

@@ -52,6 +52,7 @@ def test_the_bytes_of_a_relationship(may_narrow: bool, size_bytes: int) -> None:
     assert bool(version_of(top, store) & WITH_NARROW) is may_narrow
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(2))
 def test_narrow_and_wide_blocks_in_one_graph_give_the_same_answers(seed: int) -> None:
     rng = Random(seed)

@@ -184,7 +184,7 @@ def test_the_estimate_of_growth_is_near_what_is_allocated(created: str, traced: 
     assert 0.8 < estimate / (held_bytes() - before) < 8
 
 
-@pytest.mark.sampled(1)
+@pytest.mark.slow
 @pytest.mark.parametrize("word", ["'w' + i + 'x' + w", "'word' + (i + w) % 50"])
 @pytest.mark.parametrize(
     "write",

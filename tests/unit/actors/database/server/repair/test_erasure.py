@@ -228,7 +228,7 @@ def test_an_archive_keeps_the_log_unless_it_was_given_up(
     assert ("archived" in str(holders)) == bool(secrets_in(tmp_path)) == (not days)
 
 
-@pytest.mark.sampled(1)
+@pytest.mark.slow
 @pytest.mark.parametrize("is_killed", [False, True])
 def test_no_server_waits_for_an_archive_that_has_stopped(
     is_killed: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -226,7 +226,7 @@ def captured_events(machines: Machines) -> list[Any]:
     return [(*position, described(event)) for *position, _, event in captured]
 
 
-@pytest.mark.sampled(1)
+@pytest.mark.slow
 @pytest.mark.parametrize("constraints", [(), KEYS], ids=["no keys", "keys"])
 @pytest.mark.parametrize("mode", ["FULL", "DIFF"])
 def test_before_images_are_the_same_as_columns(mode, constraints, monkeypatch) -> None:

@@ -179,6 +179,7 @@ def test_what_was_refused_now_finishes(text):
     assert found == graph.result(text, given).rows()
 
 
+@pytest.mark.slow
 def test_a_sort_of_texts_really_stays_within_its_limit(tmp_path):
     text = "UNWIND range(1, 40000) AS i WITH $pad + i AS s ORDER BY s SKIP 39999 RETURN right(s, 4)"
     graph = limited(Graph(), SpillFiles(tmp_path), 4 * MIB)

@@ -159,6 +159,7 @@ _values = st.one_of(
 )
 
 
+@pytest.mark.slow
 @given(st.lists(st.tuples(_values, st.integers(0, 2)), max_size=12), st.booleans())
 @pytest.mark.undrawn
 def test_fast_and_general_ways_agree(rows: list[tuple[Any, int]], index: bool) -> None:
