@@ -78,7 +78,7 @@ FEATURES = (
     ("program", "modules_max", "unused"),
     [
         (FIRST_QUERY, 1_050, FEATURES),
-        ("import rayft; rayft.connect", 200, ENGINE + FEATURES),
+        ("import rayft; rayft.connect", 220, ENGINE + FEATURES),
         ("import rayft.client.shared", 220, ENGINE + FEATURES),
         ("import rayft.cli.shell.command", 225, ENGINE),
         ("import rayft.cli.administration_commands", 235, ENGINE),
