@@ -15,6 +15,10 @@ BUILDING_INDEX = "building_index"  # the progress of an index that cannot be sea
 REBUILDING_INDEX = "rebuilding_index"  # the same, if the server has lacked it since its start
 CLUSTER_NAME = "cluster_name"  # if the host has one
 HOLDERS = "holders"  # the endpoints at which the host has found data while it was empty
+REPLACES = "replaces"  # not empty if the host has ``--replace_if_empty``
+IDLE_LOGS = "idle_logs"  # JSON about the host's data directories that no server has open
+# JSON with the reports of the members' hosts, while one is missing (``hosts/report.py``).
+MEMBER_REPORTS = "member_reports"
 FOREIGN_SERVERS = "foreign_servers"  # a text about each running server of another cluster
 QUARANTINES = "quarantines"  # a text, if the server has often taken another one's state
 
@@ -25,6 +29,7 @@ SHOWN_ITEMS = (
     "host_problem",  # what is wrong with Ray's temporary directory
     START_PROBLEM,
     DECLINED_RESTARTS,
+    MEMBER_REPORTS,
 )
 
 HostReports = Mapping[int, Mapping[str, str]]  # by server id

@@ -116,15 +116,11 @@ class Discovery:
                 with suppress(RayError):
                     server_id, endpoint = asked[call]
                     found = call.result()
-                    ports = {parse_address(one.address)[1] for one in found[:1] if checks_ports}
-                    if ports <= {parse_address(members[server_id])[1]}:
-                        self._found_apart(server_id, endpoint, found, ask_ray=ask_ray)
+                    if found and _is_sought(found[0], server_id, members, there, checks_ports):
+                        self._found_apart(endpoint, found, ask_ray=ask_ray)
 
-    def _found_apart(
-        self, server_id: int, endpoint: str, found: list[Introduction], *, ask_ray: bool
-    ) -> None:
-        if not found or found[0].server_id != server_id:
-            return  # the server has not started yet, or another server of that machine has the port
+    def _found_apart(self, endpoint: str, found: list[Introduction], *, ask_ray: bool) -> None:
+        server_id = found[0].server_id
         self._forget_predecessors(found[0])
         is_new = found[0].life not in self._apart.get(server_id, {})
         if ask_ray and is_new and not self._is_named(found[0]):
@@ -199,6 +195,24 @@ class Discovery:
         self.tell(other, ours)
         for mine in ours:
             mine.handle.introduce.remote([other])
+
+
+def _is_sought(
+    server: Introduction,
+    sought_id: int,
+    members: Mapping[int, str],
+    own_ids: set[int],
+    checks_ports: bool,
+) -> bool:
+    """Whether a server that has answered is the sought member, and not another of that machine.
+
+    A replacement has another id than a coordination file lists for its address. Once all hosts have
+    moved, no log has their new addresses, and so replacements find one another only by address.
+    """
+    address = members[sought_id]
+    if server.server_id != sought_id:
+        return server.address == address and server.server_id not in own_ids
+    return not checks_ports or parse_address(server.address)[1] == parse_address(address)[1]
 
 
 def actor_names() -> set[str] | None:

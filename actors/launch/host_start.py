@@ -2,14 +2,16 @@
 
 Until its server starts, a host answers at its channel port (``hosts/vacancy.py``). So hosts that
 boot together learn of one another's data, and an empty host hears from members that its file lacks.
+A host that is refused keeps that port and goes on reporting, so that its data is never overlooked.
 Servers on loopback addresses have no such port, and decide from their directories alone.
 """
 
+import os
 import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import wait
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from math import inf
 from pathlib import Path
 
@@ -19,38 +21,44 @@ from rayft.actors.base.addresses import parse_address, write_host_port
 from rayft.actors.base.config import Member
 from rayft.actors.base.errors import DirectoryRefused, RayftError
 from rayft.actors.base.group_places import group_directory
-from rayft.actors.database.hosts.directories import WAITS
+from rayft.actors.database.hosts.directories import REPORTS, WAITS
 from rayft.actors.database.hosts.hint_files import remember_holders, remember_members
+from rayft.actors.database.hosts.log_reports import host_logs
+from rayft.actors.database.hosts.report import HostReport
 from rayft.actors.database.hosts.start_decision import (
     LISTEN_SECONDS,
     AskLeader,
     Decision,
     Host,
-    Peer,
     Refuse,
     Start,
     Wait,
     current_directory,
     decide,
     holders_after,
+    own_report,
 )
+from rayft.actors.database.hosts.states import State
+from rayft.actors.database.hosts.survey import result_of
 from rayft.actors.database.hosts.vacancy import Vacancy
 from rayft.actors.database.rpc.bridge import RemoteActor
 from rayft.actors.database.rpc.host_secrets import check_certificate
+from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.database.storage.start_records import store_refusal
 from rayft.actors.launch import ray_node
 from rayft.actors.launch.options import LaunchPlan
 from rayft.actors.launch.peer_survey import (
     ANSWER_SECONDS_MAX,
     endpoints_of,
-    own_answer,
-    result_of,
+    own_endpoint,
     survey,
 )
 
 ROUND_SECONDS = 0.5
 # The shorter timeout of the second survey, which delays each start while a host is down.
 CONFIRM_SECONDS_MAX = 1.0
+# The interval at which a refused host calls the others. An empty one listens for 7 s or longer.
+REFUSED_ROUND_SECONDS = 2.0
 
 
 class HostStart:
@@ -71,6 +79,8 @@ class HostStart:
         self._report = report
         self._host = plan.read_host()
         self._vacancy: Vacancy | None = None
+        # What the host reports: its facts, and the last decision about them.
+        self._decided: tuple[Host, Decision | None] = self._host, None
         self._listening = ExitStack()
         self._listens_since = -inf  # a host without a port need not wait for calls
         self._reported = ""  # the last line for the operator
@@ -134,6 +144,7 @@ class HostStart:
             host = self._remember(host, peers, decision)
             if isinstance(decision, AskLeader):
                 decision = self._ask(decision)
+            self._decided = host, decision
             if isinstance(decision, Refuse):
                 raise DirectoryRefused(decision.reason)
             if isinstance(decision, Start):
@@ -144,7 +155,7 @@ class HostStart:
             if self._stopped.wait(ROUND_SECONDS):
                 return None
 
-    def _remember(self, host: Host, peers: list[Peer], decision: Decision) -> Host:
+    def _remember(self, host: Host, peers: list[HostReport], decision: Decision) -> Host:
         """Record what a later start must know, even if it reaches nobody. Return the host then."""
         if host.missing_volume:
             return host
@@ -157,10 +168,56 @@ class HostStart:
                 store_refusal(path, directory.groups[group], reason)
         holders = () if _has_data(host) else holders_after(host, peers)
         remember_holders(self._plan.durability_directory, holders)
-        host = structs.replace(host, holders=holders)
-        if self._vacancy is not None:
-            self._vacancy.answer = own_answer(host)
-        return host
+        return structs.replace(host, holders=holders)
+
+    def _own_report(self, with_logs: bool) -> HostReport:
+        host, decision = self._decided
+        report = own_report(host, decision)
+        if not with_logs:
+            return report
+        return structs.replace(report, logs=host_logs(host, report.state, report.reason))
+
+    def report_refusal(self, reason: str) -> None:
+        """Tell the other hosts why this one cannot serve, for as long as that is true.
+
+        This returns when the command is stopped, or when an operator has changed the host's
+        directory. It returns at once if the host has no channel port, or cannot use it.
+        """
+        self._host = host = self._plan.read_host()
+        refusal = self._decided[1]
+        if not isinstance(refusal, Refuse):
+            refusal = decide(host, (), inf)
+        if not isinstance(refusal, Refuse):  # the server has found the problem in its files
+            refusal = Refuse(reason, State.DAMAGED)
+        self._decided = host, refusal
+        with suppress(RayftError):
+            if self._vacancy is None and self._server.channel_port:
+                self._listen()
+        if self._vacancy is None:
+            return
+        self._report(
+            f"{REPORTS}, but tells the other hosts about its data until it is stopped. "
+            "rayft status names the next command."
+        )
+        next_call_at = 0.0
+        while not (self._stopped.wait(ROUND_SECONDS) or self._is_repaired(host)):
+            if host.directories and time.monotonic() > next_call_at:
+                # A host that does not list this one hears of its data only by a call.
+                survey(self._plan, host, (), CONFIRM_SECONDS_MAX)
+                next_call_at = time.monotonic() + REFUSED_ROUND_SECONDS
+
+    def _is_repaired(self, refused: Host) -> bool:
+        """Whether the directory has changed, and the command that has changed it has ended."""
+        before = current_directory(refused)
+        if current_directory(self._plan.read_host()) == before:
+            return False
+        if before is not None and DataDirectory.holds_identity(Path(before.path)):
+            try:
+                os.close(DataDirectory.lock(Path(before.path)))
+            except DirectoryRefused:
+                return False
+        self._report("this host's data directory has changed, so its report ends. Start it again.")
+        return True
 
     def _report_once(self, line: str) -> None:
         if line not in ("", self._reported):
@@ -170,6 +227,7 @@ class HostStart:
     def close(self) -> None:
         """Leave the channel port to the server."""
         self._listening.close()
+        self._vacancy = None
 
     def _listen(self) -> bool:
         """Answer at the channel port, once the host's name resolves to it. False if stopped."""
@@ -183,10 +241,11 @@ class HostStart:
         if not port:
             return True
         is_empty = not _has_data(self._host)
-        if is_empty and (self._host.replaces or not self._host.joins):
+        is_refused = isinstance(self._decided[1], Refuse)
+        if is_empty and not is_refused and (self._host.replaces or not self._host.joins):
             self._report("this host has no data, and asks the others whether the cluster is new")
         try:
-            vacancy = Vacancy(address, port, own_answer(self._host))
+            vacancy = Vacancy(address, port, self._own_report)
         except OSError as error:
             ray_node.check_own_address(own)
             if not is_empty or self._host.joins:
@@ -196,16 +255,17 @@ class HostStart:
                 "coordination file, or choose another --channel_port on all hosts."
             ) from error
         self._vacancy = self._listening.enter_context(vacancy)
+        if not is_empty and not self._host.missing_volume:
+            # By this record, rayft status and rayft recover find their own host's port.
+            self._plan.peer_ports().remember(own.server_id, [own_endpoint(self._plan)])
         return True
 
-    def _survey(self, host: Host, seconds: float) -> list[Peer]:
+    def _survey(self, host: Host, seconds: float) -> list[HostReport]:
         if self._vacancy is None:
             return survey(self._plan, host, (), seconds)
         peers = survey(self._plan, host, self._vacancy.callers, seconds)
         rejected = (f"a caller at {one}" for one in self._vacancy.rejected)
-        return peers + [
-            Peer(one, is_silent=True, is_listed=False, is_closed=True) for one in rejected
-        ]
+        return peers + [HostReport(one, State.CLOSED, is_listed=False) for one in rejected]
 
     def _has_changed(self) -> bool:
         """Whether a volume was mounted, which may also have the host's token and certificates."""

@@ -121,14 +121,17 @@ _SMALL_LOGS = {
 }
 
 
-def prepare_node(durability_directory: Path) -> None:
-    """Choose the token and the settings with which this host calls heads and starts its node."""
+def prepare_node(durability_directory: Path, *, creates_token: bool = True) -> None:
+    """Choose the token and the settings with which this host calls heads and starts its node.
+
+    A command that only asks other hosts passes ``creates_token=False``, and then writes no file.
+    """
     from rayft.actors.database.rpc.host_secrets import use_host_secrets  # it loads OpenSSL
 
     use_host_secrets(durability_directory)
     _set(_PATIENT | _SMALL_LOGS)
     _ask_for_token()
-    choose_token(durability_directory)
+    choose_token(durability_directory, creates=creates_token)
 
 
 def prepare_embedded() -> None:

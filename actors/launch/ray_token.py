@@ -25,10 +25,11 @@ _MODE, _TOKEN, _TOKEN_PATH = "RAY_AUTH_MODE", "RAY_AUTH_TOKEN", "RAY_AUTH_TOKEN_
 HELD_TOKEN = "RAYFT_HOST_HELD_TOKEN"  # noqa: S105  # a variable's name
 
 
-def choose_token(directory: Path | None = None) -> None:
+def choose_token(directory: Path | None = None, *, creates: bool = True) -> None:
     """Give this process and its children the token, if Ray requires one.
 
-    ``directory`` is the durability directory, if this host runs a server of the cluster.
+    ``directory`` is the durability directory, if this host runs a server of the cluster. With
+    ``creates``, a user who has no token gets a new one.
 
     Raises:
         RayftError: there is none, and none can be made.
@@ -42,7 +43,7 @@ def choose_token(directory: Path | None = None) -> None:
             os.environ[_TOKEN] = found
         elif files and not _is_ours():
             raise RayftError(f"{files[0]} cannot be read, or is empty. Correct {_TOKEN_PATH}.")
-    if not _is_ours():
+    if not (_is_ours() and creates):
         return
     home = _home_file()
     token = _read(home)

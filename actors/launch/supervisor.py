@@ -64,6 +64,7 @@ from rayft.actors.launch.discovery import Discovery
 from rayft.actors.launch.group_plans import group_plans
 from rayft.actors.launch.host_ray import HostRay
 from rayft.actors.launch.leftovers import wait_until_gone
+from rayft.actors.launch.member_watch import MemberWatch
 from rayft.actors.launch.options import LaunchPlan
 from rayft.actors.launch.ray_renewal import Renewals
 from rayft.actors.launch.readiness import OPEN_SECONDS_MAX, wait_until_applied
@@ -97,6 +98,8 @@ HEAD_SECONDS_MAX_FOR_GATEWAY = 30.0
 # the second once all were found.
 SEARCH_SECONDS = 1.0
 SEARCH_IDLE_SECONDS = 5.0
+# How long this command's servers may take to give their status.
+STATUS_SECONDS_MAX = 2.0
 # The limit on the calls that one caller may queue for an unresponsive actor.
 PENDING_CALLS_MAX = 5_000
 
@@ -144,6 +147,7 @@ class Supervisor:
         self._newest_actor = ""  # the name of the last child that was created
         self._holders = " ".join(known_holders(plan.durability_directory))
         self._host_report: dict[str, str] = {}  # as last sent to the servers
+        self._reporting = threading.Lock()
         self._servers: dict[int, Child] = {}
         self._gateways: dict[tuple[int, int], Child] = {}  # by server id and process number
         # The servers outside the first Raft group, by (server id, group).
@@ -173,7 +177,9 @@ class Supervisor:
         self._served: set[int] = set()  # the ids of servers whose Bolt port we have opened
         # Server id -> why that server has stopped permanently.
         self.verdicts: dict[int, dict[str, str]] = {}
-        self.is_unfit = False  # whether a host stops because its server cannot start any more
+        self._refusals: dict[int, str] = {}  # why servers have refused their first start, by id
+        self._member_watch = MemberWatch(plan, self._server_statuses, self._reasons)
+        self.unfit_reason = ""  # why a host stops, if its server cannot start any more
         self.renewal = False  # whether the whole command is to be restarted
         self.is_renewal_requested = False  # whether an operator has asked for that
         self._declined_restarts = 0
@@ -223,6 +229,8 @@ class Supervisor:
             except Exception as error:
                 is_refusal = isinstance(error, DirectoryRefused) and maker == self._new_server
                 (refusals if is_refusal else errors).append(error)
+                if is_refusal:
+                    self._refusals[plan.member.server_id] = str(error)
 
         threads = [threading.Thread(target=make, args=pair, daemon=True) for pair in makers]
         for thread in threads:
@@ -245,6 +253,7 @@ class Supervisor:
             self._find_others(ask_ray=True)
             self._look_at_members()
             self._in_background(self._keep_searching)
+        self._in_background(self._member_watch.run, self.stopping, self._report_host)
         if self._start_check and self._renewals:
             self._in_background(self._start_check.watch, self._report)
             self._in_background(self._await_renewal, self._renewals)
@@ -565,9 +574,14 @@ class Supervisor:
 
     def _report_host(self, *, again: bool = False) -> None:
         """Send the servers the report about their host, if it has changed or with ``again``."""
-        if self._host is None:
-            return
-        report = self._host.facts() | {"newest_actor": self._newest_actor, HOLDERS: self._holders}
+        with self._reporting:  # an older report must not overtake a newer one
+            self._send_host_report(again=again)
+
+    def _send_host_report(self, *, again: bool) -> None:
+        report = self._member_watch.items
+        if self._host is not None:
+            report = report | self._host.facts()
+            report |= {"newest_actor": self._newest_actor, HOLDERS: self._holders}
         if self._renewals:
             has_gateway = any(not process for _, process in list(self._gateways))
             report |= {
@@ -696,7 +710,7 @@ class Supervisor:
                 if plan.group and isinstance(error, ServerRemoved | DirectoryUnfit):
                     return
                 if self._search and isinstance(error, DirectoryUnfit):
-                    self.is_unfit = True
+                    self.unfit_reason = str(error)
                     self.stopping.set()
             except Exception as error:
                 log.exception("cannot start a child", exc_info=error)
@@ -828,6 +842,32 @@ class Supervisor:
         except RayError:
             return None
         return dict(status) if status else None
+
+    def _server_statuses(self) -> list[dict[str, Any]]:
+        """The status of each server that answers, of this command or without a channel port."""
+        known = self._introductions()
+        if not self._plan.servers[0].channel_port:
+            known += self._neighbours.known()
+        statuses = []
+        calls = []
+        for server in (one for one in known if one.kind == "server"):
+            with suppress(RayError):
+                calls.append((server.group, server.handle.status.remote()))
+        if calls:
+            ray.wait(
+                [call for _, call in calls], num_returns=len(calls), timeout=STATUS_SECONDS_MAX
+            )
+        for group, call in calls:
+            with suppress(RayError):
+                status: Any = ray.get(call, timeout=0)
+                if status:
+                    statuses.append({**status, "group": group})
+        return statuses
+
+    def _reasons(self) -> dict[int, str]:
+        """Why each of this command's servers is not started again; "" for those that are."""
+        ended = {server_id: one["reason"] for server_id, one in self.verdicts.copy().items()}
+        return dict.fromkeys(self._hosts.copy(), "") | self._refusals | ended
 
     def _look_at_members(self) -> None:
         """Report where the coordination file differs from the cluster's membership."""

@@ -116,6 +116,19 @@ class RaftLog:
         assert self.base_index < index <= self.last_index, index
         return self._entries[index - self.base_index - 1]
 
+    def find_entry(self, index: int) -> Entry | None:
+        """The entry at ``index``, or None if the log lacks it. Any thread may call this."""
+        position = index - self.base_index - 1
+        found = self._entries[position : position + 1]
+        return found[0] if found and found[0].index == index else None
+
+    def term_starts(self) -> list[tuple[int, int]]:
+        """The first index and the number of each term, beginning with the base.
+
+        A thread that does not own the log may get an inexact list while the log changes.
+        """
+        return list(zip(self._run_starts.copy(), self._run_terms.copy(), strict=False))
+
     def slice(self, first: int, last: int, bytes_max: int, entries_max: int) -> tuple[Entry, ...]:
         """Return entries from ``first`` up to ``last``, within both limits, but at least one."""
         assert self.base_index < first <= last <= self.last_index, (first, last)

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from dataclasses import replace
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -26,6 +27,7 @@ from rayft.bolt import status as codes
 from rayft.cli.cluster_status import (
     ClusterStatus,
     databases_of,
+    first_step,
     json_of_groups,
     rows_without_leader,
     status_of,
@@ -54,7 +56,9 @@ from rayft.job_reporter import LIST_JOBS
 
 if TYPE_CHECKING:
     from rayft.cli import directory_status as directories
+    from rayft.cli import host_status
 else:
+    host_status = LazyModule("rayft.cli.host_status")
     directories = LazyModule("rayft.cli.directory_status")
 
 
@@ -128,9 +132,23 @@ def servers(group: int | None, address: str) -> None:
     type=ServerAddress(routed=False, opens=True),
     required=False,
 )
+@click.option(
+    "--durability_directory",
+    "root",
+    metavar="DIRECTORY",
+    type=click.Path(path_type=Path, file_okay=False),
+    envvar="RAYFT_DURABILITY_DIRECTORY",
+    help="This host's data, with whose token the other hosts are asked if no server answers.  "
+    "[default: rayft_data, or that of the last rayft start]",
+)
 @server_option
-def status(as_json: bool, watch: float | None, target: str | None, address: str) -> None:
+def status(
+    as_json: bool, watch: float | None, target: str | None, root: Path | None, address: str
+) -> None:
     """Show the state of the cluster, and which servers may be stopped.
+
+    If servers are down, say why, and name the next command and its host. If no server answers, run
+    this on one of the hosts.
 
     For a directory of rayft.open, such as ./graph, also show which process serves it.
 
@@ -140,9 +158,15 @@ def status(as_json: bool, watch: float | None, target: str | None, address: str)
     while True:
         directory = directories.directory_status(address) if address.startswith("/") else None
         # A directory is open only for one report, so that --watch keeps no other program out.
-        with connected(address) as db:
-            groups = _statuses_by(db)
-            jobs = _jobs_by(db)
+        try:
+            with connected(address) as db:
+                groups = _statuses_by(db)
+                jobs = _jobs_by(db)
+        except NoAnswer as error:
+            if directory is not None:
+                raise
+            groups = host_status.statuses_without_gateway(address, root, error)
+            jobs = None
         if watch and not as_json:
             click.clear()
         _print_status(groups, jobs, as_json, directory)
@@ -201,7 +225,7 @@ def _status_of_group(
     if group["leader"] in answering:
         with suppress(Failed):  # the leader was lost just now
             rows = _rows(db)
-    status = _status_by(db, rows, storage, clients, with_databases=group["group"] == FIRST_GROUP)
+    status = _status_by(db, rows, storage, clients, group["group"])
     if group["status"] == "behind":
         problem = "it has not yet applied a change of users or databases"
         return replace(status, problems=(*status.problems, problem))
@@ -213,8 +237,7 @@ def _status_by(
     rows: list[dict[str, Any]],
     storage: list[list[Any]],
     clients: list[list[Any]],
-    *,
-    with_databases: bool = True,
+    group: int = FIRST_GROUP,
 ) -> ClusterStatus:
     term: int | None = None
     databases: list[list[Any]] = []
@@ -222,8 +245,9 @@ def _status_by(
     with suppress(Failed, CommandOutcomeUnknown):
         ((_, term),) = _ask(db, "SHOW RAFT INFO")
     with suppress(Failed, CommandOutcomeUnknown):
-        databases = _ask(db, _DATABASES) if with_databases else []
-    return replace(status_of(rows, storage, term, dict(clients)), databases=databases_of(databases))
+        databases = _ask(db, _DATABASES) if group == FIRST_GROUP else []
+    status = status_of(rows, storage, term, dict(clients), group)
+    return replace(status, databases=databases_of(databases))
 
 
 def _rows_and_storage(db: Database) -> tuple[list[dict[str, Any]], list[list[Any]]]:
@@ -269,6 +293,8 @@ def _print_status(
             row["behind"] = "unknown" if row["behind"] is None else row["behind"]
         if rows:
             _print_table(_with_zone([key for key in rows[0] if key != "zone"], rows), rows)
+        if status["members"]:
+            click.echo("\n  ".join(["\nThe hosts report:", *map(_member_line, status["members"])]))
     if (databases := groups[FIRST_GROUP].databases) is not None and databases.summary:
         click.echo(f"\n{databases.summary}")
     if jobs:
@@ -286,6 +312,14 @@ def _print_status(
         click.echo("\n  ".join(["\nNeeds attention:", *whole["problems"]]))
         if not all(job["healthy"] for job in jobs or ()):
             click.echo(FORGET_HINT)
+    if step := first_step(groups):
+        click.echo("\n".join(["", *step.lines()]))
+
+
+def _member_line(member: dict[str, Any]) -> str:
+    place = f" at {member['address']}" if member["address"] else ""
+    reason = f"\n    It says: {member['reason']}" if member["reason"] else ""
+    return f"server {member['id']}{place} {member['text']}{reason}"
 
 
 @click.command(cls=Subcommand)

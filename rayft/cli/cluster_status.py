@@ -1,16 +1,22 @@
 """Computes the report of ``rayft status``: the leader, lagging servers, and fault tolerance.
 
 This is a pure function of the results of SHOW SERVERS, SHOW STORAGE INFO and other statements.
+While a member is missing, they include the hosts' reports, whose diagnosis says why each member is
+down, and what to do next (``actors/database/hosts/diagnosis.py``).
 """
 
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
 from types import MappingProxyType
 from typing import Any
 
+from msgspec import DecodeError, to_builtins
+
 from rayft.actors.base.host_report import (
     CLUSTER_NAME,
     FOREIGN_SERVERS,
+    MEMBER_REPORTS,
     QUARANTINES,
     REBUILDING_INDEX,
     START_PROBLEM,
@@ -19,6 +25,10 @@ from rayft.actors.base.host_report import (
 )
 from rayft.actors.base.server_notes import NoteKind, notes_of_row
 from rayft.actors.base.zones import ZoneTolerance, worst_of, zone_tolerance
+from rayft.actors.database.hosts.diagnosis import Diagnosis, MemberState, diagnose
+from rayft.actors.database.hosts.next_step import Step, first_of, member_text, next_step
+from rayft.actors.database.hosts.report import HostReport, decode_reports
+from rayft.actors.database.hosts.states import State
 from rayft.actors.database.statements.refused_writes import ALL, refusal_text
 from rayft.backup.remote_directory import listed
 
@@ -52,6 +62,19 @@ class ServerStatus:
     version: str  # Rayft's; empty if it is unknown
     note: str
     zone: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class MemberReport:
+    """What a member's host says about it, while its group lacks a member or a leader."""
+
+    id: int
+    address: str  # host:rpc_port
+    state: str  # a value of ``hosts.states.State``
+    last_index: int | None  # the end of its log; None: unknown
+    last_term: int | None
+    text: str  # the state and the end of the log, for people
+    reason: str  # the host's own words, if they say more
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,6 +124,8 @@ class ClusterStatus:
     unstartable: tuple[int, ...] = ()  # the servers that would not start again
     cluster_id: str = ""  # empty if no server says it
     cluster_name: str = ""
+    members: tuple[MemberReport, ...] = ()  # empty while all members are up, and one leads
+    next_step: Step | None = None
 
     @property
     def title(self) -> str:
@@ -177,7 +202,8 @@ class ClusterStatus:
 
     def as_json(self) -> dict[str, Any]:
         """The status as the JSON object that ``--json`` prints."""
-        return {"summary": self.summary, "well": not self.problems, **asdict(self)}
+        fields = asdict(self) | {"next_step": to_builtins(self.next_step)}
+        return {"summary": self.summary, "well": not self.problems, **fields}
 
 
 def status_of(
@@ -185,8 +211,111 @@ def status_of(
     storage: Iterable[Sequence[Any]],
     term: int | None = None,
     clients: Mapping[int, int] = MappingProxyType({}),
+    group: int = 0,
 ) -> ClusterStatus:
-    """Compute a cluster's status from the rows of SHOW SERVERS and SHOW STORAGE INFO."""
+    """Compute a group's status from the rows of SHOW SERVERS and SHOW STORAGE INFO."""
+    storage = list(storage)
+    leader = next((row["id"] for row in servers if row["role"] == "leader"), None)
+    found = _diagnosis_in(storage, leader, group)
+    if found is None:
+        return _status_of_rows(servers, storage, term, clients)
+    if leader is None:
+        servers = _with_all_members(servers, found)
+    status = _status_of_rows(servers, storage, term, clients)
+    up = {one.id for one in status.servers if one.health != "down"}
+    missing = {one.server_id for one in found.members if one.state is not State.RUNNING}
+    # The reports are some seconds older than the rows, so they count only where both agree.
+    if leader is None:
+        return status if found.leaders else _explained(status, found)
+    is_current = leader in found.leaders and missing and up.isdisjoint(missing)
+    return _explained(status, found) if is_current else status
+
+
+def statuses_of_reports(reports: Sequence[HostReport], problem: str) -> dict[int, ClusterStatus]:
+    """Compute each group's status from the hosts' reports alone, since no gateway has answered."""
+    statuses = {}
+    for group in sorted({log.group for host in reports for log in host.logs}):
+        found = diagnose(reports, group=group)
+        if not found.members:
+            continue
+        leading = {one.log.server_id for one in found.replicas} & found.leaders
+        rows = [
+            _row_of(one, is_up=one.state is State.RUNNING, leads=one.server_id in leading)
+            for one in found.members
+        ]
+        status = _explained(_status_of_rows(rows, (), None, {}), found)
+        statuses[group] = replace(
+            status,
+            # Only the leader knows how far the servers have caught up.
+            servers=tuple(replace(one, may_be_stopped=False) for one in status.servers),
+            can_lose=0,
+            problems=(problem, *status.problems),
+            cluster_id=found.replicas[0].log.cluster_id,
+            cluster_name=found.replicas[0].host.cluster_name,
+        )
+    return statuses
+
+
+def _diagnosis_in(
+    storage: Sequence[Sequence[Any]], leader: int | None, group: int
+) -> Diagnosis | None:
+    """Judge the reports that the leader's host has gathered, or else those of any host."""
+    texts = {server: value for server, item, value in storage if item == MEMBER_REPORTS}
+    for server in sorted(texts, key=lambda one: one != leader):
+        with suppress(DecodeError):  # a later release may have further states
+            found = diagnose(decode_reports(texts[server]), group=group)
+            if found.members:
+                return found
+    return None
+
+
+def _with_all_members(rows: Sequence[Row], found: Diagnosis) -> list[Row]:
+    """Correct the rows of a gateway without a leader, which knows only the servers that it met."""
+    met = {row["id"]: row for row in rows}
+    listed: list[Row] = []
+    for member in found.members:
+        row = met.pop(member.server_id, None)
+        configured = _row_of(member, is_up=False)
+        listed.append(configured if row is None else {**row, "role": configured["role"]})
+    return listed + [{**row, "role": "waiting"} for row in met.values() if row["health"] == "up"]
+
+
+def _row_of(member: MemberState, *, is_up: bool, leads: bool = False) -> Row:
+    role = "follower" if member.member.role == "voter" else member.member.role
+    return {
+        "id": member.server_id,
+        "role": "leader" if leads else role,
+        "health": "up" if is_up else "down",
+        "lag": None,
+        "bolt_address": None,
+        "note": "",
+    }
+
+
+def _explained(status: ClusterStatus, found: Diagnosis) -> ClusterStatus:
+    """Add the state of each member, and the next step."""
+    members = tuple(
+        MemberReport(
+            one.server_id,
+            one.member.address,
+            one.state.value,
+            last_index=one.log.last_index if one.log else None,
+            last_term=one.log.last_term if one.log else None,
+            text=member_text(one),
+            # The reasons for these two states only repeat them.
+            reason="" if one.state in (State.ROLLED_BACK, State.FORKED) else one.reason,
+        )
+        for one in found.members
+    )
+    return replace(status, members=members, next_step=next_step(found))
+
+
+def _status_of_rows(
+    servers: Sequence[Row],
+    storage: Iterable[Sequence[Any]],
+    term: int | None,
+    clients: Mapping[int, int],
+) -> ClusterStatus:
     members = [row for row in servers if row["role"] not in _NO_MEMBERS]
     voters = [row for row in members if row["role"] in VOTERS]
     current = {row["id"] for row in voters if _is_current(row)}
@@ -296,13 +425,18 @@ def together(groups: Mapping[int, ClusterStatus]) -> dict[int, ClusterStatus]:
     }
 
 
+def first_step(groups: Mapping[int, ClusterStatus]) -> Step | None:
+    """The one next step for the whole cluster."""
+    return first_of(status.next_step for status in groups.values())
+
+
 def json_of_groups(groups: Mapping[int, ClusterStatus]) -> dict[str, Any]:
     """Return the first group's status as JSON, extended by all groups' problems and statuses."""
     first = next(iter(groups.values()))
     if len(groups) == 1:
         return first.as_json()
     problems = tuple(problem for status in groups.values() for problem in status.problems)
-    whole = replace(first, problems=problems).as_json()
+    whole = replace(first, problems=problems, next_step=first_step(groups)).as_json()
     leaderless = [str(number) for number, status in groups.items() if status.leader is None]
     refusing = [str(number) for number, status in groups.items() if status.refused_writes]
     state = "Something needs attention." if problems else ""

@@ -47,6 +47,7 @@ from rayft.cli.subcommand import PROGRAM
 if TYPE_CHECKING:
     from rayft.actors.launch.head_watch import HeadWatch
     from rayft.actors.launch.host_ray import HostRay
+    from rayft.actors.launch.host_start import HostStart
     from rayft.actors.launch.ray_node import RayNode
 
 
@@ -59,11 +60,12 @@ START_END_SECONDS_MAX = 5.0
 # How long the head that a starting host has chosen may be silent.
 HEAD_SECONDS_MAX = 10.0
 RAY_FAILURE = "RAYFT_RAY_FAILURE"  # this variable says why the start before the re-exec has failed
+REFUSAL = "RAYFT_REFUSAL"  # this variable says why the server before the re-exec was refused
 
 
 def run_servers(arguments: list[str]) -> None:
     """Run the servers that the flags describe, and exit when they have stopped."""
-    passing = RAY_FAILURE, HELD_TOKEN
+    passing = RAY_FAILURE, REFUSAL, HELD_TOKEN
     environment = {name: value for name, value in os.environ.items() if name not in passing}
     # A program that has called ``main`` with arguments of its own must not be run again.
     is_command = sys.argv[1:] == arguments
@@ -77,14 +79,18 @@ def run_servers(arguments: list[str]) -> None:
     plan = check(options)
     for warning in plan.warnings:
         report(f"warning: {warning}")
-    if plan.mode == "one":
-        _check_directories(plan)
+    refusal = os.environ.get(REFUSAL, "") or _refusal_by_directories(plan)
+    if refusal and options.check_only:
+        _report_failure(DirectoryRefused(refusal))
+        sys.exit(BAD_CONFIGURATION_STATUS)
     if options.cores:  # all processes that Ray starts inherit these variables
         os.environ[CORES_VARIABLE] = str(options.cores)
         os.environ.setdefault("OPENBLAS_NUM_THREADS", str(usable_cores()))
     shutdown = Shutdown()
     adopt_orphans()
     _on_signals(shutdown)
+    if refusal:
+        _stay_refused(plan, shutdown, refusal)
     _give_up_start_on_signals(shutdown)
     try:
         if STARTED_ANEW not in environment:
@@ -102,17 +108,43 @@ def run_servers(arguments: list[str]) -> None:
         if shutdown.ended_early:
             # The stop signal has also reached our child processes, which explains the error.
             _give_up_start()
+        if isinstance(error, DirectoryUnfit) and _can_report(plan) and not options.check_only:
+            next_start.run(End.REFUSED, **{REFUSAL: str(error)})
         _report_failure(error)
         sys.exit(BAD_CONFIGURATION_STATUS if isinstance(error, DirectoryUnfit) else FAILURE_STATUS)
     if end in _ANEW:
         next_start.run(end)
+    if end is End.REFUSED and _can_report(plan):
+        next_start.run(end, **{REFUSAL: _refusal_by_directories(plan) or shutdown.refusal})
     # Ray's threads may still be winding down; everything of ours is stopped.
     exit_at_once({End.LOST: FAILURE_STATUS, End.REFUSED: BAD_CONFIGURATION_STATUS}.get(end, 0))
 
 
-def _refuse_directory(error: DirectoryRefused) -> NoReturn:
-    """Exit with the status after which ``rayft start`` does not try again."""
-    _report_failure(error)
+def _can_report(plan: LaunchPlan) -> bool:
+    """Whether the command runs one host, which has a port at which the others can ask it."""
+    return plan.mode == "one" and bool(plan.servers[0].channel_port)
+
+
+def _stay_refused(
+    plan: LaunchPlan, shutdown: Shutdown, reason: str, host: HostStart | None = None
+) -> NoReturn:
+    """Report a refusal to the other hosts, and then exit with the status that forbids a retry.
+
+    A command that has run Ray re-executes itself first, which frees Ray's memory and ports.
+    """
+    from rayft.actors.launch import ray_node
+
+    shutdown.settled.set()
+    _report_failure(DirectoryRefused(reason))
+    if _can_report(plan):
+        with suppress(RayftError):  # without its token, the host cannot report
+            if host is None:
+                reap_children()
+                ray_node.prepare_node(plan.durability_directory)
+                from rayft.actors.launch.host_start import HostStart
+
+                host = HostStart(plan, shutdown.stopped, report)
+            host.report_refusal(reason)
     sys.exit(BAD_CONFIGURATION_STATUS)
 
 
@@ -212,6 +244,7 @@ class Shutdown:
     settled: threading.Event = field(default_factory=threading.Event)  # set when startup is over
     ended_early: bool = False  # a stop signal arrived during startup
     cut_off: bool = False  # Ray's head is of no use, so calls that need it would not return
+    refusal: str = ""  # why the host's server cannot start any more
 
 
 def launch(
@@ -275,7 +308,7 @@ def _decide_start(
         start = host.wait()
     except DirectoryRefused as error:
         # A copy that kept trying would take its original's place at that one's next restart.
-        _refuse_directory(error)
+        _stay_refused(plan, shutdown, str(error), host)
     if shutdown.stopped.is_set():
         _give_up_start()
     if start is None:
@@ -287,8 +320,7 @@ def _decide_start(
         try:
             confirmed = host.confirm(start)
         except DirectoryRefused as error:
-            _report_failure(error)
-            exit_at_once(BAD_CONFIGURATION_STATUS)
+            next_start.run(End.REFUSED, **{REFUSAL: str(error)})
         host.close()
         return decided if confirmed == start else plan_for(confirmed)
 
@@ -512,15 +544,15 @@ def _supervise(
             report("stopping ...")
             supervisor.stop()
     shutdown.cut_off = supervisor.cut_off
-    if supervisor.is_unfit:
+    if supervisor.unfit_reason:
+        shutdown.refusal = supervisor.unfit_reason
         return End.REFUSED
     if supervisor.renewal:
         return End.RESTART if supervisor.is_renewal_requested else End.RENEWAL
     lost = [s for s, verdict in supervisor.verdicts.items() if verdict["kind"] != "removed"]
     if len(lost) < len(plan.servers):
         return End.STOPPED
-    is_for_good = plan.mode == "one" and isinstance(decide(plan.read_host(), (), 0.0), Refuse)
-    return End.REFUSED if is_for_good else End.LOST
+    return End.REFUSED if _refusal_by_directories(plan) else End.LOST
 
 
 def _how_many(plan: LaunchPlan) -> str:
@@ -530,13 +562,15 @@ def _how_many(plan: LaunchPlan) -> str:
     return f"{len(plan.servers)} servers"
 
 
-def _check_directories(plan: LaunchPlan) -> None:
-    """Exit if this host's directories show that it cannot start, whatever its peers say."""
+def _refusal_by_directories(plan: LaunchPlan) -> str:
+    """Why this host's directories cannot start, whatever its peers say; "" if they may."""
+    if plan.mode != "one":
+        return ""
     host = plan.read_host()
     if os.environ.get(STARTED_ANEW) in (REHEARSAL, FULL_REHEARSAL):
         host = structs.replace(host, running=os.environ.get(RUNNING_DIRECTORY, ""))
-    if isinstance(decision := decide(host, (), 0.0), Refuse):
-        _refuse_directory(DirectoryRefused(decision.reason))
+    decision = decide(host, (), 0.0)
+    return decision.reason if isinstance(decision, Refuse) else ""
 
 
 def _is_removed(plan: LaunchPlan) -> bool:

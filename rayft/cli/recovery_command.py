@@ -1,23 +1,31 @@
 """``rayft recover``: recovers a cluster that has permanently lost a majority of its servers,
 or whose log has an entry that no server can apply.
 
-The command changes one data directory, and refuses while that one's cluster works. It shows the
-directory's state, explains what may be lost, and changes nothing until the operator types the
-cluster's id. Exit status: 0 done; 1 not done; 2 called wrongly.
+The command changes one data directory. It refuses while that one's cluster works, and while it can
+reach newer data (``hosts/recovery_check.py``). It shows the state of the directory and of the other
+members, explains what may be lost, and changes nothing until the operator types the cluster's id.
+Exit status: 0 done; 1 not done; 2 called wrongly.
 """
 
 import json
 import re
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 
 import click
 
 from rayft.actors.base.addresses import ServerLocation
-from rayft.actors.base.group_places import group_directories
+from rayft.actors.base.group_places import first_directory, group_directories
+from rayft.actors.database.hosts.diagnosis import diagnose
+from rayft.actors.database.hosts.log_reports import read_log, remember_origin
+from rayft.actors.database.hosts.next_step import member_text
+from rayft.actors.database.hosts.recovery_check import RecoveryCheck, check_recovery
+from rayft.actors.database.hosts.report import HostReport
+from rayft.actors.database.hosts.states import State
 from rayft.actors.database.state_machine.recovery import Findings, Recovery
 from rayft.actors.database.storage.catalog_file import stored_catalog
-from rayft.cli.recovery_peers import find_peers
+from rayft.cli.local_reports import local_reports
 from rayft.cli.subcommand import Subcommand
 from rayft.graph.errors import CorruptionError
 
@@ -25,11 +33,11 @@ DANGERS = """\
 Do this only if a majority of these servers is permanently lost, or if none can apply a log entry.
 None of them may be running.
 
-  * Acknowledged writes that never reached this server are lost. If several directories have
-    survived, use the one with the highest last term and, among equals, the highest last index.
+  * Acknowledged writes that never reached this server are lost. A host that does not answer may
+    have some: if it can still be started, start it, and run this command again.
   * Writes at the end of this log that were never acknowledged become part of the data.
   * The other servers can never come back, because this one gets a new cluster id. Their data
-    cannot be merged. Delete their directories, and add new servers under new ids.
+    cannot be merged. Set their directories aside, and add new servers under new ids.
   * Old bookmarks of clients may be ahead of the new log: restart the clients.
 """
 OF_COPIES = """\
@@ -67,13 +75,22 @@ This cluster has several groups, and this recovers only the group of this direct
     is_flag=True,
     help="DIRECTORY is to become a separate cluster, while its old one goes on.",
 )
+@click.option(
+    "--discard-newer",
+    "discards",
+    metavar="ENTRIES",
+    default="",
+    help="Go on although another host has newer data, which is lost. ENTRIES is the number of log "
+    "entries that this command shows when it refuses.",
+)
 def recover(
-    directory: Path, confirmed: str | None, before_entry: int | None, is_copy: bool
+    directory: Path, confirmed: str | None, before_entry: int | None, is_copy: bool, discards: str
 ) -> None:
     """Turn DIRECTORY, the data directory of a stopped server, into a cluster of one server.
 
     Use this only if a majority of the cluster's servers is permanently lost, or if no server can
-    apply an entry of the log. The command refuses while it can reach a majority.
+    apply an entry of the log. rayft status names the host on which to run it. The command refuses
+    while it can reach a majority, or a host with newer data.
     """
     group = _group_of(directory)
     recovery = Recovery(directory, _server_id(directory), before_entry)
@@ -81,7 +98,8 @@ def recover(
         found = recovery.look()
         click.echo(_described(directory, found))
         if not found.interrupted:
-            is_copy = is_copy or _check_peers(directory, group, found)
+            check = partial(_check_hosts, directory, group, found, discards, before_entry or 0)
+            is_copy = is_copy or check(shows=True).is_copy
             if before_entry:
                 changes = recovery.discarded()
                 click.echo(f"DISCARDED     the log entries {before_entry} to {found.last_index}")
@@ -91,48 +109,51 @@ def recover(
             if _has_groups(directory):
                 click.echo(OF_GROUPS)
             _ask(found.cluster_id or "none", confirmed)
+            if confirmed is None and not is_copy:  # hosts may have come back during the prompt
+                is_copy = check(shows=False).is_copy
+        origin = read_log(directory, found.server_id, group)
         cluster_id = recovery.run(datetime.now(UTC).strftime("%Y%m%dT%H%M%SZ"), is_copy=is_copy)
+        if not found.interrupted:
+            remember_origin(directory, origin)
+        # This precedes the release of the lock, at which a refused host and its container end.
+        if group:
+            click.echo(_done_in_group(found.server_id, group))
+        else:
+            click.echo(_done(found.server_id, cluster_id, is_copy=is_copy))
+        for name in recovery.damaged:
+            click.echo(
+                f"The database '{name}' is damaged here. Restore a backup of it, or drop it."
+            )
     except CorruptionError as error:
         raise click.ClickException(str(error)) from error
     finally:
         recovery.close()
-    if group:
-        click.echo(_done_in_group(found.server_id, group))
-    else:
-        click.echo(_done(found.server_id, cluster_id))
-    for name in recovery.damaged:
-        click.echo(f"The database '{name}' is damaged here. Restore a backup of it, or drop it.")
 
 
-def _check_peers(directory: Path, group: int, found: Findings) -> bool:
-    """Refuse if the cluster works, unless the directory is a copy; return whether it is one."""
-    peers = find_peers(directory.resolve() if group else directory.absolute(), group, found)
-    running = ", ".join(map(str, peers.running))
-    click.echo(f"running       {running or 'no other server was reached'}")
-    if peers.has_original:
-        return True
-    if peers.is_working:
-        raise click.ClickException(
-            f"This cluster still has a majority: the servers {running} were reached. A recovery "
-            "would split it into two that both take writes. Nothing was changed. Start this server "
-            "again, or replace it (rayft replace-server). If the others cannot elect a leader, "
-            "stop them first. To make a separate cluster of a copy, add --copy."
-        )
-    if peers.recovered:
-        raise click.ClickException(
-            f"This cluster has been recovered already, and runs on server {peers.recovered[0]}. A "
-            "second recovery would lack its writes. Nothing was changed. Add this host to that "
-            "cluster with an empty directory, or stop that cluster first. To make a separate "
-            "cluster of this directory, add --copy."
-        )
-    if peers.unknown:
-        raise click.ClickException(
-            f"This cluster may still have a majority: {', '.join(peers.unknown)} accepted a "
-            "connection, but gave no answer. Nothing was changed. Run this command with the token "
-            "and the TLS variables of the server, or stop what listens there. To make a separate "
-            "cluster of a copy, add --copy."
-        )
-    return False
+def _check_hosts(
+    directory: Path, group: int, found: Findings, discards: str, before_entry: int, *, shows: bool
+) -> RecoveryCheck:
+    """Ask the other hosts, and raise if they forbid the recovery. ``shows`` prints their states."""
+    if not found.cluster_id:
+        return RecoveryCheck()
+    path = directory.resolve() if group else directory.absolute()
+    own = read_log(path, found.server_id, group)
+    reports = local_reports(first_directory(path, group).parent, own)
+    # The directory may have any name, and then is none of those that were found beside it.
+    diagnosis = diagnose(
+        [*reports, HostReport("", State.STOPPED, logs=(own,))], own.cluster_id, group
+    )
+    check = check_recovery(diagnosis, own, discards, before_entry)
+    if shows:
+        others = [one for one in diagnosis.members if one.server_id != found.server_id]
+        for member in others:
+            head = "the others" if member is others[0] else ""
+            click.echo(f"{head:13} server {member.server_id} {member_text(member)}")
+        for loss in check.discarded:
+            click.echo(f"DISCARDED     {loss}")
+    if check.refusal:
+        raise click.ClickException(check.refusal)
+    return check
 
 
 def _group_of(directory: Path) -> int:
@@ -203,12 +224,14 @@ def _ask(cluster_id: str, confirmed: str | None) -> None:
         )
 
 
-def _done(server_id: int, cluster_id: str) -> str:
+def _done(server_id: int, cluster_id: str, *, is_copy: bool) -> str:
+    alone = f"rayft --server_id {server_id} --join and a coordination file with only its own entry"
+    start = f"Start it with {alone}." if is_copy else f"Start its host as before, or with {alone}."
     return (
-        f"Done. Server {server_id} is the only member of the new cluster {cluster_id}.\n"
-        f"Start it with rayft --server_id {server_id} --join and a coordination file that "
-        "has only\nits own entry. Then add servers, with new ids and empty directories: "
-        "rayft add-server.\nThe old files are in before-recovery-*, in its directory."
+        f"Done. Server {server_id} is the only member of the new cluster {cluster_id}.\n{start}\n"
+        "Then add servers, with new ids and empty directories: rayft add-server. On a host of the "
+        "old cluster, rayft status names the commands.\n"
+        "The old files are in before-recovery-*, in its directory."
     )
 
 

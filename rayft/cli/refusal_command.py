@@ -4,7 +4,8 @@ Exit status: 0 done; 1 not done; 2 called wrongly.
 """
 
 import os
-from contextlib import ExitStack
+from collections.abc import Sequence
+from contextlib import ExitStack, suppress
 from pathlib import Path
 
 import click
@@ -13,11 +14,12 @@ from rayft.actors.base.errors import DirectoryRefused
 from rayft.actors.base.group_places import group_directories
 from rayft.actors.database.hosts.directories import ids_of_directories
 from rayft.actors.database.hosts.hint_files import HOLDERS_FILE
-from rayft.actors.database.storage.data_directory import DataDirectory
+from rayft.actors.database.storage.data_directory import DataDirectory, is_rolled_back
 from rayft.actors.database.storage.disk import sync_directory
 from rayft.actors.database.storage.start_records import NAME_FILE, REFUSAL_FILE
 from rayft.cli.subcommand import Subcommand
 
+_FORGOTTEN = ".forgotten"  # the suffix of a record that is being removed
 _SUBJECTS = {
     REFUSAL_FILE: "a refusal",
     NAME_FILE: "the cluster's name",
@@ -28,7 +30,7 @@ _SUBJECTS = {
 @click.command(cls=Subcommand)
 @click.argument("directory", type=click.Path(path_type=Path, exists=True, file_okay=False))
 def forget_refusal(directory: Path) -> None:
-    """Make a stopped host forget its refusals, its cluster's name, and which hosts had data.
+    """Make a stopped or refused host forget its refusals, its cluster's name, and who had data.
 
     DIRECTORY is its durability directory, or one server's. A majority of such hosts may then serve
     outdated data. A removed or rolled-back directory stays refused.
@@ -45,9 +47,22 @@ def forget_refusal(directory: Path) -> None:
         with ExitStack() as locks:
             for server in servers:
                 locks.callback(os.close, DataDirectory.lock(server))
+            _remove_all(files)
             for file in files:
-                file.unlink()
-                sync_directory(file.parent)
                 click.echo(f"{file.parent} has forgotten {_SUBJECTS[file.name]}.")
+            for server in filter(is_rolled_back, servers):
+                click.echo(f"{server} was rolled back or has forked, and stays refused.")
     except (DirectoryRefused, OSError) as error:
-        raise click.ClickException(str(error)) from error
+        raise click.ClickException(f"{str(error).rstrip('.')}. Nothing was changed.") from error
+
+
+def _remove_all(files: Sequence[Path]) -> None:
+    """Remove all of the files, or else none. Raises ``OSError``."""
+    with ExitStack() as undo:
+        for file in files:
+            undo.callback(file.rename(file.with_suffix(_FORGOTTEN)).rename, file)
+            sync_directory(file.parent)
+        undo.pop_all()
+    for file in files:
+        with suppress(OSError):  # nothing reads such a file
+            file.with_suffix(_FORGOTTEN).unlink()

@@ -20,7 +20,7 @@ def cheap_passwords():
 
 @pytest.fixture(scope="module", autouse=True)
 def no_calls_to_other_hosts():
-    """``rayft recover`` calls the members in a log, whose addresses are made up here."""
+    """``recover`` and ``status`` call the members in a log, whose addresses are made up here."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("rayft.cli.recovery_peers._ask_hosts", lambda *_: ([], []))
+        patch.setattr("rayft.cli.local_reports._ask_hosts", lambda *_: [])
         yield

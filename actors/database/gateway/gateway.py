@@ -31,7 +31,6 @@ from rayft.actors.base.logs import configure_logs, log
 from rayft.actors.base.peer_certificates import certificate_proof
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.gateway.bolt_settings import BoltSettings
-from rayft.actors.database.gateway.cluster.allegiance import Allegiance
 from rayft.actors.database.gateway.cluster.announcements import Announcements
 from rayft.actors.database.gateway.cluster.caller import Caller
 from rayft.actors.database.gateway.cluster.client import (
@@ -43,7 +42,6 @@ from rayft.actors.database.gateway.cluster.client import (
 from rayft.actors.database.gateway.cluster.heartbeats import Heartbeats
 from rayft.actors.database.gateway.cluster.moving import keep_moving
 from rayft.actors.database.gateway.cluster.publishing import keep_publishing
-from rayft.actors.database.gateway.cluster.roster import Roster
 from rayft.actors.database.gateway.cluster.rounds import seconds_to_round
 from rayft.actors.database.gateway.cluster.router import Router
 from rayft.actors.database.gateway.cluster.server_channel import ReaderSocket, ServerChannel
@@ -65,6 +63,8 @@ from rayft.actors.database.gateway.security.required_logins import (
     are_logins_required,
     store_required_logins,
 )
+from rayft.actors.database.hosts.allegiance import Allegiance
+from rayft.actors.database.hosts.roster import Roster
 from rayft.actors.database.readers.sizing import usable_cores
 from rayft.actors.database.rpc.cluster_name import labelled
 from rayft.actors.database.rpc.codec import decode_replies

@@ -15,16 +15,21 @@ from rayft.actors.base.errors import DirectoryRefused
 from rayft.actors.base.group_places import group_directories
 from rayft.actors.database.hosts.hint_files import known_members
 from rayft.actors.database.hosts.start_decision import Directory
+from rayft.actors.database.hosts.states import State
 from rayft.actors.database.storage.data_directory import (
     DataDirectory,
     ServerIdentity,
     check_not_rolled_back,
+    is_forked,
+    is_rolled_back,
 )
 from rayft.actors.database.storage.start_records import stored_name, stored_refusal
 from rayft.actors.database.storage.starts_file import stored_sightings
 
 # The beginning of a waiting host's line, for which ``rayft start`` waits if it cannot get ready.
 WAITS = "warning: this host waits"
+# The beginning of the line of a host that was refused, and only reports from then on.
+REPORTS = "this host serves nothing"
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,9 +81,13 @@ def _read_directory(path: Path, server_id: int) -> Directory:
     address = members.get(server_id, "")
     try:
         identity = DataDirectory.inspect(path, server_id)
-        check_not_rolled_back(path, server_id)
     except (DirectoryRefused, OSError) as error:
-        return Directory(server_id, str(path), address=address, problem=str(error))
+        return Directory(server_id, str(path), address=address, problem=str(error), members=members)
+    problem = ""
+    try:
+        check_not_rolled_back(path, server_id)
+    except DirectoryRefused as error:
+        problem = str(error)
     blank = ServerIdentity(0, server_id, "", 0)
     first = identity or blank
     further = dict.fromkeys(group_directories(path), blank)
@@ -99,11 +108,20 @@ def _read_directory(path: Path, server_id: int) -> Directory:
         groups={group: one.cluster_id for group, one in further.items()},
         address=address,
         is_removed=first.removed,
+        problem=problem,
+        problem_state=retired_state(path, server_id) or State.DAMAGED,
         cluster_name=stored_name(path),
         refusals={group: reason for group, reason in refusals.items() if reason},
         members=members,
         sightings=tuple(seen[:] for seen in sightings),
     )
+
+
+def retired_state(path: Path, server_id: int) -> State | None:
+    """The state of a directory that its server has retired (``rollbacks.py``); else None."""
+    if is_forked(path, server_id):
+        return State.FORKED
+    return State.ROLLED_BACK if is_rolled_back(path) else None
 
 
 def with_current_ids(listed: Coordination, own: Member, known: Iterable[Member]) -> Coordination:

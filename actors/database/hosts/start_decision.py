@@ -1,22 +1,25 @@
 """What a host does at its start: a pure function of its directories, its files and its peers.
 
-``host_start.py`` gathers these facts, and carries the decision out. A rehearsal of the next start
-and the test that draws operators' sequences call the same function, ``decide``.
+``launch/host_start.py`` gathers these facts, and carries the decision out. A rehearsal of the
+next start and the test with a randomized operator call the same function, ``decide``.
 
 * A host with a member's directory starts it, unless the directory or a peer shows that it is
   outdated. A silent peer never keeps it from starting.
 * An empty host cannot know by itself whether its cluster is new, or its disk. It founds a cluster
   only if nothing hints at an earlier one. Otherwise it waits to be called, or with
-  ``--replace_if_empty`` asks the leader for a new id (``hosts/succession.py``).
+  ``--replace_if_empty`` asks the leader for a new id (``succession.py``).
 * What a host has learnt stays: a refusal of its directory, and which hosts have had data.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from msgspec import Struct
+from msgspec import Struct, structs
 
 from rayft.actors.base.addresses import member_address
 from rayft.actors.base.config import Coordination, Member
+from rayft.actors.database.hosts.diagnosis import Diagnosis, diagnose
+from rayft.actors.database.hosts.report import HostReport, Seen
+from rayft.actors.database.hosts.states import RULES, Outlook, State
 from rayft.actors.database.rpc.cluster_name import ClusterName, speaks_for
 from rayft.actors.database.storage.start_records import given_up_text
 
@@ -32,10 +35,6 @@ _EMPTY_IT = (
 )
 
 
-# The fields of a ``Sighting``, as they travel between hosts (``hosts/rollbacks.py``).
-type Seen = tuple[int, str, int, str, int]
-
-
 class Directory(Struct, frozen=True):
     """A ``server_N`` below the durability directory, with that server's further groups."""
 
@@ -48,9 +47,10 @@ class Directory(Struct, frozen=True):
     address: str = ""  # the host:rpc_port at which it last ran, if that is known
     is_removed: bool = False
     problem: str = ""  # why no server may use it
+    problem_state: State = State.DAMAGED  # the kind of that problem
     cluster_name: str = ""
     refusals: dict[int, str] = {}  # the recorded ones, by group
-    members: dict[int, str] = {}  # as in ``Peer``, when it last ran; empty if that is not known
+    members: dict[int, str] = {}  # host:rpc_port by id, when it last ran; empty if not known
     sightings: tuple[Seen, ...] = ()  # of all its groups
 
     @property
@@ -88,29 +88,6 @@ class Host(Struct, frozen=True):
         return 1 if self.joins else len(self.listed.founders)
 
 
-class Peer(Struct, frozen=True):
-    """The answer of a host that is listed, is known from the log, has called, or has had data."""
-
-    address: str
-    is_silent: bool = False
-    has_data: bool = False  # or, if it is silent, has had
-    is_listed: bool = True  # in the file or the log
-    is_closed: bool = False  # it is there, but has another token or certificate, or hangs
-    endpoint: str = ""  # where it was asked, if that is known
-    holders: tuple[str, ...] = ()  # as in ``Host``
-    cluster_name: str = ""
-    sightings: tuple[Seen, ...] = ()
-    cluster_id: str = ""
-    recovered_from: tuple[str, ...] = ()  # of all its groups
-    members: dict[int, str] = {}  # the first group's host:rpc_port by id; "" if not yet recorded
-    # The remaining fields come only from a server that runs.
-    term: int = 0
-    leader: int = 0
-    hosts: dict[int, str] = {}  # like ``members``, for all groups; empty if there is only one
-    directories: dict[int, str] = {}  # the members' ``Directory.name``
-    connected: tuple[int, ...] = ()
-
-
 class Start(Struct, frozen=True):
     """Start a server. Unless it ``bootstraps``, it takes no initiative before its log lists it."""
 
@@ -137,22 +114,24 @@ class Wait(Struct, frozen=True):
 
 
 class Refuse(Struct, frozen=True):
-    """End the command. If the refusal ``is_lasting``, it is recorded in the directory."""
+    """Start no server, and only report. If the refusal ``is_lasting``, it is recorded."""
 
     reason: str
+    state: State = State.OUTDATED
     is_lasting: bool = False
 
 
 type Decision = Start | AskLeader | Wait | Refuse
 
 
-def decide(host: Host, peers: Sequence[Peer], listened_seconds: float) -> Decision:
+def decide(host: Host, peers: Sequence[HostReport], listened_seconds: float) -> Decision:
     """What a host does next, after it could be called for ``listened_seconds``."""
     directory = current_directory(host)
     if _is_hidden(host, directory):
         return Refuse(
             "the durability directory does not hold its data any more. Put it back. If a volume "
-            "was mounted over it, stop this host, unmount the volume, and move the data onto it."
+            "was mounted over it, stop this host, unmount the volume, and move the data onto it.",
+            State.UNMOUNTED,
         )
     if _awaits_volume(host):
         return Wait(host.missing_volume)
@@ -182,26 +161,40 @@ def _awaits_volume(host: Host) -> bool:
     return bool(host.missing_volume)
 
 
-def as_peer(host: Host) -> Peer:
-    """What a host answers until its server runs."""
+def own_report(host: Host, decision: Decision | None = None) -> HostReport:
+    """What a host reports while it runs no server, after its last decision. It lacks the logs."""
     directory = current_directory(host)
-    if directory is not None and directory.has_data:
-        return Peer(
-            host.address,
-            has_data=True,
-            cluster_id=directory.cluster_id,
-            recovered_from=directory.recovered_from,
-            cluster_name=host.cluster_name or directory.cluster_name,
-            sightings=directory.sightings,
-            members=directory.members,
-        )
-    has_data = _awaits_volume(host) or bool(_member_directories(host))
-    return Peer(
-        host.address, has_data=has_data, holders=host.holders, cluster_name=host.cluster_name
+    is_member = directory is not None and directory.has_data
+    state = State.STARTING if is_member else State.EMPTY
+    if isinstance(decision, Refuse):
+        state = decision.state
+    elif _awaits_volume(host):
+        state = State.UNMOUNTED
+    report = HostReport(
+        host.address,
+        state,
+        reason=decision.reason if isinstance(decision, Refuse | Wait) else "",
+        has_data=_awaits_volume(host) or bool(_member_directories(host)),
+        holders=host.holders,
+        cluster_name=host.cluster_name,
+        replaces=host.replaces,
+        seeds=() if host.joins else tuple(map(member_address, host.listed.members)),
+    )
+    if directory is None or not is_member:
+        return report
+    return structs.replace(
+        report,
+        has_data=True,
+        holders=(),
+        cluster_id=directory.cluster_id,
+        recovered_from=directory.recovered_from,
+        cluster_name=directory.cluster_name or host.cluster_name,
+        sightings=directory.sightings,
+        members=directory.members,
     )
 
 
-def holders_after(host: Host, peers: Sequence[Peer]) -> tuple[str, ...]:
+def holders_after(host: Host, peers: Sequence[HostReport]) -> tuple[str, ...]:
     """The ``holders`` that an empty host remembers after a survey. Only an answer clears one."""
     namesakes = _namesakes(host, peers)
     heeded = (one for one in peers if one.is_listed or one in namesakes)
@@ -241,15 +234,15 @@ def may_bootstrap(server_id: int, directories: Sequence[Directory]) -> bool:
 
 
 def _as_member(
-    host: Host, directory: Directory, peers: Sequence[Peer], listened_seconds: float
+    host: Host, directory: Directory, peers: Sequence[HostReport], listened_seconds: float
 ) -> Decision:
     if directory.problem:
         instead = f" With --replace_if_empty, do this instead: {_EMPTY_IT}"
-        return Refuse(directory.problem + instead * host.replaces)
+        return Refuse(directory.problem + instead * host.replaces, directory.problem_state)
     if directory.is_removed:
         return _as_removed(host, directory)
     if host.cluster_name and directory.cluster_name not in ("", host.cluster_name):
-        return Refuse(_renamed_text(host, directory))
+        return Refuse(_renamed_text(host, directory), State.MISNAMED)
     recorded = _recorded_refusals(directory)
     if 0 in recorded:
         return Refuse(_remembered_text(directory, recorded[0]))
@@ -294,7 +287,7 @@ def _listens_first(directory: Directory) -> bool:
     return directory.is_alone
 
 
-def _sightings_of(directory: Directory, peers: Sequence[Peer]) -> tuple[Seen, ...]:
+def _sightings_of(directory: Directory, peers: Sequence[HostReport]) -> tuple[Seen, ...]:
     """A sighting names the id of a directory, so one of another cluster says nothing."""
     seen = {one for peer in peers for one in peer.sightings if one[0] == directory.server_id}
     return tuple(sorted(seen))
@@ -329,19 +322,19 @@ def _as_removed(host: Host, directory: Directory) -> Decision:
     return Refuse(replaced_text(host, directory))
 
 
-def _is_recovered(cluster_id: str, peer: Peer) -> bool:
+def _is_recovered(cluster_id: str, peer: HostReport) -> bool:
     """Old directories that return together would be a majority of the cluster that was given up."""
     return cluster_id in peer.recovered_from
 
 
-def _is_succeeded(host: Host, directory: Directory, peer: Peer) -> bool:
+def _is_succeeded(host: Host, directory: Directory, peer: HostReport) -> bool:
     """Whether a peer lacks the directory's server, and has a later one at its address."""
     places = peer.members if directory.cluster_id else peer.hosts
     there = [server_id for server_id, address in places.items() if address == host.address]
     return directory.server_id not in places and max(there, default=0) > directory.server_id
 
 
-def _is_copy(host: Host, directory: Directory, peer: Peer) -> bool:
+def _is_copy(host: Host, directory: Directory, peer: HostReport) -> bool:
     """Whether a peer is connected to the directory's server at another address."""
     is_elsewhere = peer.members.get(directory.server_id, "") not in ("", host.address)
     return is_elsewhere and directory.server_id in peer.connected
@@ -359,7 +352,7 @@ def replaced_text(host: Host, directory: Directory) -> str:
     )
 
 
-def _recovered_text(host: Host, directory: Directory, peer: Peer) -> str:
+def _recovered_text(host: Host, directory: Directory, peer: HostReport) -> str:
     given_up = given_up_text(directory.server_id, directory.path, peer.address)
     return f"{given_up} Otherwise: {_renewal_text(host)}"
 
@@ -373,7 +366,7 @@ def _renewal_text(host: Host) -> str:
     )
 
 
-def _copy_text(directory: Directory, peer: Peer) -> str:
+def _copy_text(directory: Directory, peer: HostReport) -> str:
     forget = f"rayft forget-refusal {directory.path}"
     return (
         f"{directory.path} is a copy of server {directory.server_id}, which runs at "
@@ -387,7 +380,7 @@ def _copy_text(directory: Directory, peer: Peer) -> str:
 # --- An empty host --------------------------------------------------------------------------------
 
 
-def _name_mismatch(host: Host, peers: Sequence[Peer]) -> str:
+def _name_mismatch(host: Host, peers: Sequence[HostReport]) -> str:
     """Why the name keeps an empty host out of the cluster that it finds, or "".
 
     A host that an operator adds by hand only needs no other name. One that a leader would admit by
@@ -413,7 +406,7 @@ def _name_mismatch(host: Host, peers: Sequence[Peer]) -> str:
     return ""
 
 
-def _namesakes(host: Host, peers: Sequence[Peer]) -> Sequence[Peer]:
+def _namesakes(host: Host, peers: Sequence[HostReport]) -> Sequence[HostReport]:
     """The peers, except for those of a cluster that has another name than a named host."""
     if not host.cluster_name:
         return peers
@@ -422,22 +415,23 @@ def _namesakes(host: Host, peers: Sequence[Peer]) -> Sequence[Peer]:
     return [one for one in peers if one not in others and one.cluster_id not in foreign]
 
 
-def _as_founder(host: Host, peers: Sequence[Peer], listened_seconds: float) -> Decision:
+def _as_founder(host: Host, peers: Sequence[HostReport], listened_seconds: float) -> Decision:
     if host.joins:
         return Start(host.entry.server_id)
-    if doubt := _doubt(host, peers):
+    found = diagnose(peers)
+    if doubt := _doubt(host, peers, found):
         return Wait(doubt)
-    if evidence := _exchanged_text(host, peers) or _earlier_cluster(host, peers):
+    if evidence := _exchanged_text(host, peers) or _earlier_cluster(host, found):
         note = f"this host founds no cluster, and waits for its leader, because {evidence}"
         return Start(host.entry.server_id, note=note)
     return _found(host, listened_seconds)
 
 
-def _doubt(host: Host, peers: Sequence[Peer]) -> str:
+def _doubt(host: Host, peers: Sequence[HostReport], found: Diagnosis) -> str:
     """Why there may be data on a host that does not answer; "" if one with data does answer."""
-    if any(one.has_data and not one.is_silent for one in peers):
+    if any(not one.is_silent for one in found.holders):
         return ""
-    if closed := _closed(peers):
+    if closed := _closed(found):
         return (
             f"{closed} is there, but has another token or certificate, or hangs, and may have "
             "data. Give all hosts the token that is in the durability directory of a host with "
@@ -452,18 +446,18 @@ def _doubt(host: Host, peers: Sequence[Peer]) -> str:
     return ""
 
 
-def _closed(peers: Sequence[Peer]) -> str:
-    return _addresses(peer for peer in peers if peer.is_closed)
+def _closed(found: Diagnosis) -> str:
+    return _addresses(found.closed)
 
 
-def _unanswered_holders(host: Host, peers: Sequence[Peer]) -> str:
+def _unanswered_holders(host: Host, peers: Sequence[HostReport]) -> str:
     """This includes the holders that a peer has just reported, and that were not asked yet."""
     answered = {one.endpoint for one in peers if not one.is_silent}
     endpoints = (one for one in holders_after(host, peers) if one not in answered)
     return ", ".join(one.removeprefix("tcp:") for one in endpoints)
 
 
-def _as_successor(host: Host, peers: Sequence[Peer], listened_seconds: float) -> Decision:
+def _as_successor(host: Host, peers: Sequence[HostReport], listened_seconds: float) -> Decision:
     if _is_forked(peers):
         return Wait(
             f"the hosts at {_addresses(one for one in peers if one.cluster_id)} belong to "
@@ -475,15 +469,16 @@ def _as_successor(host: Host, peers: Sequence[Peer], listened_seconds: float) ->
         return _with_leader(host, max(led, key=lambda peer: peer.term))
     if exchanged := _exchanged_text(host, peers):
         return Wait(exchanged)
-    if doubt := _doubt(host, peers):
+    found = diagnose(peers)
+    if doubt := _doubt(host, peers, found):
         return Wait(doubt)
-    if evidence := _earlier_cluster(host, peers):
+    if evidence := _earlier_cluster(host, found):
         return Wait(
             f"{evidence}, but no leader. Start the other servers that have data. If most have lost "
-            "theirs, stop the one with the newest data, run rayft recover on its directory, and "
-            "start it again: the empty servers then join it"
+            "theirs, rayft status names the one on which to run rayft recover. The empty servers "
+            "then join it"
         )
-    if silent := _silent(peers):
+    if silent := _silent(found):
         return Wait(
             f"there is no answer from {silent}, which may have data. A new cluster begins only "
             "when all listed hosts run and are empty. Start them, all with the same token and "
@@ -494,11 +489,13 @@ def _as_successor(host: Host, peers: Sequence[Peer], listened_seconds: float) ->
     return _found(host, listened_seconds)
 
 
-def _is_forked(peers: Sequence[Peer]) -> bool:
-    return len({peer.cluster_id for peer in peers} - {""}) > 1
+def _is_forked(peers: Sequence[HostReport]) -> bool:
+    """Whether hosts of different clusters can serve. One that is refused for good cannot."""
+    able = (peer for peer in peers if RULES[peer.state].outlook is not Outlook.LOST)
+    return len({peer.cluster_id for peer in able} - {""}) > 1
 
 
-def _admitted_id(host: Host, peers: Sequence[Peer]) -> int:
+def _admitted_id(host: Host, peers: Sequence[HostReport]) -> int:
     """The id of a directory here that has just become a member, and has no data yet; or 0."""
     for directory in _own(host):
         if any(peer.directories.get(directory.server_id) == directory.name for peer in peers):
@@ -506,7 +503,7 @@ def _admitted_id(host: Host, peers: Sequence[Peer]) -> int:
     return 0
 
 
-def _with_leader(host: Host, peer: Peer) -> Decision:
+def _with_leader(host: Host, peer: HostReport) -> Decision:
     if host.joins and host.address not in (*peer.members.values(), *peer.hosts.values()):
         return Start(host.entry.server_id)  # it waits for ADD SERVER, as without the flag
     if not peer.members.get(peer.leader):
@@ -516,18 +513,18 @@ def _with_leader(host: Host, peer: Peer) -> Decision:
     return AskLeader(peer.leader, _recorded(peer.members), size)
 
 
-def _earlier_cluster(host: Host, peers: Sequence[Peer]) -> str:
+def _earlier_cluster(host: Host, found: Diagnosis) -> str:
     """The evidence that a cluster has been founded already, or ""."""
     if beside := _member_directories(host):
         return f"there is another server's data in {', '.join(beside)}"
-    if holders := _holders(peers):
+    if holders := _holders(found):
         return f"there is data at {holders}"
     if refused := [one.path for one in host.directories if _recorded_refusals(one)]:
         return f"a cluster has refused {', '.join(refused)} (see rayft forget-refusal)"
     return ""
 
 
-def _exchanged_text(host: Host, peers: Sequence[Peer]) -> str:
+def _exchanged_text(host: Host, peers: Sequence[HostReport]) -> str:
     """The remedy for an empty host that has the data which another listed host lacks, or ""."""
     supplied = {host.address, *(peer.address for peer in peers if peer.cluster_id)}
     listed = {one.server_id: member_address(one) for one in host.listed.members}
@@ -547,12 +544,12 @@ def _member_directories(host: Host) -> list[str]:
     return [one.path for one in host.directories if one.has_data]
 
 
-def _holders(peers: Sequence[Peer]) -> str:
-    return _addresses(peer for peer in peers if peer.has_data)
+def _holders(found: Diagnosis) -> str:
+    return _addresses(found.holders)
 
 
-def _silent(peers: Sequence[Peer]) -> str:
-    return _addresses(peer for peer in peers if peer.is_silent)
+def _silent(found: Diagnosis) -> str:
+    return _addresses(found.silent)
 
 
 def _found(host: Host, listened_seconds: float) -> Decision:
@@ -563,7 +560,7 @@ def _found(host: Host, listened_seconds: float) -> Decision:
     return Start(host.entry.server_id, bootstraps=True, note=note)
 
 
-def _addresses(peers: Iterable[Peer]) -> str:
+def _addresses(peers: Iterable[HostReport]) -> str:
     return ", ".join(peer.address for peer in peers)
 
 

@@ -1,7 +1,7 @@
-"""The channel port of a host that has no server yet (``launch/host_start.py``).
+"""The channel port of a host that runs no server: it is starting, waits, or was refused.
 
-It takes only bridged calls, with the usual proof of the token. It tells other starting hosts
-whether it has data, and the cluster that the actors which it knew at this address have died. It
+It takes only bridged calls, with the usual proof of the token. It gives callers the host's report
+(``report.py``), and tells the cluster that the actors which it knew at this address have died. It
 notes the callers that have data, and those that have another token.
 """
 
@@ -9,13 +9,15 @@ import itertools
 import socket
 import threading
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Any, Self
 
 from cachetools import TTLCache
+from msgspec import to_builtins
 
+from rayft.actors.database.hosts.report import HostReport
 from rayft.actors.database.rpc.bridge import answer_calls, bridge_secrets
 from rayft.actors.database.rpc.channels import STRANGER_SECONDS_MAX, STRANGERS_MAX
 from rayft.actors.database.rpc.connection import Connection, accept_encryption, tune
@@ -39,15 +41,15 @@ UNNAMED = "unnamed"
 class Vacancy:
     """Listens at ``host`` and ``port`` within a ``with`` block.
 
-    ``answer`` is the result of the call ``vacant_address``. The constructor raises ``OSError`` if
-    the port cannot be used.
+    ``report`` gives the answer to the call ``vacant_address``, with the host's logs if its argument
+    is true. The constructor raises ``OSError`` if the port cannot be used.
     """
 
-    def __init__(self, host: str, port: int, answer: object) -> None:
+    def __init__(self, host: str, port: int, report: Callable[[bool], HostReport]) -> None:
         family = socket.AF_INET6 if ":" in host else socket.AF_INET
         self._listener = socket.create_server((host, port), family=family, backlog=STRANGERS_MAX)
         self._listener.settimeout(_WAKE_SECONDS)
-        self.answer = answer
+        self._report = report
         self._accepted: set[socket.socket] = set()
         self._closing = threading.Event()
         self._thread = threading.Thread(target=self._accept, name="vacancy", daemon=True)
@@ -110,8 +112,11 @@ class Vacancy:
             self._callers.setdefault(caller, UNNAMED)
             return "returned", []
         if method == "vacant_address":
-            self._callers[caller] = str(arguments[0]) if arguments else ""
-            return "returned", self.answer
+            if arguments:
+                self._callers[caller] = str(arguments[0])
+            else:  # the caller only wants to know
+                self._callers.setdefault(caller, "")
+            return "returned", to_builtins(self._report(not arguments))
         return "died", None
 
     def _check_caller(self, connection: Connection, address: str) -> None:

@@ -1,6 +1,6 @@
 """Which starts of its peers a server has accepted or refused. Its announcements carry this.
 
-Only servers judge one another. A gateway takes their word (``gateway/cluster/roster.py``).
+Only servers judge one another. A gateway takes their word (``hosts/roster.py``).
 """
 
 from typing import Any, NamedTuple

@@ -20,6 +20,7 @@ from typing import Any
 
 import psutil
 import ray
+from msgspec import to_builtins
 from ray.exceptions import RayError
 
 from rayft.actors.database.execution.spill_files import SpillFiles
@@ -60,6 +61,8 @@ from rayft.actors.database.databases.catalog import Catalog
 from rayft.actors.database.execution.algorithms import engine_with_tasks
 from rayft.actors.database.execution.query_threads import SWITCH_INTERVAL_SECONDS, QueryThreads
 from rayft.actors.database.hosts.gatekeeper import SILENT_SWEEPS_MAX, Gatekeeper, foreign_text
+from rayft.actors.database.hosts.log_reports import stored_origin, with_log
+from rayft.actors.database.hosts.report import LogReport
 from rayft.actors.database.hosts.succession import Successor
 from rayft.actors.database.parts.threads import PartThreads
 from rayft.actors.database.readers.sizing import usable_cores
@@ -202,6 +205,7 @@ class ServerProcess:
             store_name(first, settings.cluster_name)
         self._cluster_name = settings.cluster_name or stored_name(first)
         self._first_ids = stored_catalog(first).cluster_ids
+        self._origin = stored_origin(self._directory.path)
         self._ids_set_aside = self._directory.ids_before_recoveries()
 
     def _open(self) -> None:
@@ -652,11 +656,26 @@ class ServerProcess:
         status[FOREIGN_SERVERS] = self._foreign_servers()
         status[CLUSTER_NAME] = self._cluster_name
         status["sightings"] += self._sightings_in_further_groups()
+        status["log"] = to_builtins(self._log_report())
         status["is_witness"] = self._assembly.is_witness
         status[BUILDING_INDEX] = BUILDING_INDEX in dict(self._progress_items())
         if self._host_report:
             status["host"] = self._host_report
         return status | {"catalog": catalog.encode()} if catalog.version else status
+
+    def _log_report(self) -> LogReport:
+        identity = self._directory.identity
+        report = LogReport(
+            identity.server_id,
+            self._settings.group,
+            str(self._directory.path.absolute()),
+            cluster_id=self._assembly.sender.cluster_id,
+            recovered_from=identity.recovered_from,
+            leader=self._assembly.core.leader,
+            origin=self._origin,
+            is_recoverable=self._assembly.machine.has_graph or self._assembly.is_witness,
+        )
+        return with_log(report, self._assembly.core.log)
 
     def _sightings_in_further_groups(self) -> list[tuple[Any, ...]]:
         """What this host's other servers have seen, since a starting host asks only this one."""

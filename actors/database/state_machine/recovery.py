@@ -21,6 +21,7 @@ servers that are added get new ones.
 import json
 import os
 import secrets
+import shutil
 from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress
@@ -28,7 +29,7 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
 from rayft.actors.base import formats
-from rayft.actors.base.errors import DirectoryRefused
+from rayft.actors.base.errors import DirectoryRefused, DiskFailure
 from rayft.actors.database.execution.database import owner_of
 from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.committed_entries import CommandAssembler
@@ -219,9 +220,26 @@ class Recovery:
             while self._disk.root.exists(folder):  # of a recovery in the same second
                 folder += "-again"
             plan = _RecoveryPlan(secrets.token_hex(16), folder, earlier)
-            self._build(plan)
-        self._swap(plan)
+            try:
+                self._build(plan)
+            except BaseException:
+                self._discard_build()
+                raise
+        try:
+            self._swap(plan)
+        except (DiskFailure, OSError) as error:
+            raise DiskFailure(
+                f"The recovery has begun, and is not finished: {error}. No data is lost. Remove "
+                f"the cause, and run the command again: rayft recover {self.path}"
+            ) from error
         return plan.cluster_id
+
+    def _discard_build(self) -> None:
+        """Remove what a failed ``_build`` has written, which may have filled the disk."""
+        with suppress(DiskFailure, OSError):  # without the plan, the other files mean nothing
+            if self._disk.root.exists(_PLAN):
+                self._disk.remove(_PLAN)
+            shutil.rmtree(self.path / RECOVERING)
 
     def _build(self, plan: _RecoveryPlan) -> None:
         """Write the recovered snapshot and log to a new folder, and the plan file last of all."""

@@ -141,6 +141,11 @@ class DataDirectory:
         return (path / _IDENTITY).is_file()
 
     @staticmethod
+    def has_lock_file(path: Path) -> bool:
+        """Whether ``lock`` would create no file there."""
+        return os.path.exists(path / _LOCK)
+
+    @staticmethod
     def began_alone(path: Path) -> bool:
         """Whether the cluster began with this server alone, whatever a coordination file says."""
         return (path / _BEGAN_ALONE).is_file()
@@ -309,8 +314,8 @@ def rolled_back_text(server_id: int) -> str:
         f"The data directory of server {server_id} is older than other servers have seen it: it "
         "was restored from a snapshot or a copy, or its disk has lost synced writes. It must not "
         "take part again, because its vote could undo acknowledged writes. "
-        f"{_replacement_text(server_id)} If no majority is left, run rayft recover on the newest "
-        "directory."
+        "Run rayft status, which names the next command. While the others have a majority: "
+        f"{_replacement_text(server_id)}"
     )
 
 
@@ -331,17 +336,27 @@ def _replacement_text(server_id: int) -> str:
     )
 
 
+def is_rolled_back(path: Path) -> bool:
+    """Whether a directory was retired for a rollback or a fork."""
+    return os.path.exists(path / ROLLED_BACK_FILE)
+
+
+def is_forked(path: Path, server_id: int) -> bool:
+    """Whether a directory was retired because the majority has left its history."""
+    with suppress(OSError, ValueError):
+        return (path / ROLLED_BACK_FILE).read_text("utf-8").strip() == forked_text(server_id)
+    return False
+
+
 def check_not_rolled_back(path: Path, server_id: int) -> None:
     """Raise ``RolledBack`` if a directory was retired for a rollback or a fork."""
-    if not os.path.exists(path / ROLLED_BACK_FILE):
-        return
-    with suppress(OSError, ValueError):
-        if (path / ROLLED_BACK_FILE).read_text("utf-8").strip() == forked_text(server_id):
-            raise RolledBack(f"{path}: {forked_text(server_id)}")
-    raise RolledBack(
-        f"{path}: {rolled_back_text(server_id)} Release 0.10.0 also retired servers that were "
-        "working; for those, see 'Disk snapshots' in the manual."
-    )
+    if is_forked(path, server_id):
+        raise RolledBack(f"{path}: {forked_text(server_id)}")
+    if is_rolled_back(path):
+        raise RolledBack(
+            f"{path}: {rolled_back_text(server_id)} Release 0.10.0 also retired servers that were "
+            "working; for those, see 'Disk snapshots' in the manual."
+        )
 
 
 @contextmanager

@@ -40,7 +40,7 @@ import psutil
 
 from rayft.actors.base.config import ConfigurationError, is_loopback, load_coordination
 from rayft.actors.base.errors import RayftError
-from rayft.actors.database.hosts.directories import WAITS
+from rayft.actors.database.hosts.directories import REPORTS, WAITS
 from rayft.actors.database.hosts.hint_files import read_hints
 from rayft.actors.database.hosts.start_decision import current_directory
 from rayft.actors.launch.help_page import program_name
@@ -84,6 +84,7 @@ class _Progress(Enum):
 
     STARTED = auto()
     STARTING = auto()
+    REFUSED = auto()  # the daemon stays, since its command reports to the other hosts
     FAILED = auto()
 
 
@@ -139,6 +140,10 @@ class DaemonFiles:
         """The running daemon's record, with ``pid`` and ``arguments``; empty until written."""
         return read_hints(self.record)
 
+    def only_reports(self) -> bool:
+        """Whether the daemon's command was refused, and only tells other hosts about its data."""
+        return any(as_text(line).startswith(REPORTS) for line in self.said().splitlines())
+
     def said(self) -> str:
         """The output of the daemon's current command so far."""
         try:
@@ -168,7 +173,8 @@ def start(always: bool, given: Sequence[str]) -> int:
     Python are saved, and those listed in RAYFT_SAVE_VARIABLES.
 
     Exit status: 0 if the server has started or was already running, 1 if it has failed or is still
-    starting. A start that fails does not change what the host starts later.
+    starting. A start that fails does not change what the host starts later. If the host's data is
+    refused, a process stays that only reports it to the other hosts, until the next start or stop.
     """
     arguments = _with_last_flags(given)
     always = always or at_boot.FLAG in arguments
@@ -181,6 +187,9 @@ def start(always: bool, given: Sequence[str]) -> int:
             file=sys.stderr,
         )
         return BAD_CONFIGURATION_STATUS
+    request = _StartRequest(plan, arguments, is_at_boot=always)
+    files = DaemonFiles.of(plan.durability_directory, plan.listed_id)
+    _end_reports(plan)
     # A running server would not return from its next boot if these flags were saved.
     directory = current_directory(plan.read_host())
     stored = directory.cluster_name if directory and directory.has_data else ""
@@ -191,9 +200,10 @@ def start(always: bool, given: Sequence[str]) -> int:
             f"ray up, run rayft config --force --name {directory.cluster_name}.",
             file=sys.stderr,
         )
+        if plan.servers[0].channel_port and not files.is_kept():
+            # It only reports. Otherwise empty hosts with the new name would begin another cluster.
+            _start_daemon(request, files)
         return BAD_CONFIGURATION_STATUS
-    request = _StartRequest(plan, arguments, is_at_boot=always)
-    files = DaemonFiles.of(plan.durability_directory, plan.listed_id)
     if not files.is_kept():
         return _start_daemon(request, files)
     _compare(files, plan.listed_id, arguments)
@@ -243,6 +253,15 @@ class _StartRequest:
                 "~/.ray/auth_token had the token of another cluster, so it was overwritten with "
                 "this cluster's token"
             )
+
+
+def _end_reports(plan: LaunchPlan) -> None:
+    """Stop the daemon of a refused server, unless that is another server of the same machine."""
+    listed = plan.listing.coordination if plan.listing else plan.coordination
+    others = {one.server_id for one in listed.members} - {plan.listed_id}
+    for server_id, files in _daemons(plan.durability_directory).items():
+        if server_id not in others and files.is_kept() and files.only_reports():
+            _stop_daemon(files)
 
 
 def _start_daemon(request: _StartRequest, files: DaemonFiles) -> int:
@@ -317,9 +336,9 @@ def _wait_and_record(
     try:
         progress = _wait_until_there(files, tuple(there), new_daemon)
     finally:
-        if progress is not _Progress.FAILED:
+        if progress in (_Progress.STARTED, _Progress.STARTING):
             request.record()
-        elif on_failure is not None:
+        elif progress is _Progress.FAILED and on_failure is not None:
             on_failure()
     return 0 if progress is _Progress.STARTED else NOT_DONE_STATUS
 
@@ -423,6 +442,8 @@ def _wait_until_there(
         for line in lines[shown:] if new_daemon is not None else ():
             print(line, flush=True)
         shown = len(lines)
+        if any(as_text(line).startswith(REPORTS) for line in lines):
+            return _Progress.REFUSED
         if any(as_text(line).startswith(there) for line in lines):
             return _Progress.STARTED
         if any(line.startswith(ENDED) for line in lines) or gone:
@@ -458,16 +479,22 @@ def stop(arguments: Sequence[str]) -> int:
         if not files.is_kept():
             print(f"server {server_id} is not running")
             continue
-        os.kill(int(files.read()["pid"]), signal.SIGTERM)
-        deadline = time.monotonic() + STOP_SECONDS_MAX + STOP_MARGIN_SECONDS
-        while files.is_kept() and time.monotonic() < deadline:
-            time.sleep(POLL_SECONDS)
+        _stop_daemon(files)
         if files.is_kept():
             print(f"server {server_id} is still stopping; see {files.log}", file=sys.stderr)
             status = NOT_DONE_STATUS
         else:
             print(f"server {server_id} has stopped")
     return status
+
+
+def _stop_daemon(files: DaemonFiles) -> None:
+    """Ask a running daemon to stop, and wait for that within a time limit."""
+    with suppress(KeyError, ProcessLookupError):  # it has just ended by itself
+        os.kill(int(files.read()["pid"]), signal.SIGTERM)
+    deadline = time.monotonic() + STOP_SECONDS_MAX + STOP_MARGIN_SECONDS
+    while files.is_kept() and time.monotonic() < deadline:
+        time.sleep(POLL_SECONDS)
 
 
 # --- The daemon -----------------------------------------------------------------------------------

@@ -196,6 +196,7 @@ ELSEWHERE = {
     ("containers.md", "update"): (1, "tests/system/kubernetes/test_guide.py"),
     ("containers.md", "volume"): (1, "tests/system/kubernetes/test_guide.py"),
     ("containers.md", "variables"): (1, "tests/project/manual/test_integrations.py"),
+    ("disks.md", "snapshots"): (2, "tests/system/hosts/test_operator_on_hosts.py"),
     ("from-kuzu.md", "library"): (1, "tests/project/manual/test_from_kuzu.py"),
     ("graph-data-science.md", "library"): (1, "tests/project/manual/test_integrations.py"),
     ("installation.md", "install"): (1, "tests/system/hosts/test_guides_on_hosts.py"),

@@ -4,6 +4,7 @@ import shutil
 
 import pytest
 
+from rayft.actors.database.hosts.directories import REPORTS
 from tests.system.cluster.running import eventually
 from tests.system.hosts import why_not
 from tests.system.hosts.database import RPC_PORT, START_SECONDS
@@ -34,10 +35,14 @@ pytestmark = [
 
 
 def is_refused(database, host, reason):
-    """Wait until a host gives this reason and ends for good, or is ready."""
-    command = database.commands[host]
+    """Wait until a host gives this reason and only reports from then on, or is ready."""
     wait_for_output(database, host, f"{reason}|ready: ")
-    return "ready: " not in command.output and command.wait(START_SECONDS) == 2
+    return "ready: " not in database.commands[host].output and only_reports(database, host)
+
+
+def only_reports(database, host):
+    wait_for_output(database, host, REPORTS)
+    return database.commands[host].process.poll() is None
 
 
 def test_a_snapshot_from_before_the_cluster_grew_serves_nobody():
@@ -83,7 +88,7 @@ def test_a_snapshot_from_before_the_cluster_grew_serves_nobody():
             return "has ended" in ended.output
 
         eventually(has_ended, "the snapshot retires", 120)
-        assert ended.wait(START_SECONDS) == 2
+        assert only_reports(database, 1)
         assert all(database.writes(host, 10) for host in (2, 3))
         assert not has_good_status(rig[2])
 
@@ -97,7 +102,7 @@ def test_a_snapshot_from_before_the_cluster_grew_serves_nobody():
         wait_for_write(database, 1)
         rig.heal()
         wait_for_output(database, 1, "has ended: .* is older than other servers have seen it")
-        assert database.commands[1].wait(START_SECONDS) == 2
+        assert only_reports(database, 1)
 
 
 def test_a_copy_and_a_directory_without_its_vote_end_for_good():
@@ -132,10 +137,11 @@ def test_an_empty_host_with_the_id_of_the_leader_disturbs_no_gateway():
         for start in range(2):  # its second incarnation is higher than the leader's
             database.serve(rig[4], server=leader)
             wait_for_output(database, 4, "no longer has its original data directory")
-            assert database.commands[4].wait(START_SECONDS) == 2
+            assert only_reports(database, 4)
             assert all(database.writes(host, 10) for host in originals)
             if not start:
                 rayft(rig[4], "forget-refusal", "rayft_data")
+                assert database.commands[4].wait(START_SECONDS) == 2
         rig[4].cut_power()
         assert all(database.writes(host, 10) for host in originals)
         assert database.rows()[leader]["bolt_address"] == database.address(leader)
@@ -181,7 +187,7 @@ def test_a_server_without_a_majority_ends_beside_its_recovered_cluster():
         list_hosts(rig[3], {3: rig[3]})
         database.serve(rig[3], "--join")
         wait_for_output(database, 1, "has ended: .* rayft recover has made")
-        assert database.commands[1].wait(START_SECONDS) == 2
+        assert only_reports(database, 1)
         wait_for_write(database, 3)
 
 

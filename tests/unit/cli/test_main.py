@@ -110,7 +110,8 @@ def test_a_start_that_does_not_heed_a_signal_is_ended() -> None:
 class AppliedLater:
     """A supervisor whose server has its log to apply."""
 
-    serves = renewal = cut_off = is_unfit = False
+    serves = renewal = cut_off = False
+    unfit_reason = ""
     verdicts: ClassVar[dict[int, dict[str, str]]] = {}
 
     def __init__(self, plan: LaunchPlan, nodes: dict[int, str], report: Any, **_: Any) -> None:

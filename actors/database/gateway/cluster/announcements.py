@@ -7,10 +7,10 @@ from functools import partial
 from cachetools import FIFOCache
 from msgspec import msgpack
 
-from rayft.actors.database.gateway.cluster.allegiance import Allegiance
-from rayft.actors.database.gateway.cluster.roster import Roster
 from rayft.actors.database.gateway.cluster.router import Router
 from rayft.actors.database.health.announcement import GroupHealth
+from rayft.actors.database.hosts.allegiance import Allegiance
+from rayft.actors.database.hosts.roster import Roster
 from rayft.actors.database.rpc.cluster_name import NO_NAME, ClusterName, speaks_for
 from rayft.actors.database.rpc.verdicts import Verdicts
 

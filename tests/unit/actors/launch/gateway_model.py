@@ -3,10 +3,10 @@
 from dataclasses import replace
 from types import SimpleNamespace
 
-from rayft.actors.database.gateway.cluster.allegiance import Allegiance
 from rayft.actors.database.gateway.cluster.announcements import Announcements
-from rayft.actors.database.gateway.cluster.roster import Roster
 from rayft.actors.database.gateway.cluster.view import ClusterView
+from rayft.actors.database.hosts.allegiance import Allegiance
+from rayft.actors.database.hosts.roster import Roster
 from rayft.actors.database.rpc.cluster_name import NO_NAME, is_foreign
 from rayft.actors.raft.ready import Role
 

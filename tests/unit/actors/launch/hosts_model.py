@@ -20,18 +20,19 @@ from rayft.actors.base.config import Coordination, Member
 from rayft.actors.base.errors import RolledBack
 from rayft.actors.database.databases.catalog import NO_GROUPS, Catalog, GroupRecord
 from rayft.actors.database.hosts import start_decision
+from rayft.actors.database.hosts.report import HostReport, TermRun
 from rayft.actors.database.hosts.rollbacks import RollbackGuard
 from rayft.actors.database.hosts.start_decision import (
     AskLeader,
     Directory,
     Host,
-    Peer,
     Refuse,
     Start,
-    as_peer,
     current_directory,
     decide,
+    own_report,
 )
+from rayft.actors.database.hosts.states import State
 from rayft.actors.database.hosts.succession import Offers, Successor, next_change
 from rayft.actors.database.rpc.cluster_name import ClusterName, is_foreign
 from rayft.actors.database.rpc.introduction import Introduction
@@ -46,6 +47,10 @@ from rayft.actors.raft.messages import AddMember
 TICK_SECONDS = 5
 CALL_TICKS = 2  # a running host calls the others this often, at worst
 STAGING = "staging"  # the name of a second cluster on the same hosts
+
+
+class Broken(AssertionError):
+    """A promise is broken."""
 
 
 def address_of(number):
@@ -72,6 +77,12 @@ class Log:
     writes: frozenset[int] = frozenset()
     members: dict[int, tuple[str, str]] = field(default_factory=dict)
     last_used_id: int = 0
+    runs: tuple[TermRun, ...] = (TermRun(0, 0),)
+
+    def in_next_term(self, *others):
+        """This log with a term that begins at its next entry, above those of ``others``."""
+        term = max(one.runs[-1].term for one in (self, *others)) + 1
+        return replace(self, runs=(*self.runs, TermRun(self.index + 1, term)))
 
     def __deepcopy__(self, _):
         return self
@@ -153,6 +164,7 @@ class Folder:
             self.address,
             is_removed=self.is_removed,
             problem="rolled back" * (ROLLED_BACK_FILE in self.files),
+            problem_state=State.ROLLED_BACK,
             cluster_name=self.cluster_name,
             refusals={
                 group: reason
@@ -188,6 +200,7 @@ class Machine:
     age: int = 0  # the ticks for which it has listened; negative while it boots
     callers: set[int] = field(default_factory=set)
     has_ended: bool = False
+    refusal: Refuse | None = None  # what it reports after it has ended
     start: Start | None = None
     folder: Folder | None = None  # the one that it runs
     process: Introduction | None = None
@@ -223,7 +236,8 @@ class Machine:
 
     @property
     def is_listening(self):
-        return self.is_on and not self.has_ended and self.age >= 0
+        is_there = not self.has_ended or (self.refusal and World.reports_refusals)
+        return bool(self.is_on and is_there and self.age >= 0)
 
     @property
     def host(self):
@@ -278,15 +292,19 @@ class Machine:
     def switch_off(self):
         self.is_on = False
         self.has_ended = False
+        self.refusal = None
         self.is_ending = False
         self.start = None
         self.folder = None
 
     def end(self):
-        """Exit. Only a host that may yet get a new id is started again."""
-        is_for_good = isinstance(decide(self.host, (), 0), Refuse)
+        """End the server. Only a host that may yet get a new id starts one again."""
         self.boot()
-        self.has_ended = is_for_good
+        self.take_refusal(decide(self.host, (), 0))
+
+    def take_refusal(self, decision):
+        self.has_ended = isinstance(decision, Refuse)
+        self.refusal = decision if self.has_ended else None
 
     def boot(self, delay=0):
         self.switch_off()
@@ -329,6 +347,7 @@ class World:
     # Rules of the servers that the model repeats, so that a test can take them out.
     votes_for_any_founder = False
     ends_given_up = True
+    reports_refusals = True
 
     def __init__(self, machines):
         self.machines = {one.number: one for one in machines}
@@ -397,21 +416,23 @@ class World:
 
     def hear_calls(self, machine):
         for other in self if machine.age >= 0 else ():
-            is_due = other.folder and (self.now + other.number) % CALL_TICKS == 0
-            is_calling = is_due and other.side == machine.side and other.folder.has_data
+            is_settled = other.folder or (other.has_ended and other.is_listening)
+            is_due = is_settled and (self.now + other.number) % CALL_TICKS == 0
+            is_calling = is_due and other.side == machine.side and other.has_data
             if is_calling and machine.address in self.known_by(other):
                 machine.callers.add(other.number)
 
     def answer(self, other):
         endpoint = f"tcp:{other.address}"
         if other.folder is None:
-            return structs.replace(as_peer(other.host), endpoint=endpoint)
+            return structs.replace(own_report(other.host, other.refusal), endpoint=endpoint)
         folder = other.folder
         log = folder.logs[0]
         quorum = self.quorum_of(other, 0)
         running = (one for one in self.connected_to(other) if other.accepts(one))
-        return Peer(
+        return HostReport(
             other.address,
+            State.RUNNING,
             has_data=bool(log.index),
             endpoint=endpoint,
             holders=() if log.index else other.visible.holders,
@@ -444,10 +465,11 @@ class World:
                 peers.append(structs.replace(peer, is_listed=is_listed, holders=holders))
             elif is_there and (is_listed or is_caller) and not machine.has_data:
                 at = endpoint * is_listed
-                peers.append(Peer(other.address, True, is_closed=True, endpoint=at))
+                peers.append(HostReport(other.address, State.CLOSED, endpoint=at))
             else:
                 at = "" if is_listed else endpoint
-                peers.append(Peer(other.address, True, not is_listed, is_listed, endpoint=at))
+                silent = HostReport(other.address, State.SILENT, has_data=not is_listed)
+                peers.append(structs.replace(silent, is_listed=is_listed, endpoint=at))
         return peers
 
     def try_start(self, machine):
@@ -466,7 +488,7 @@ class World:
             self.remember(machine, peers, decision)
         if isinstance(decision, AskLeader):
             decision = self.ask(machine, decision)
-        machine.has_ended = isinstance(decision, Refuse)
+        machine.take_refusal(decision)
         if isinstance(decision, Start):
             self.run(machine, decision)
         return machine.folder is not None
@@ -588,7 +610,8 @@ class World:
             knows = bool(machine.visible.known_data) or any(one and one.has_data for one in seen)
         else:
             owed = {one for one in machine.owed if not self.groups_of_writes[one]}
-            is_wrong = not any(one.current and owed <= one.current.logs[0].writes for one in heard)
+            able = (one.current for one in heard if one.current and not one.has_ended)
+            is_wrong = not any(owed <= one.logs[0].writes for one in able)
             knows = False
         machine.is_blind = is_wrong and not knows
         machine.knows_better = knows
@@ -747,7 +770,10 @@ class World:
 
     def lead(self, quorum):
         met = {one.folder.server_id: (one.address, one.folder.name) for one in quorum.machines}
-        quorum.commit(members=quorum.log.members | met)
+        runs = quorum.log.in_next_term(
+            *(one.folder.logs[quorum.group] for one in quorum.machines)
+        ).runs
+        quorum.commit(members=quorum.log.members | met, runs=runs)
         if self.interrupts_founding:
             self.interrupts_founding = False
             for machine in quorum.machines[1:]:
@@ -807,10 +833,31 @@ class World:
         self.quorums.append(Quorum(1, list(first.machines)))
         self.publish()
 
+    def recover(self, machine, folder, group):
+        """Do what ``rayft recover`` does, and release all hosts from the writes that it loses."""
+        log = folder.logs[group]
+        self.true_ids[group] = self.new_name()
+        folder.logs[group] = replace(
+            log,
+            cluster_id=self.true_ids[group],
+            recovered_from=(*log.recovered_from, log.cluster_id),
+            members={folder.server_id: (machine.address, folder.name)},
+        )
+        if not group:
+            folder.files.clear()
+            folder.sightings = ()
+            folder.is_removed = False
+            for one in self.folders:
+                one.witnessed.pop(folder.name, None)
+        for one in self:
+            one.owed -= {n for n in one.owed if self.groups_of_writes[n] == group} - log.writes
+
     def write(self, quorum):
         number = len(self.groups_of_writes)
         self.groups_of_writes[number] = quorum.group
-        quorum.commit(writes=quorum.log.writes | {number})
+        *earlier, run = quorum.log.runs
+        run = structs.replace(run, checksum=run.checksum or number + 1)
+        quorum.commit(writes=quorum.log.writes | {number}, runs=(*earlier, run))
         quorum.note_progress()
         log = quorum.log
         for machine in () if quorum.leader.cluster_name == STAGING else self:

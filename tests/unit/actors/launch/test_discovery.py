@@ -134,6 +134,19 @@ def test_a_host_is_found_at_the_port_that_it_announced_before_a_restart(
     assert found.servers() == {2, 3}  # another server answers at the port of the fourth
 
 
+@pytest.mark.parametrize(("address", "expected"), [("two:7001", {5}), ("two:7002", set())])
+def test_a_replacement_is_found_at_the_address_of_a_listed_id(monkeypatch, address, expected):
+    answer = Future()
+    answer.set_result([Introduction("server", 5, 1, None, address=address)])
+    method = SimpleNamespace(remote=lambda *_: SimpleNamespace(future=lambda: answer))
+    port = SimpleNamespace(vacant_address=Mock(), introductions=method)
+    monkeypatch.setattr(discovery, "RemoteActor", lambda _: port)
+    monkeypatch.setattr(Discovery, "tell", lambda *_: None)
+    found = Discovery(list, print, "tcp:one:17001")
+    found.find({2: "two:7001"}, ask_ray=False, checks_ports=True)
+    assert found.servers() == expected
+
+
 @pytest.mark.parametrize("content", ["", "[]", '{"2": null}', '{"x": 1}'])
 def test_a_damaged_file_of_ports_leaves_the_flag_and_the_default(
     content: str, tmp_path: Path

@@ -1,4 +1,4 @@
-"""Draws what operators do to hosts and volumes, and checks four promises after each step.
+"""Draws what operators do to hosts and volumes, and checks these promises after each step.
 
 1. No host serves without a write that it or its cluster has acknowledged, apart from what a
    recovery has declared lost.
@@ -7,22 +7,27 @@
 3. ``status`` succeeds only if all is well, which includes that a power cut would do no harm.
 4. A host of a cluster with another name never becomes a member.
 
+After a sequence, the operator also does what ``status`` prints (``status_model.py``):
+
+5. That loses no write that a reachable host had, and neither does any ``recover`` that goes on
+   without ``--discard-newer``. If all hosts can be reached, the cluster then takes writes.
+
 Each rule is also taken out in turn, and some sequence must then break a promise. A
 failure names its seed and its steps; ``play(seed)`` repeats it.
 """
 
 import random
 from copy import deepcopy
-from dataclasses import replace
 
 import pytest
 from gateway_model import Gateway
-from hosts_model import STAGING, Log, Machine, Volume, World, listing
+from hosts_model import STAGING, Broken, Log, Machine, Volume, World, listing
 from msgspec import structs
+from status_model import check_recoveries, follow_status
 
 from rayft.actors.base.config import Coordination, Member
-from rayft.actors.database.gateway.cluster.roster import Roster
-from rayft.actors.database.hosts import start_decision
+from rayft.actors.database.hosts import diagnosis, log_comparison, next_step, start_decision
+from rayft.actors.database.hosts.roster import Roster
 from rayft.actors.database.hosts.start_decision import Refuse, Start, decide
 from rayft.actors.launch import group_plans
 
@@ -31,10 +36,6 @@ pytestmark = pytest.mark.extended(needs="generated cases")
 SEEDS = 400
 STEPS = 14
 SPARE = 4  # the number of a host that is no member's at first
-
-
-class Broken(AssertionError):
-    """A promise is broken."""
 
 
 class Operator:
@@ -245,6 +246,18 @@ class Operator:
                 self.world.folders += machine.volume
         self.reboot(machines)
 
+    def restore_each(self, machines):
+        """Put these hosts back to snapshots, and boot them at different times."""
+        self.switch_off(machines)
+        for machine in machines:
+            self.restore_snapshots([machine])
+            if self.rng.random() < 0.5:
+                self.world.settle()
+
+    def write(self):
+        for quorum in self.world.quorums:
+            self.world.write(quorum)
+
     def delay_volumes(self, machines):
         for machine in machines:
             machine.is_mounted = False
@@ -296,21 +309,7 @@ class Operator:
             if log.cluster_id and group not in working and self.rng.random() < 0.8:
                 world.is_forked |= log.cluster_id != world.true_ids[group]
                 world.is_forked |= any(one.group == group for one in world.quorums)
-                world.true_ids[group] = world.new_name()
-                folder.logs[group] = replace(
-                    log,
-                    cluster_id=world.true_ids[group],
-                    recovered_from=(*log.recovered_from, log.cluster_id),
-                    members={folder.server_id: (machine.address, folder.name)},
-                )
-                if not group:
-                    folder.files.clear()
-                    folder.sightings = ()
-                    folder.is_removed = False
-                    for one in world.folders:
-                        one.witnessed.pop(folder.name, None)
-                for one in world:
-                    one.owed -= self.of_group(one.owed, group) - log.writes
+                world.recover(machine, folder, group)
         self.boot([machine])
 
     def choose_side(self, _):
@@ -371,8 +370,7 @@ class Operator:
         self.check_writes()
         self.check_majorities()
         self.check_status()
-        for quorum in self.world.quorums:
-            self.world.write(quorum)
+        self.write()
 
     def check_gateways(self):
         """Each host of a majority sends writes to that majority's leader, also after a fork."""
@@ -538,6 +536,44 @@ def test_no_sequence_breaks_a_promise():
         play(seed)
 
 
+def play_and_follow(seed):
+    """Cause a disaster while clients write, and then follow ``status``. Return what was typed."""
+    operator = Operator(seed)
+    world = operator.world
+    rng = operator.rng
+    mishaps = [operator.restore_each, operator.restore_each, operator.switch_off]
+    mishaps += [operator.lose_volumes, operator.partition, operator.cut_power, operator.reboot]
+    mishaps += [operator.delay_volumes, operator.swap_volumes, operator.change_tokens]
+    try:
+        operator.mend(())
+        if operator.wants_groups and world.quorums:
+            world.create_group(world.quorums[0])
+        for machine in rng.sample(operator.hosts, len(operator.hosts)):
+            operator.write()
+            operator.take_snapshots([machine] if rng.random() < 0.5 else operator.hosts)
+        for _ in range(rng.randint(1, 3)):
+            operator.write()
+            mishap = rng.choice(mishaps)
+            machines = operator.some()
+            operator.story.append(f"{mishap.__name__} {[one.number for one in machines]}")
+            mishap(machines)
+            world.settle()
+            check_recoveries(world)
+        if rng.random() < 0.7:
+            operator.story.append("the network heals")
+            operator.partition([])
+            world.settle()
+        return follow_status(world, operator.hosts, rng, operator.story)
+    except Broken as error:
+        raise Broken(f"{error} (seed {seed}: {'; '.join(operator.story)})") from None
+
+
+def test_following_status_loses_no_write():
+    typed = " ".join(line for seed in range(SEEDS) for line in play_and_follow(seed))
+    for command in ("rayft recover", "rayft start", "rayft stop", "mount", "mv"):
+        assert command in typed, f"no sequence has led to {command}"
+
+
 def nothing(*_):
     return ()
 
@@ -601,3 +637,28 @@ def test_each_rule_is_needed(monkeypatch, mutation):
         return False
 
     assert any(map(breaks_promise, [*RARE_SEEDS.get(mutation, ()), *range(SEEDS)]))
+
+
+def by_raft_alone(log, other):
+    return log_comparison.Surplus(other.last_index, int(log.end > other.end))
+
+
+# Each takes a rule of ``status`` or ``recover`` out.
+OPERATOR_MUTATIONS = {
+    "a refused host ends before it tells anybody": (World, "reports_refusals", False),
+    "newer data is ignored": (diagnosis, "_newer_than", lambda *_: []),
+    "the higher term has the newer data": (diagnosis, "surplus", by_raft_alone),
+    "a majority goes on without a refused host's writes": (next_step, "_save_newer_data", nothing),
+}
+
+
+@pytest.mark.parametrize("mutation", OPERATOR_MUTATIONS)
+def test_each_rule_for_the_operator_is_needed(monkeypatch, mutation):
+    monkeypatch.setattr(*OPERATOR_MUTATIONS[mutation])
+    with pytest.raises(Broken, match=r"^5: .* (loses|lacks) the writes"):
+        for seed in range(SEEDS):
+            try:
+                play_and_follow(seed)
+            except Broken as error:
+                if "the writes" in str(error):
+                    raise

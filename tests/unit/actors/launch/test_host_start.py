@@ -5,7 +5,7 @@ import os
 import shutil
 import socket
 import threading
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from math import inf
 from types import SimpleNamespace
@@ -17,18 +17,21 @@ from msgspec import structs
 from rayft.actors.base.errors import DirectoryRefused
 from rayft.actors.database.hosts import start_decision, vacancy, volumes
 from rayft.actors.database.hosts.hint_files import remember_members
+from rayft.actors.database.hosts.report import HostReport
 from rayft.actors.database.hosts.start_decision import (
     AskLeader,
-    Peer,
     Refuse,
     Start,
     Wait,
-    as_peer,
     decide,
+    own_report,
 )
-from rayft.actors.database.rpc.bridge import RemoteActor
+from rayft.actors.database.hosts.states import State
+from rayft.actors.database.hosts.survey import ask, ask_hosts
+from rayft.actors.database.rpc.bridge import RemoteActor, bridge_secrets
 from rayft.actors.database.storage.data_directory import DataDirectory
-from rayft.actors.database.storage.start_records import store_name
+from rayft.actors.database.storage.start_records import store_name, store_refusal
+from rayft.actors.database.storage.starts_file import Sighting, StoredStarts
 from rayft.actors.launch import host_start, ray_node
 from rayft.actors.launch.host_start import HostStart
 from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, plan_launch, read_options
@@ -133,8 +136,10 @@ def test_a_directory_is_refused_for_good_beside_its_recovered_cluster(hosts, cap
     assert hosts.start(3).wait().server_id == 3
     with pytest.raises(DirectoryRefused, match="db-3:7001 runs a cluster that rayft recover"):
         early.confirm(start)
+    shutdown = Shutdown()
+    monkeypatch.setattr(HostStart, "_is_repaired", lambda *_: True)
     with pytest.raises(SystemExit) as end:
-        _decide_start(hosts.plan(2), Shutdown(), NextStart([], {}), None)
+        _decide_start(hosts.plan(2), shutdown, NextStart([], {}), None)
     assert end.value.code == BAD_CONFIGURATION_STATUS
     assert "has its outdated data" in capsys.readouterr().err
 
@@ -245,7 +250,7 @@ def test_another_program_at_the_default_port_delays_a_founding_only_until_its_ho
 def test_an_empty_host_joins_by_name(hosts, own, theirs, is_listed, flags, expected):
     flags = [*flags, *[f"--cluster_name={own}"] * bool(own)]
     host = hosts.plan(1, (1, 2), *flags).read_host()
-    member = Peer("db-2:7001", has_data=True, is_listed=is_listed, cluster_id=OLD, leader=2)
+    member = HostReport("db-2:7001", has_data=True, is_listed=is_listed, cluster_id=OLD, leader=2)
     member = structs.replace(member, cluster_name=theirs, members={2: "db-2:7001"})
     assert isinstance(decide(host, [member], inf), expected)
 
@@ -256,7 +261,7 @@ def test_a_directory_keeps_its_name(hosts, flag, expected):
     store_name(hosts.root / "1/server_1", "a")
     host = hosts.plan(1, (1, 2, 3), *[f"--cluster_name={flag}"] * bool(flag)).read_host()
     assert isinstance(decide(host, (), inf), expected)
-    assert as_peer(host).cluster_name == (flag or "a")
+    assert own_report(host).cluster_name == "a"
 
 
 def test_a_recovered_group_withholds_only_its_own_directory(hosts):
@@ -285,7 +290,7 @@ def test_only_its_own_cluster_can_outdate_a_directory(
     hosts, cluster_id, members, connected, refusal
 ):
     hosts.give_data(1, OLD)
-    peer = Peer("db-2:7001", cluster_id=cluster_id, members=members, connected=connected)
+    peer = HostReport("db-2:7001", cluster_id=cluster_id, members=members, connected=connected)
     decision = decide(hosts.plan(1).read_host(), [peer], 0)
     assert isinstance(decision, Refuse if refusal else Start)
     assert not refusal or (refusal in decision.reason and decision.is_lasting)
@@ -295,7 +300,7 @@ def test_a_move_waits_until_its_peers_have_noticed_the_originals_end(hosts, monk
     hosts.give_data(1, OLD)
     monkeypatch.setattr(start_decision, "LISTEN_SECONDS", 3600)
     answers = [
-        [Peer("db-2:7001", cluster_id=OLD, members={1: "db-9:7001"}, connected=connected)]
+        [HostReport("db-2:7001", cluster_id=OLD, members={1: "db-9:7001"}, connected=connected)]
         for connected in ((1,), (1,), ())
     ]
     monkeypatch.setattr(HostStart, "_survey", lambda *_: answers.pop(0))
@@ -366,11 +371,92 @@ def test_an_empty_host_waits_only_for_a_volume_that_it_has_used(hosts, tmp_path,
 def test_hosts_with_exchanged_volumes_are_not_told_to_recover(hosts, is_exchanged):
     hosts.give_data(1, OLD, server_id=2)
     peers = [
-        Peer("db-2:7001", has_data=True, cluster_id="" if is_exchanged else OLD),
-        Peer("db-3:7001", has_data=True, cluster_id=OLD),
+        HostReport("db-2:7001", has_data=True, cluster_id="" if is_exchanged else OLD),
+        HostReport("db-3:7001", has_data=True, cluster_id=OLD),
     ]
     reason = decide(hosts.plan(1, (1, 2, 3), "--replace_if_empty").read_host(), peers, 0).reason
     assert ("exchange those back" in reason) is is_exchanged
     assert ("rayft recover" in reason) is not is_exchanged
     note = decide(hosts.plan(1).read_host(), peers, 0).note
     assert ("exchange those back" in note) is is_exchanged
+
+
+@contextmanager
+def refused(hosts, number, *flags):
+    """Keep a refused host reporting. This yields its thread, once it has called the others."""
+    stopped = threading.Event()
+    host = HostStart(hosts.plan(number, (1, 2, 3), *flags), stopped, print)
+    hosts.stack.callback(host.close)
+    with pytest.raises(DirectoryRefused) as refusal:
+        host.wait()
+    thread = threading.Thread(target=host.report_refusal, args=(str(refusal.value),))
+    thread.start()
+    try:
+        yield thread
+    finally:
+        stopped.set()
+        thread.join()
+
+
+def report_of(hosts, number):
+    endpoint = f"tcp:127.0.0.1:{hosts.ports[number]}"
+    (report,) = ask_hosts({f"db-{number}:7001": [endpoint]}, (), 120)
+    return report
+
+
+@pytest.mark.parametrize("flags", [(), ("--replace_if_empty",)])
+def test_a_host_that_refuses_a_name_is_not_absent(hosts, flags):
+    hosts.give_data(3, OLD)
+    store_name(hosts.root / "3/server_3", "first")
+    with refused(hosts, 3, "--cluster_name=second", *flags):
+        empty = hosts.start(1, (1, 2, 3), "--cluster_name=second", *flags)
+        empty._listen()
+        assert "db-3:7001 has another" in decision_of(empty).reason
+        report = report_of(hosts, 3)
+    assert (report.state, report.cluster_name) == (State.MISNAMED, "first")
+    assert [(log.cluster_id, log.state) for log in report.logs] == [(OLD, State.MISNAMED)]
+
+
+def test_only_a_caller_with_the_token_reads_a_report(hosts, monkeypatch):
+    assert report_of(hosts, 3) == HostReport("db-3:7001", State.SILENT)
+    hosts.give_data(3, OLD)
+    (hosts.root / "3/server_3/rolled-back").write_text("older")
+    monkeypatch.setattr(vacancy, "bridge_secrets", lambda: [b"another"])
+    with refused(hosts, 3):
+        assert report_of(hosts, 3) == HostReport("db-3:7001", State.CLOSED)
+        monkeypatch.setattr(vacancy, "bridge_secrets", bridge_secrets)
+        assert report_of(hosts, 3).state is State.ROLLED_BACK
+
+
+def test_a_report_ends_when_its_refusal_is_taken_back(hosts):
+    hosts.give_data(1, OLD)
+    store_refusal(hosts.root / "1/server_1", OLD, "It is a copy.")
+    with refused(hosts, 1) as thread:
+        assert report_of(hosts, 1).state is State.OUTDATED
+        assert thread.is_alive()
+        assert forget(hosts.root / "1").exit_code == 0
+        thread.join(120)
+        assert not thread.is_alive()
+
+
+def test_a_refusal_is_forgotten_whole_or_not_at_all(hosts):
+    hosts.give_data(1, OLD)
+    directory = hosts.root / "1/server_1"
+    store_refusal(directory, OLD, "It is a copy.")
+    store_name(directory, "first")
+    (directory / "cluster-name.forgotten/in the way").mkdir(parents=True)
+    before = hosts.plan(1).read_host()
+    assert "Nothing was changed" in forget(hosts.root / "1").output
+    assert hosts.plan(1).read_host() == before
+
+
+def test_the_last_release_can_read_an_answer(hosts):
+    """It copies these fields from a dict, and puts the sightings into a set."""
+    hosts.give_data(1, OLD)
+    sighting = Sighting(2, "0" * 16, 1, "start", 5)
+    (hosts.root / "1/server_1/starts").write_bytes(StoredStarts("", [], [sighting]).encode())
+    remember_members(hosts.root / "1/server_1", {1: "db-1:7001"})
+    hosts.start(1)._listen()
+    answer = ask(f"tcp:127.0.0.1:{hosts.ports[1]}", "").vacant.result(120)
+    assert (answer["address"], answer["has_data"], answer["cluster_id"]) == ("db-1:7001", True, OLD)
+    assert (set(answer["sightings"]), answer["members"]) == ({sighting}, {1: "db-1:7001"})

@@ -104,7 +104,7 @@ def test_a_host_tries_an_unfit_directory_only_once(tmp_path, monkeypatch, refusa
     monkeypatch.setattr(supervisor.stopping, "wait", lambda _: supervisor.stopping.is_set())
     maker = MagicMock(side_effect=[refusal("why"), None])
     supervisor._try_to_make(maker, plan.servers[0], 0.0)
-    assert (maker.call_count, supervisor.is_unfit) == (tries, tries == 1)
+    assert (maker.call_count, bool(supervisor.unfit_reason)) == (tries, tries == 1)
 
 
 def test_members_without_an_address_are_where_the_file_says(tmp_path: Path) -> None:

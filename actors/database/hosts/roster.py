@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field
 
 from rayft.actors.base import formats
-from rayft.actors.database.gateway.cluster.allegiance import Allegiance
+from rayft.actors.database.hosts.allegiance import Allegiance
 from rayft.actors.database.rpc.cluster_name import ClusterName, is_foreign
 from rayft.actors.database.rpc.introduction import Introduction, Life
 from rayft.actors.database.rpc.verdicts import StartName, Verdicts

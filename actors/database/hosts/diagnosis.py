@@ -1,0 +1,180 @@
+"""The one decision about a cluster: a pure function of its hosts' reports.
+
+``diagnose`` says which hosts have data, in which state each member is, whether the group works,
+where its newest data is, and what an operator does next. Three callers decide from that:
+
+* ``rayft status`` prints the members and the next step.
+* ``rayft recover`` refuses beside a working group, and beside data that its directory lacks.
+* An empty host bootstraps no cluster while another has data, or may have (``start_decision.py``).
+
+Nothing here acts. The next step is only printed.
+"""
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from msgspec import Struct
+
+from rayft.actors.database.hosts.log_comparison import Surplus, surplus
+from rayft.actors.database.hosts.report import ConfiguredMember, HostReport, LogReport, Replica
+from rayft.actors.database.hosts.states import RULES, Outlook, State
+from rayft.actors.raft.quorum import majority
+
+
+class MemberState(Struct, frozen=True):
+    """A member of the newest configuration, and what is known of it."""
+
+    member: ConfiguredMember
+    host: HostReport
+    log: LogReport | None  # None if its directory was not found, or its host has not described it
+    state: State
+
+    @property
+    def server_id(self) -> int:
+        return self.member.server_id
+
+    @property
+    def outlook(self) -> Outlook:
+        return RULES[self.state].outlook
+
+    @property
+    def reason(self) -> str:
+        return (self.log and self.log.reason) or self.host.reason
+
+
+class NewerData(NamedTuple):
+    """A replica, and the entries by which it is ahead of another."""
+
+    replica: Replica
+    surplus: Surplus
+
+
+class Diagnosis(Struct, frozen=True):
+    """What the reports say about one Raft group of one cluster."""
+
+    group: int
+    holders: tuple[HostReport, ...]  # the hosts that have data of any cluster, or have had
+    silent: tuple[HostReport, ...]  # the hosts that have given no answer
+    replicas: tuple[Replica, ...]  # the logs of this cluster
+    successors: tuple[Replica, ...]  # the logs of clusters that were recovered from it
+    members: tuple[MemberState, ...]
+
+    @property
+    def closed(self) -> tuple[HostReport, ...]:
+        """The silent hosts that accept connections."""
+        return tuple(one for one in self.silent if one.is_closed)
+
+    @property
+    def leaders(self) -> set[int]:
+        """The leaders that the running servers name."""
+        return {one.log.leader for one in self.replicas} - {0}
+
+    @property
+    def last_used_id(self) -> int:
+        logs = (one.log for one in (*self.replicas, *self.successors))
+        used = (max(log.last_used_id, log.server_id) for log in logs)
+        return max([0, *used, *(one.server_id for one in self.members)])
+
+    def members_with(self, *outlooks: Outlook) -> list[MemberState]:
+        return [one for one in self.members if one.outlook in outlooks]
+
+    def is_majority(self, members: Sequence[MemberState]) -> bool:
+        voter_count = sum(one.member.votes for one in self.members)
+        return sum(one.member.votes for one in members) >= majority(max(voter_count, 1))
+
+    def newer_than(self, log: LogReport) -> list[NewerData]:
+        """The replicas with entries that ``log`` lacks, beginning with the one that has most."""
+        return _newer_than(log, (*self.replicas, *self.successors))
+
+    @property
+    def newest(self) -> Replica | None:
+        """The replica from which a recovery loses least; None if none can be recovered."""
+        candidates = [one for one in self.replicas if one.log.is_recoverable]
+        if self.group:  # a host starts no further server while its first one is refused
+            startable = [
+                one for one in candidates if RULES[one.host.state].outlook is not Outlook.LOST
+            ]
+            candidates = startable or candidates
+        return _newest(candidates, self.replicas)
+
+
+def diagnose(reports: Sequence[HostReport], cluster_id: str = "", group: int = 0) -> Diagnosis:
+    """Judge one group of a cluster. Without ``cluster_id``, that is the first one with a log."""
+    logs = [Replica(host, log) for host in reports for log in host.logs if log.group == group]
+    logs = [one for one in logs if one.log.cluster_id]
+    cluster_id = cluster_id or next((one.log.cluster_id for one in logs), "")
+    replicas = [one for one in logs if one.log.cluster_id == cluster_id]
+    # A leader has the configuration in force, even if a server that it has left has a longer log.
+    leading = [one for one in replicas if one.log.leader == one.log.server_id]
+    configured = _newest(leading or [one for one in replicas if one.log.members], replicas)
+    members = configured.log.members if configured else ()
+    return Diagnosis(
+        group,
+        holders=tuple(one for one in reports if one.has_data),
+        silent=tuple(one for one in reports if one.is_silent),
+        replicas=tuple(replicas),
+        successors=tuple(one for one in logs if cluster_id in one.log.recovered_from),
+        members=tuple(_member_state(one, replicas, reports) for one in members),
+    )
+
+
+def _newer_than(log: LogReport, replicas: Sequence[Replica]) -> list[NewerData]:
+    found = (NewerData(one, surplus(one.log, log)) for one in replicas)
+    newer = [one for one in found if one.surplus.entry_count]
+    return sorted(newer, key=lambda one: -one.surplus.entry_count)
+
+
+def _newest(candidates: Sequence[Replica], replicas: Sequence[Replica]) -> Replica | None:
+    """The candidate that lacks the fewest entries. All callers choose the same among equals."""
+
+    def rank(candidate: Replica) -> tuple[int, bool, int, int, int]:
+        log = candidate.log
+        lacking = max((one.surplus.entry_count for one in _newer_than(log, replicas)), default=0)
+        is_lost = RULES[log.state].outlook is Outlook.LOST
+        return lacking, is_lost, -log.last_term, -log.last_index, log.server_id
+
+    return min(candidates, key=rank, default=None)
+
+
+def _member_state(
+    member: ConfiguredMember, replicas: Sequence[Replica], reports: Sequence[HostReport]
+) -> MemberState:
+    """Find a member by its directory, since it may have moved, or else by its address."""
+
+    def rank(replica: Replica) -> tuple[bool, bool, bool]:
+        state = replica.log.state
+        is_elsewhere = replica.host.address != member.address
+        return state is not State.RUNNING, is_elsewhere, state is State.STOPPED
+
+    own = [one for one in replicas if one.log.server_id == member.server_id]
+    there = [one for one in reports if _is_host_of(one, member)]
+    host = min(there, key=lambda one: one.is_silent, default=None)
+    if own:
+        replica = min(own, key=rank)
+        # A refused copy on another host says nothing about the original.
+        is_copy = replica.log.state is State.OUTDATED and replica.host not in there
+        if not (is_copy and host):
+            return MemberState(member, replica.host, replica.log, replica.log.state)
+    if host is None:
+        return MemberState(member, HostReport(member.address, State.SILENT), None, State.SILENT)
+    return MemberState(member, host, None, _state_without_log(member, host))
+
+
+def _is_host_of(host: HostReport, member: ConfiguredMember) -> bool:
+    """A report without an address is that of a machine with several servers."""
+    if host.address:
+        return host.address == member.address
+    return any(log.server_id == member.server_id for log in host.logs)
+
+
+def _state_without_log(member: ConfiguredMember, host: HostReport) -> State:
+    """The state of a member whose host answers for its address, but reports no log of it."""
+    if RULES[host.state].outlook is Outlook.UNKNOWN or host.state is State.DAMAGED:
+        return host.state
+    if host.state is State.STARTING and host.has_data and not host.logs:
+        return State.STARTING  # it runs release 0.13.0
+    for log in host.logs:
+        is_new = (log.server_id, log.state, log.cluster_id) == (member.server_id, State.RUNNING, "")
+        if is_new and (log.last_index or not member.votes):
+            return State.STARTING  # it has yet to apply the entry with the cluster's id
+    return State.EMPTY

@@ -1,0 +1,319 @@
+"""Chooses what an operator does next about a group that is not whole, from its diagnosis.
+
+The order protects data. A recovery is advised only when every member has reported, and only for the
+replica that lacks least. No step deletes a directory, or has the flag that discards newer data.
+"""
+
+from collections.abc import Iterable, Sequence
+from pathlib import PurePath
+from shlex import quote
+
+from msgspec import Struct, structs
+
+from rayft.actors.base.addresses import join_host_port, parse_address
+from rayft.actors.base.config import is_loopback
+from rayft.actors.database.hosts.diagnosis import Diagnosis, MemberState, NewerData
+from rayft.actors.database.hosts.report import HostReport, LogReport, Replica
+from rayft.actors.database.hosts.states import RULES, START, Outlook, State
+
+STOP = "rayft stop"
+STATUS = "rayft status"
+
+
+class Command(Struct, frozen=True):
+    """A line for the shell of one host."""
+
+    host: str  # its name or IP address; empty for any host that reaches the cluster
+    line: str
+
+
+class Step(Struct, frozen=True):
+    """What to do next. It has one command, unless servers must be stopped for a recovery."""
+
+    explanation: str
+    commands: tuple[Command, ...] = ()
+    if_lost: Step | None = None  # what to do instead, if the host can never come back
+    # Whether it only adds to a group that works. Such a step may set a host's directories aside.
+    can_wait: bool = False
+
+    def lines(self) -> list[str]:
+        """The step as ``rayft status`` prints it."""
+        lines = [f"Next: {self.explanation}", *self._command_lines()]
+        if self.if_lost is not None:
+            lines += [self.if_lost.explanation, *self.if_lost._command_lines()]
+        return lines
+
+    def _command_lines(self) -> list[str]:
+        return [f"  on {one.host or 'any host'}: {one.line}" for one in self.commands]
+
+
+def next_step(found: Diagnosis) -> Step | None:
+    """The next step for a group; None if all its members run, and one of them leads."""
+    if found.successors and not found.leaders and (step := _follow_recovery(found)):
+        return step
+    if step := _save_newer_data(found):
+        return step
+    if not found.leaders:
+        return _regain_majority(found)
+    step = _complete(found)
+    return step and structs.replace(step, can_wait=True)
+
+
+def first_of(steps: Iterable[Step | None]) -> Step | None:
+    """The one next step for a cluster, given those of its groups in their order."""
+    return min(filter(None, steps), key=lambda step: step.can_wait, default=None)
+
+
+def member_text(member: MemberState) -> str:
+    """Say in which state a member is, and where its log ends. It continues "server 3"."""
+    text = RULES[member.state].description
+    if member.log is not None and member.log.last_index:
+        text += f"; its log ends at {end_text(member.log)}"
+    return text
+
+
+def end_text(log: LogReport) -> str:
+    term = f" of term {log.last_term}" if log.last_term else ""
+    return f"entry {log.last_index}{term}"
+
+
+def newer_text(newer: NewerData) -> str:
+    """Name a replica, and count the entries by which it is ahead."""
+    count = newer.surplus.entry_count
+    entries = "1 log entry" if count == 1 else f"{count:,} log entries"
+    return f"{_named(newer.replica)} has {entries}"
+
+
+def recovery_command(replica: Replica) -> Command:
+    """The command that recovers a replica, and stops its server first if that is needed."""
+    path = quote(replica.log.path) if replica.log.path else f"DATA/server_{replica.log.server_id}"
+    recover = f"rayft recover {path}"
+    is_running = RULES[replica.host.state].outlook is Outlook.VOTES
+    if _is_local(replica.host):
+        return Command("the servers' machine", recover)
+    return Command(_host_of(replica.host), f"{STOP} && " * is_running + f"{recover} && {START}")
+
+
+def _follow_recovery(found: Diagnosis) -> Step | None:
+    """Start the recovered cluster, or move a host of the old one into it."""
+    usable = [one for one in found.successors if RULES[one.log.state].outlook is not Outlook.LOST]
+    if not usable:
+        return None
+    successor = min(usable, key=lambda one: (not one.log.leader, one.log.server_id))
+    explanation = f"This cluster was recovered, and goes on with {_named(successor)}."
+    explanation += _left_out_text(found, usable)
+    rule = RULES[successor.log.state]
+    if rule.outlook is not Outlook.VOTES:
+        return Step(f"{explanation} {rule.remedy}", _on(successor.host, rule.command))
+    joined = {successor.host.address, *(one.address for one in successor.log.members)}
+    left = found.members_with(Outlook.LOST, Outlook.VOTES)
+    old = next((one for one in left if one.member.address not in joined), None)
+    if old is None or not successor.log.leader:
+        return Step(explanation, _on(successor.host, STATUS), can_wait=True)
+    if successor.host.address not in old.host.seeds:  # once empty, it would not find that server
+        old = structs.replace(old, host=structs.replace(old.host, replaces=False))
+    step = _renewal(found, old, is_member=False)
+    commands = (Command(one.host or _host_of(successor.host), one.line) for one in step.commands)
+    return Step(f"{explanation} {step.explanation}", tuple(commands), can_wait=True)
+
+
+def _left_out_text(found: Diagnosis, successors: Sequence[Replica]) -> str:
+    """Say which replica has entries that the recovery has left out, after a space; or ""."""
+    for origin in filter(None, (one.log.origin for one in successors)):
+        for newer in found.newer_than(origin):
+            if newer.replica.log.cluster_id == origin.cluster_id:
+                return (
+                    f" But {newer_text(newer)} that the recovery has left out. {_keep_text(newer)} "
+                    "To go back to that data instead, stop the recovered cluster, and run rayft "
+                    "recover on that directory."
+                )
+    return ""
+
+
+def _keep_text(newer: NewerData) -> str:
+    return (
+        f"Keep {newer.replica.log.path}: rayft recover --copy makes a separate cluster of a copy "
+        "of it, where you can read those writes."
+    )
+
+
+def _save_newer_data(found: Diagnosis) -> Step | None:
+    """Recover a refused replica that has all entries of the others, which go on without some."""
+    newest = found.newest
+    if newest is None or RULES[newest.log.state].outlook is not Outlook.LOST:
+        return None
+    is_member = any(one.log is newest.log for one in found.members)
+    voting = found.members_with(Outlook.VOTES)
+    can_work = found.leaders or found.is_majority(voting)
+    if not (is_member and can_work) or found.newer_than(newest.log):
+        return None
+    logs = [one.log for one in voting if one.log]
+    if not logs or not all(found.newer_than(log) for log in logs):
+        return None
+    lacking = min((found.newer_than(log)[0] for log in logs), key=lambda one: one.surplus[1])
+    stops = [command for one in voting for command in _on(one.host, STOP)]
+    return Step(
+        f"{_capitalized(newer_text(lacking))} that the running servers lack, and they have no "
+        "writes of their own yet. Keep the clients away, stop those servers, and recover from it.",
+        (*stops, recovery_command(newest)),
+    )
+
+
+def _complete(found: Diagnosis) -> Step | None:
+    """Bring back one member of a group that has a leader."""
+    for member in found.members_with(Outlook.RETURNS, Outlook.UNKNOWN):
+        renewal = _renewal(found, member, is_member=True)
+        otherwise = f"If its data is lost for good: {renewal.explanation}"
+        if_lost = structs.replace(renewal, explanation=otherwise)
+        return _remedy(member, if_lost if member.outlook is Outlook.UNKNOWN else None)
+    for member in found.members_with(Outlook.LOST):
+        step = _renewal(found, member, is_member=True)
+        texts = [_sentence(member), _kept_text(found, member), step.explanation]
+        return structs.replace(step, explanation=" ".join(filter(None, texts)))
+    for member in found.members:
+        if member.state is State.STARTING:
+            return Step(f"{_sentence(member)} Wait for it.", (Command("", STATUS),))
+    return None
+
+
+def _regain_majority(found: Diagnosis) -> Step | None:
+    """Bring back enough members to elect a leader, or else recover."""
+    if not found.members:
+        return None
+    if found.is_majority(found.members_with(Outlook.VOTES)):
+        return Step(
+            "Enough servers run or are starting to elect a leader. If none does within a minute, "
+            "see their notes, and check the network between their hosts.",
+            (Command("", STATUS),),
+        )
+    returning = found.members_with(Outlook.RETURNS)
+    can_return = found.is_majority(found.members_with(Outlook.VOTES, Outlook.RETURNS))
+    if can_return and not _needs_lost_replica(found):
+        # The newest log goes first, so that no majority forms without it.
+        return _remedy(max(returning, key=lambda one: (one.member.votes, one.log and one.log.end)))
+    recovery = _recovery(found)
+    for member in found.members_with(Outlook.UNKNOWN):
+        explanation = (
+            "Only if the servers that give no report are lost for good, with any writes that only "
+            f"they had: {recovery.explanation}"
+        )
+        return _remedy(member, structs.replace(recovery, explanation=explanation))
+    explanation = f"Too few servers can take part to elect a leader. {recovery.explanation}"
+    return structs.replace(recovery, explanation=explanation)
+
+
+def _needs_lost_replica(found: Diagnosis) -> bool:
+    """Whether each member that can vote again lacks entries which a lost one has."""
+    newest = found.newest
+    return newest is not None and RULES[newest.log.state].outlook is Outlook.LOST
+
+
+def _recovery(found: Diagnosis) -> Step:
+    newest = found.newest
+    if newest is None:
+        return Step("No directory can be recovered. Restore a backup into a new cluster.")
+    explanation = (
+        f"{_capitalized(_named(newest))} has the newest data, up to {end_text(newest.log)}. Stop "
+        "it if it runs, recover the cluster from it, and start it again."
+    )
+    if newer := found.newer_than(newest.log):
+        explanation += (
+            f" But {newer_text(newer[0])} that it lacks, so rayft recover asks you to choose."
+        )
+    return Step(explanation, (recovery_command(newest),))
+
+
+def _remedy(member: MemberState, if_lost: Step | None = None) -> Step:
+    rule = RULES[member.state]
+    return Step(f"{_sentence(member)} {rule.remedy}", _on(member.host, rule.command), if_lost)
+
+
+def _kept_text(found: Diagnosis, member: MemberState) -> str:
+    """Say how to read the entries of a lost member that the leader lacks; "" if it has none."""
+    leading = (one.log for one in found.replicas if one.log.server_id in found.leaders)
+    for newer in (one for log in leading for one in found.newer_than(log)):
+        if newer.replica.log is member.log:
+            return (
+                f"{_capitalized(newer_text(newer))} that the cluster lacks, and the two cannot be "
+                f"merged. {_keep_text(newer)}"
+            )
+    return ""
+
+
+def _renewal(found: Diagnosis, old: MemberState, *, is_member: bool) -> Step:
+    """Give a host a new server, which replaces its old one if that ``is_member``."""
+    if old.host.replaces and old.host.state is not State.RUNNING:
+        return _automatic_renewal(old)
+    group = f" --group {found.group}" if found.group else ""
+    address = old.member.address or "HOST:RPC_PORT"
+    running = [log.server_id for log in old.host.logs if log.state is State.RUNNING]
+    if found.group and running and old.server_id not in running:
+        line = f"rayft replace-server {old.server_id} {running[0]} {address}{group} --wait"
+        return Step("Replace it by the server that its host runs now.", (Command("", line),))
+    if found.group and running:
+        remove = f"rayft remove-server {old.server_id}{group}"
+        add = f"rayft add-server {old.server_id} {address}{group} --wait"
+        return Step(
+            f"Take it out of the group. Stop its host, move group_{found.group}/server_"
+            f"{old.server_id} away, start the host, and add it again.",
+            (Command("", remove),) * is_member + (Command("", add),),
+        )
+    new_id = found.last_used_id + 1
+    explanation = (
+        f"Give its host the new id {new_id}: stop it, change {old.server_id} to {new_id} in its "
+        f"coordination file, which must also list a working server, and start it with --server_id "
+        f"{new_id} --join. Then add that server."
+    )
+    if _is_local(old.host):
+        places = [parse_address(one.member.address) for one in found.members if one.member.address]
+        if places:
+            host, port = max(places, key=lambda place: place[1])
+            address = join_host_port(host, port + 1)
+        explanation = (
+            f"Add server {new_id} in its place. If each server has a command of its own, first "
+            f"start the new one with --server_id {new_id} --join."
+        )
+    verb = f"replace-server {old.server_id}" if is_member else "add-server"
+    return Step(explanation, (Command("", f"rayft {verb} {new_id} {address}{group} --wait"),))
+
+
+def _automatic_renewal(old: MemberState) -> Step:
+    """Empty a host with ``--replace_if_empty``, which the leader then admits under a new id."""
+    logs = old.host.logs
+    if not logs:
+        return Step("Its host joins under a new id by itself. Wait.", (Command("", STATUS),))
+    first = PurePath(logs[0].path)
+    root = first.parents[1] if logs[0].group else first.parent
+    names = sorted({PurePath(log.path).relative_to(root).parts[0] for log in logs})
+    aside = f'"$(mktemp -d {quote(str(root))}/set-aside-XXXXXX)"'
+    move = " ".join(["mv", *(quote(str(root / name)) for name in names), aside])
+    return Step(
+        "Move its directories aside, and start it again. It then joins under a new id.",
+        _on(old.host, f"{move} && {START}"),
+    )
+
+
+def _sentence(member: MemberState) -> str:
+    return f"Server {member.server_id} {RULES[member.state].description}."
+
+
+def _named(replica: Replica) -> str:
+    where = replica.log.path if _is_local(replica.host) else _host_of(replica.host)
+    return f"server {replica.log.server_id} at {where}"
+
+
+def _capitalized(text: str) -> str:
+    return text[:1].upper() + text[1:]
+
+
+def _on(host: HostReport, line: str) -> tuple[Command, ...]:
+    """A command for a host. ``rayft start`` and ``stop`` are not for servers on loopback."""
+    return (Command(_host_of(host), line),) if line and not _is_local(host) else ()
+
+
+def _host_of(host: HostReport) -> str:
+    return parse_address(host.address)[0] if host.address else ""
+
+
+def _is_local(host: HostReport) -> bool:
+    return not host.address or is_loopback(_host_of(host))
