@@ -69,7 +69,9 @@ class BaseHandle:
     def _sharing[D: BaseHandle](self, kind: type[D], name: str | None) -> D:
         self.check_open()
         other = kind()
-        other._pool, other._aside, other._origin = self._pool, self._aside, self._origin or self
+        other._pool = self._pool
+        other._aside = self._aside
+        other._origin = self._origin or self
         user = self._runner.impersonated
         metadata = self._runner.metadata
         other._runner = QueryRunner(self._pool, self._aside, checked_name(name), user, metadata)
@@ -187,7 +189,8 @@ class BaseHandle:
             return
         self._pool.close()
         self._aside.close()
-        owned, self._owned = self._owned, None
+        owned = self._owned
+        self._owned = None
         if owned is not None:
             owned()
 

@@ -242,7 +242,8 @@ class Transaction:
     def _end(self, *, commit: bool) -> None:
         self._leave_body()
         with self._lock:
-            session, self._session = self._session, None
+            session = self._session
+            self._session = None
             self._has_ended = True
         if session is not None:
             session.end(commit=commit)
@@ -271,7 +272,8 @@ class Transaction:
             self._block.enter()
 
     def _leave_body(self) -> None:
-        block, self._block = self._block, None
+        block = self._block
+        self._block = None
         if block is not None:
             block.has_ended = True
 

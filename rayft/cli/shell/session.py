@@ -165,7 +165,8 @@ class ShellSession:
             begun._begin()
             self._transaction = begun
             return
-        transaction, self._transaction = self._transaction, None
+        transaction = self._transaction
+        self._transaction = None
         if transaction is None:
             raise Failed("There is no open transaction; :begin begins one.")
         if keyword == "COMMIT":
