@@ -14,7 +14,7 @@ from tests.unit.graph.engine_support import Graph, shown
 
 pytestmark = pytest.mark.extended(needs="generated cases")
 
-ROWS = 1_100  # enough for kernels
+ROWS = 1_300  # a kernel needs 1,024 distinct strings
 # For each kind of argument: a constant, and the columns of that kind, all of which have nulls.
 KINDS = {
     "'w1 w2'": ["n.many", "n.few", "n.many + ''"],
