@@ -22,7 +22,7 @@ __all__ = ["COLUMNS", "MAPPERS", "Column", "Missing", "command_of", "mapper_comm
 
 RUNNERS = Path(__file__).parent / "runners"
 MAPPER_PROGRAMS = Path(__file__).parent / "mappers"
-INSTALL_SECONDS = 300.0  # compilers take long where others work
+INSTALL_SECONDS = 900.0  # compilers take long where others work
 
 # What their first programs need; GQLAlchemy itself would bring much more. neomodel requires
 # line 6.1 of the driver.
