@@ -45,6 +45,8 @@ _CODE_PAGES: Final = (
 )
 _READINGS_MAX: Final = 5
 _WORD: Final = re.compile(r"[A-Za-z]{0,12}[^\0-\x7f][A-Za-z\x80-\U0010ffff]{0,12}")
+# A letter of two bytes in UTF-8 that is no part of a word.
+_LONE_CHARACTER: Final = re.compile(r"(?<!\w)[\u00c0-\u07ff](?!\w)")
 
 
 class UnknownEncoding(FileProblem):
@@ -134,6 +136,16 @@ class TextFile:
                     return lines + 1
 
 
+def _is_utf8(text: str, named: str) -> bool:
+    """Whether lines that are valid in UTF-8 have that encoding, and not the ``named`` one."""
+    if named.startswith(("utf-16", "utf-32")):
+        return False
+    has_single_bytes = len("\u00e9\u00e9".encode().decode(named, "replace")) == 4
+    # A lone character of a code page such as GB 18030 may be valid UTF-8 by chance.
+    is_invalid = "\ufffd" in text.encode().decode(named, "replace")
+    return has_single_bytes or is_invalid or not _LONE_CHARACTER.sub("", text).isascii()
+
+
 def _encoding(path: Path, named: str) -> str:
     """The encoding that a file shows itself to have, or else the ``named`` one.
 
@@ -154,8 +166,7 @@ def _encoding(path: Path, named: str) -> str:
     text = sample.decode(errors="replace")
     damaged = text.count("\ufffd") - sample.count("\ufffd".encode())
     if named:
-        has_single_bytes = len("\u00e9\u00e9".encode().decode(named, "replace")) == 4
-        return "utf-8" if sample and not damaged and has_single_bytes else named
+        return "utf-8" if sample and not damaged and _is_utf8(text, named) else named
     # Text in a code page has few sequences that are valid in UTF-8, and damaged UTF-8 has many.
     if 2 * damaged > len(text) - len(text.encode("ascii", "ignore")):
         seen = bytes(sorted({*range(128), *sample}))

@@ -157,6 +157,23 @@ def test_unicode_is_no_question(command: Command, encoding: str, flags: str) -> 
     assert command.nodes() == [{"id": 1, "name": "Zoë"}, {"id": 2, "name": "Łódź"}]
 
 
+@pytest.mark.parametrize(
+    ("name", "written", "named"),
+    [
+        ("北京", "utf-8", "gb18030"),
+        ("Zoë", "utf-8", "gb18030"),
+        ("£5", "utf-8", "big5"),
+        ("山田", "utf-8", "cp932"),
+        ("女", "gb18030", "gb18030"),  # these two bytes are also a letter in UTF-8
+    ],
+    ids=range(5),
+)
+def test_utf8_is_recognized_whatever_is_named(command: Command, name, written, named) -> None:
+    Path("a.csv").write_bytes(f"id,name\n1,{name}\n".encode(written))
+    command(f"a.csv --encoding {named}")
+    assert command.nodes() == [{"id": 1, "name": name}]
+
+
 def test_answers_at_a_terminal_take_effect(command: Command, monkeypatch) -> None:
     monkeypatch.setattr("rayft.cli.terminal.has_terminal", lambda: True)
     monkeypatch.setattr(Terminal, "choose", lambda *_: 0)
