@@ -347,8 +347,8 @@ class Database(
 
         Raises ``FrameError`` if the statement reads a column that the rows lack, or that some rows
         spell differently. Read an optional column through ``coalesce``, or test it by ``IS NULL``.
-        A frame is checked before the first write, and a Dataset before each block. After any other
-        error, a part may have been written.
+        A column that only fills new entities is optional, too. A frame is checked before the first
+        write, and a Dataset before each block. After any other error, a part may have been written.
         """
         values = {**(parameters or {}), **more}
         if not hasattr(dataset, "write_datasink"):

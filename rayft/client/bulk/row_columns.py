@@ -2,7 +2,8 @@
 
 Cypher reads null for a missing key, and setting a property to null removes it. So a misspelled
 column would destroy data. A statement shows by ``coalesce`` or ``IS NULL`` that it expects nulls.
-Such a column may be missing, unless another one looks like a misspelling of it.
+Such a column may be missing, unless another one looks like a misspelling of it. So may a column
+that only fills a new entity, which has nothing to lose.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -34,6 +35,8 @@ class ReadColumns:
         self._required: set[_Path] = set()
         self._optional: set[_Path] = set()
         self._tested: set[_Path] = set()  # by IS NULL, which may guard any other use
+        self._is_creating = False  # whether the visited expression fills a new entity
+        self._named: set[str] = set()  # all names of earlier clauses, and so all bound variables
         try:
             tree = parse(f"WITH row\n{statement}")
         except GraphError:  # the server will report the syntax error
@@ -103,16 +106,19 @@ class ReadColumns:
     def _visit(self, node: Any, scope: _Scope) -> None:
         if path := self._path(node, scope):
             if not (isinstance(node, s.Variable) or path[-1] == _LISTED):
-                self._required.add(path)
+                self._note_read(path)
             return
         match node:
             case tuple():
                 for item in node:
                     self._visit(item, scope)
             case s.SingleQuery(clauses):
-                for clause in clauses:
-                    self._visit(clause, scope)
-                    scope = self._scope_after(clause, scope)
+                self._visit_clauses(clauses, scope)
+            case s.Create(patterns):
+                self._visit_new(patterns, scope)
+            case s.Merge(pattern, on_create, on_match):
+                self._visit((pattern, on_match), scope)
+                self._visit_items(on_create, scope, _variables([pattern]) - self._named)
             case s.CallSubquery(imports=tuple(imports), everything=False):
                 names = {variable.name for variable in imports}
                 self._visit(node.query, {name: scope[name] for name in names & scope.keys()})
@@ -129,8 +135,8 @@ class ReadColumns:
                         self._visit(argument, scope)
             case s.MapProjection(subject, items):
                 if (path := self._path(subject, scope)) is not None:
-                    keys = [key for key, value in items if value is None and key != "*"]
-                    self._required.update((*path, key) for key in keys)
+                    for key in (key for key, value in items if value is None and key != "*"):
+                        self._note_read((*path, key))
                 self._visit((subject, items), scope)
             case _ if is_dataclass(node):
                 inner = {name: scope[name] for name in scope.keys() - _bound_by(node)}
@@ -139,6 +145,37 @@ class ReadColumns:
                 for field in fields(node):
                     is_outer = field.name in ("source", "initial")
                     self._visit(getattr(node, field.name), scope if is_outer else inner)
+
+    def _note_read(self, path: _Path) -> None:
+        (self._optional if self._is_creating else self._required).add(path)
+
+    def _visit_new(self, node: Any, scope: _Scope) -> None:
+        """Visit the values that a new entity gets."""
+        was_creating = self._is_creating
+        self._is_creating = True
+        self._visit(node, scope)
+        self._is_creating = was_creating
+
+    def _visit_items(self, items: Sequence[Any], scope: _Scope, new: Collection[str]) -> None:
+        """Visit the items of SET. ``new`` are the variables of entities that were just created."""
+        for item in items:
+            match item:
+                case s.SetProperty(s.Variable(name)) | s.SetProperties(name) if name in new:
+                    self._visit_new(item, scope)
+                case _:
+                    self._visit(item, scope)
+
+    def _visit_clauses(self, clauses: Sequence[Any], scope: _Scope) -> None:
+        new: set[str] = set()
+        for clause in clauses:
+            if isinstance(clause, s.Set):
+                self._visit_items(clause.items, scope, new)
+            else:
+                self._visit(clause, scope)
+                is_create = isinstance(clause, s.Create)
+                new = new | (_variables(clause.patterns) - self._named) if is_create else set()
+            self._named.update(_names_in(clause))
+            scope = self._scope_after(clause, scope)
 
     def _scope_after(self, clause: Any, scope: _Scope) -> _Scope:
         if isinstance(clause, s.Unwind):
@@ -155,6 +192,25 @@ class ReadColumns:
 
 def _ends_with_key(path: _Path) -> bool:
     return path[-1] not in (_EACH, _LISTED)
+
+
+def _variables(patterns: Sequence[s.PathPattern]) -> set[str]:
+    """The variables of the nodes and relationships of some patterns."""
+    parts = (part for one in patterns for part in (*one.nodes, *one.relationships))
+    named = (one for one in parts if isinstance(one, s.NodePattern | s.RelationshipPattern))
+    return {one.variable for one in named if one.variable}
+
+
+def _names_in(node: Any) -> Iterator[str]:
+    """Yield all strings of a syntax tree."""
+    if isinstance(node, str):
+        yield node
+    elif isinstance(node, tuple):
+        for item in node:
+            yield from _names_in(item)
+    elif is_dataclass(node):
+        for field in fields(node):
+            yield from _names_in(getattr(node, field.name))
 
 
 def _bound_by(node: Any) -> Collection[str]:

@@ -147,7 +147,7 @@ def test_a_write_task_that_runs_again_doubles_nothing(
 def test_a_block_is_refused_if_the_dataset_may_lack_a_column(db: rayft.Database) -> None:
     from rayft.handle import ray_datasets
 
-    text = "CREATE (:Sparse {x: row.x, y: row.y})"
+    text = "MERGE (n:Sparse {x: row.x}) SET n.y = row.y"
     blocks = [pa.table({"x": [1]})]
     task = SimpleNamespace(task_idx=0)
     with pytest.raises(rayft.FrameError, match="no column 'y'"):
