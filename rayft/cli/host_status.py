@@ -12,7 +12,7 @@ from rayft.actors.database.databases.catalog import FIRST_GROUP
 from rayft.actors.database.hosts.directories import read_directories
 from rayft.actors.database.hosts.hint_files import known_holders
 from rayft.actors.database.hosts.volumes import missing_volume
-from rayft.actors.launch.options import LaunchOptions
+from rayft.actors.launch.options import parse
 from rayft.cli.cluster_status import ClusterStatus, statuses_of_reports, together
 from rayft.cli.command_client import NoAnswer
 from rayft.cli.deployment import last_start
@@ -47,7 +47,7 @@ def statuses_without_gateway(
 
 
 def _usual_roots() -> Sequence[Path]:
-    default = LaunchOptions().durability_directory
+    default = parse([]).durability_directory
     return [one.absolute() for one in (default, last_start.last_directory()) if one]
 
 

@@ -48,8 +48,8 @@ def check_recovery(
         return RecoveryCheck(discarded=tuple(losses))
     return RecoveryCheck(
         f"Acknowledged writes could be lost: {'; '.join(losses)}. Nothing was changed. "
-        f"{_better_way(found, own, newer, is_unread=bool(unread))} To give up that data for good, "
-        f"add --discard-newer={needed}."
+        f"{_better_way(found, own, newer, is_unread=bool(unread))}\n"
+        f"To give up that data for good, add --discard-newer={needed}."
     )
 
 
@@ -108,4 +108,4 @@ def _better_way(
     if newest is None or (newest.log.server_id, newest.log.end) == (own.server_id, own.end):
         return "No directory has all writes, and this one lacks the fewest."
     command = recovery_command(newest)
-    return f"Recover from the newest data instead. On {command.host}, run: {command.line}\n"
+    return f"Recover from the newest data instead. On {command.host}, run: {command.line}"

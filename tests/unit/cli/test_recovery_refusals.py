@@ -21,14 +21,14 @@ pytestmark = pytest.mark.extended(needs="whole servers")
 
 @pytest.fixture
 def directories(tmp_path):
-    paths = {server_id: tmp_path / f"server_{server_id}" for server_id in (1, 2, 3)}
+    paths = {one: tmp_path / f"rayft_data/server_{one}" for one in (1, 2, 3)}
     for path in paths.values():
-        path.mkdir()
+        path.mkdir(parents=True)
     disks = {server_id: FileDisk(path) for server_id, path in paths.items()}
     cluster = LittleCluster(3, disks=disks, address="127.0.0.1:7000")
     cluster.write("CREATE ()")
     cluster.pass_time(3)
-    shutil.copytree(paths[3], tmp_path / "snapshot")
+    shutil.copytree(paths[3], paths[3].with_name("snapshot"))
     for _ in range(4):
         cluster.write("CREATE ()")
     cluster.pass_time(3)
@@ -100,14 +100,16 @@ def test_a_recovery_that_fails_leaves_no_file(directories, monkeypatch):
     assert contents(directories[3]) == before
 
 
-def test_status_reads_the_directories_if_no_server_answers(directories, capsys):
+def test_status_reads_the_directories_if_no_server_answers(directories, capsys, monkeypatch):
     restore_snapshot(directories[3])
     for server_id in (1, 3):
         (directories[server_id] / "rolled-back").write_text("older")
+    monkeypatch.chdir(directories[1].parent.parent)
+    monkeypatch.setenv("HOME", os.getcwd())
     with socket.socket() as unused:
         unused.bind(("127.0.0.1", 0))
         address = f"127.0.0.1:{unused.getsockname()[1]}"
-        assert status_command([address, f"--durability_directory={directories[1].parent}"]) == 1
+        assert status_command([address]) == 1
     printed = capsys.readouterr().out
     assert "Of the cluster's 3 servers" in printed
     assert printed.count("was restored from an older snapshot") == 2
