@@ -4,10 +4,8 @@ In an inner plan, a property holds for the rows of each outer row separately. A 
 not listed here is assumed to have none of the properties.
 """
 
-from functools import reduce
-
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.algebra.columns import DEPENDENT, Scan, bound_by
+from rayft.graph.cypher.algebra.columns import DEPENDENT, Scan, assigned_by, bound_by
 from rayft.graph.cypher.algebra.effects import is_write
 from rayft.graph.cypher.plan.walk import chain_of, inner_plans
 from rayft.graph.cypher.syntax import Direction, Expression, Variable
@@ -47,9 +45,12 @@ def drops_no_rows(step: p.Plan) -> bool:
     return isinstance(step, (*_ONE_FOR_ONE, p.Apply, p.Optional))
 
 
-def key_behind(key: Key, step: p.Plan) -> Key:
-    """Return the unique key of a step's output, given the unique ``key`` of its input."""
-    if isinstance(step, p.Argument):
+def key_behind(key: Key, step: p.Plan, constants: Names = frozenset()) -> Key:
+    """Return the unique key of a step's output, given the unique ``key`` of its input.
+
+    ``constants`` are input columns that have one value in all rows.
+    """
+    if isinstance(step, p.Argument) or _has_one_group(step, constants):
         return frozenset()
     if isinstance(step, (p.Aggregation, p.Distinct)):
         grouped = frozenset(step.names if isinstance(step, p.Distinct) else dict(step.keys))
@@ -89,8 +90,23 @@ def _own_key(step: p.Plan) -> Key:
 
 
 def key_of(plan: p.Plan) -> Key:
-    unknown: Key = None
-    return reduce(key_behind, chain_of(plan), unknown)
+    """Return the unique key of a plan's rows."""
+    key: Key = None
+    constants: Names = frozenset()  # the columns that have one value in all rows
+    for step in chain_of(plan):
+        key = key_behind(key, step, constants)
+        if key == frozenset():
+            constants |= assigned_by(step)
+        elif constants:
+            constants -= assigned_by(step)
+    return key
+
+
+def _has_one_group(step: p.Plan, constants: Names) -> bool:
+    """Whether a step groups only by ``constants``, as in ``WITH user, collect(team) AS teams``."""
+    return isinstance(step, p.Aggregation) and all(
+        isinstance(value, Variable) and value.name in constants for _, value in step.keys
+    )
 
 
 def is_single(plan: p.Plan) -> bool:

@@ -54,7 +54,7 @@ _KNOWN_FIELDS: dict[type, str] = {
     p.AccessUnion: "variable parts row entity fallback_label",
     p.Aggregation: "keys aggregates",
     p.AllNodesScan: "variable equal",
-    p.Apply: "inner row imports names unit optional writes is_clause",
+    p.Apply: "inner row imports names unit optional writes is_clause is_access_path",
     p.Argument: "",
     p.AsEntity: "variable node",
     p.BoundRelationship: (
@@ -77,7 +77,8 @@ _KNOWN_FIELDS: dict[type, str] = {
     p.HashJoin: "right left_keys right_keys",
     p.IdSeek: "variable value many entity",
     p.IndexIn: "variable label key values entity",
-    # The producer reads only ``given`` and ``shape``, which are derived from all the fields.
+    # The producer reads only ``given`` and ``shape``, which are derived from the other fields.
+    # It may ignore ``reducers``.
     p.IndexRange: " ".join([field.name for field in fields(p.IndexRange)]),
     p.IndexSeek: "variable label keys values unique entity",
     p.KeepOrder: "inner row",

@@ -18,8 +18,10 @@ from rayft.graph.storage.schema import POINT, RANGE
 from rayft.graph.values.vector import Kind
 
 if TYPE_CHECKING:
+    from rayft.graph.cypher.compiler import reducers
     from rayft.graph.cypher.operators import labels
 else:
+    reducers = LazyModule("rayft.graph.cypher.compiler.reducers")
     labels = LazyModule("rayft.graph.cypher.operators.labels")
 
 
@@ -100,7 +102,10 @@ def _index_range(
     source, columns = guarded_input(compiler, plan, outer)
     members = _members(compiler, plan, *plan.keys)
     given = tuple(compiler.expression(value, columns) for value in plan.given)
-    operator = index_scans.IndexRangeOperator(source, members, given, plan.shape)
+    if plan.reducers:
+        operator = reducers.reduced_range(compiler, plan, source, members, given, columns)
+    else:
+        operator = index_scans.IndexRangeOperator(source, members, given, plan.shape)
     return operator, {**columns, plan.variable: members.vector}
 
 

@@ -6,6 +6,7 @@ to, so that existence, counts and lists are scatter operations.
 """
 
 from collections.abc import Iterable, Iterator
+from typing import NamedTuple
 
 import numpy as np
 
@@ -25,6 +26,7 @@ from rayft.graph.cypher.operators.deferred_errors import (
 )
 from rayft.graph.cypher.plan import Timing
 from rayft.graph.cypher.runtime.budget import chunk_bytes, vector_bytes
+from rayft.graph.storage.base.distinct import among
 from rayft.graph.values.nested.list_operations import lists_by_group
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
@@ -124,6 +126,19 @@ def sorted_by(rows: Chunk, column: str) -> Chunk:
     return rows
 
 
+class ProvedMatches(NamedTuple):
+    """The ascending ``nodes`` of a column that are known to pass a semi-join (``reducers.py``).
+
+    The run's cache holds them under this class and the semi-join's ``row``.
+    """
+
+    variable: str
+    nodes: IntArray
+
+    def covers(self, rows: Chunk) -> bool:
+        return bool(among(rows.columns[self.variable].data, self.nodes).all())
+
+
 class SemiApplyOperator(UnaryOperator):
     """Keeps the input rows that have a match in the inner plan, or with ``negated`` have none.
 
@@ -139,6 +154,9 @@ class SemiApplyOperator(UnaryOperator):
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         def test(rows: Chunk) -> BoolArray:
+            proved: ProvedMatches | None = execution.context.cache.get((ProvedMatches, self.row))
+            if proved is not None and proved.covers(rows):
+                return np.ones(rows.length, dtype=np.bool_)
             found = exists(execution, self.inner, self.row, rows, self.ordered)
             return ~found if self.negated else found
 

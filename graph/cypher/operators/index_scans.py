@@ -93,6 +93,12 @@ class _RowsOperator(UnaryOperator):
     ) -> Iterator[IntArray]:
         """Look up one input row's ``values`` in the index, and yield the matching ids."""
 
+    def found_for_row(
+        self, execution: Execution, index: IndexInfo, values: list[Any], chunk: Chunk, row: int
+    ) -> Iterator[IntArray]:
+        """Like ``found``, for an operator that also reads the input row with the number ``row``."""
+        return self.found(execution, index, values)
+
     def candidates(
         self, execution: Execution, index: IndexInfo, values: list[Any]
     ) -> Iterator[IntArray]:
@@ -110,8 +116,11 @@ class _RowsOperator(UnaryOperator):
         for row in range(chunk.length):
             execution.budget.check()
             values = [column[row] for column in columns]
-            find = self.candidates if _has_failed(values) else self.found
-            for ids in find(execution, index, values):
+            if _has_failed(values):
+                found = self.candidates(execution, index, values)
+            else:
+                found = self.found_for_row(execution, index, values, chunk, row)
+            for ids in found:
                 execution.budget.check()
                 if len(ids):
                     yield from self.members.joined(chunk, row, ids, execution)

@@ -318,6 +318,8 @@ class LimitOperator(UnaryOperator):
         """Return the number of input rows that may satisfy SKIP and LIMIT; 0 if all are needed."""
         if self.exhaust or not (window.limits or execution.soon):
             return 0
+        if window.limits and not self.ordered:  # the input then ends only when all have enough
+            return sum(window.limits) + sum(window.skips or ())
         return max(window.limits or (execution.soon,)) + max(window.skips or (0,))
 
 

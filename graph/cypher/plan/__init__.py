@@ -65,6 +65,7 @@ from rayft.graph.cypher.plan.patterns import (
     Hop,
     VariableExpand,
 )
+from rayft.graph.cypher.plan.reducers import NodeLookup, Reducer, ReducerChain, ReducerHop
 from rayft.graph.cypher.plan.rows import (
     AggregateItem,
     Aggregation,

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from rayft.graph.cypher.plan.base import FallibleStep, Plan, Step, Timing
+from rayft.graph.cypher.plan.reducers import Reducer
 from rayft.graph.cypher.syntax import Binary, Direction, Expression, Property, Variable
 from rayft.graph.cypher.syntax.variables import joined_by
 from rayft.graph.storage.index.ranges import RangeShape
@@ -149,6 +150,7 @@ class IndexRange(FallibleStep):
         prefix: in place of bounds, a string that the next key starts with.
         branches, descending, missing: see ``RangeShape``.
         ordered: the plan above relies on the order of the rows.
+        reducers: later steps drop each node that one of these does not find, so it may be skipped.
     """
 
     variable: str
@@ -166,6 +168,7 @@ class IndexRange(FallibleStep):
     missing: int = 0
     ordered: bool = False
     timing: Timing = Timing.WRITTEN
+    reducers: tuple[Reducer, ...] = ()
 
     @property
     def range(self) -> KeyRange:

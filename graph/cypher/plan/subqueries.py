@@ -18,6 +18,8 @@ class Apply(Step):
       row is passed on.
     - With ``is_clause``, ``inner`` has the steps of one clause that writes, such as a SET and the
       subqueries in its values. So each row takes all of these steps before the next row does.
+    - With ``is_access_path``, ``inner`` finds the candidates for one node of a pattern, and later
+      filters test them again. So a scan may replace the step.
     """
 
     inner: Plan
@@ -28,6 +30,7 @@ class Apply(Step):
     optional: bool = False
     writes: bool = False
     is_clause: bool = False
+    is_access_path: bool = False
 
 
 class RowOrder(Step):

@@ -68,6 +68,7 @@ def _index(node: _Indexed) -> str:
     found = f"{kind} INDEX {entity}({', '.join(_index_tests(node))})"
     if isinstance(node, p.IndexRange) and node.ordered:
         found += " DESC" if node.descending else " ASC"
+        found += ", reduced by a semi-join" if node.reducers else ""
     return found
 
 

@@ -36,7 +36,9 @@ from rayft.graph.cypher.algebra.properties import is_single, keeps_order
 from rayft.graph.cypher.plan.walk import split_chain, stacked, with_children
 from rayft.graph.cypher.planner.access_paths.conditions import ensured_by, property_of
 from rayft.graph.cypher.planner.context import Statistics
+from rayft.graph.cypher.planner.labels import labels_in
 from rayft.graph.cypher.rules.ordered_access import LeafRequirements, OrderedLeaf, ordered_access
+from rayft.graph.cypher.rules.semi_join_reducers import reducers_for
 from rayft.graph.cypher.rules.turned_patterns import beginning_at
 from rayft.graph.cypher.syntax import Expression, IsNull, Literal, Variable
 from rayft.graph.cypher.syntax.variables import free_variables
@@ -48,6 +50,8 @@ _SPANNING = (p.Cartesian, p.Distinct, p.HashJoin)
 # The maximum number of expansions in a ``plain`` trace. For longer chains, ``ends.py`` is faster if
 # duplicates do not matter.
 _PLAIN_EXPANSIONS_MAX = 2
+# The number of rows that a LIMIT is assumed to want.
+_PAGE_ROWS = 100  # drawn: 0..16
 
 # The sort keys. Each has an expression (None if it cannot be traced), and a flag for descending.
 Order = list[tuple[Expression | None, bool]]
@@ -184,6 +188,9 @@ def _traced(plan: p.Plan, order: Order, statistics: Statistics | None) -> _Trace
         if isinstance(plan, p.Cartesian) and (after := _scan_after(plan, variable)) is not None:
             plan = after
             continue
+        if statistics and (scan := _scan_for_semi_join(plan, variable, steps, statistics)):
+            plan = scan
+            continue
         turned = statistics and beginning_at(plan, variable or "", _filters(steps), statistics)
         if turned:
             plan, statistics = turned, None
@@ -205,6 +212,25 @@ def _scan_after(plan: p.Cartesian, variable: str | None) -> p.Plan | None:
             is_filtered = all(isinstance(step, p.Filter) for step in rest)
             if scan.variable == variable and is_filtered and not is_random(plan.right):
                 return stacked((scan, *rest), plan.input)
+    return None
+
+
+def _scan_for_semi_join(
+    plan: p.Plan, variable: str | None, above: list[p.Step], statistics: Statistics
+) -> p.Plan | None:
+    """Replace a semi-join that is expected to find many nodes by a scan of their label.
+
+    The estimate may be far too high, so the scan must be able to get a reducer.
+    """
+    if not isinstance(plan, p.Apply) or not plan.is_access_path or bound_by(plan) != {variable}:
+        return None
+    (name,) = bound_by(plan)
+    for label in labels_in(_filters(above), name):
+        size = statistics.label_count(label)
+        # An ordered scan reads ``size / found`` nodes for each row of the result.
+        is_soon = plan.inner.rows**2 > _PAGE_ROWS * size
+        if is_soon and statistics.indexes("node", label) and reducers_for(name, above[::-1]):
+            return p.NodeLabelScan(plan.input, name, label, rows=plan.rows)
     return None
 
 

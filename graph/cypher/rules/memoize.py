@@ -173,7 +173,8 @@ class _MemoizeRule:
             else:
                 first = self._memoized(first, branch, _needed_below(chain[at:], needed), taken[-1])
             for step in taken:
-                key = None if is_inner and isinstance(step, PROJECTIONS) else key_behind(key, step)
+                is_unknown = is_inner and isinstance(step, PROJECTIONS)
+                key = None if is_unknown else key_behind(key, step, constants)
                 new = assigned_by(step)
                 constants = constants | new if key == frozenset() else constants - new
                 is_link = isinstance(step, (p.Expand, p.RelationshipScan))

@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from rayft.graph.cypher.rules import count_matches as counting
     from rayft.graph.cypher.rules import ends, memoize, unread_optionals
     from rayft.graph.cypher.rules import index_order as ordering
+    from rayft.graph.cypher.rules import semi_join_reducers as reducers
     from rayft.graph.cypher.rules.paths import methods as paths
 else:
     counting = LazyModule("rayft.graph.cypher.rules.count_matches")
@@ -33,6 +34,7 @@ else:
     memoize = LazyModule("rayft.graph.cypher.rules.memoize")
     ordering = LazyModule("rayft.graph.cypher.rules.index_order")
     paths = LazyModule("rayft.graph.cypher.rules.paths.methods")
+    reducers = LazyModule("rayft.graph.cypher.rules.semi_join_reducers")
     unread_optionals = LazyModule("rayft.graph.cypher.rules.unread_optionals")
 
 
@@ -73,6 +75,11 @@ RULES: dict[str, _Rule] = {
     "by_value": _at_each_node(by_value, p.AllNodesScan, p.NodeLabelScan),
     "index_order": _with_any(
         lambda plan, given: ordering.index_order(plan, given.statistics, given.one_row),
+        p.Aggregation,
+        p.Sort,
+    ),
+    "semi_join_reducers": _with_any(
+        lambda plan, given: reducers.semi_join_reducers(plan, given.statistics),
         p.Aggregation,
         p.Sort,
     ),

@@ -5,7 +5,7 @@ from random import Random
 
 import pytest
 
-from rayft.graph.cypher.operators.paths import lightest, reach
+from rayft.graph.cypher.operators.paths import lightest, shared_end
 from rayft.graph.cypher.operators.paths.methods import (
     base,
     best,
@@ -42,7 +42,7 @@ METHODS = [
     (nearby.Surroundings, "route"),
     (nearby.Surroundings, "within"),
     (summaries, "propagate_in_waves"),
-    (reach.SharedEnd, "lengths"),
+    (shared_end.SharedEnd, "lengths"),
     (summaries, "_of_tree"),
     (summaries, "_propagated"),
     (summaries, "best_of_walks"),

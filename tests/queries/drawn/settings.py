@@ -51,6 +51,7 @@ MEMOIZING = ("cypher.rules.memoize", "cypher.operators.memoize._R", "cypher.plan
 MEMOIZING += ("cypher.rules.eager_aggregates", "cypher.rules.top")
 PATH_METHODS = ("cypher.rules.paths", "cypher.operators.paths.methods")
 PATH_METHODS += ("cypher.operators.paths.blocks._MANY", "cypher.operators.paths.reach")
+PATH_METHODS += ("cypher.operators.paths.shared_end",)
 
 FIRST_ID = 2**40 + 4_090
 _GAP = 2**33 + 1_021

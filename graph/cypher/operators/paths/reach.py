@@ -24,7 +24,6 @@ from dataclasses import replace
 
 import numpy as np
 
-from rayft.graph.cypher.expressions.logic import is_value_error
 from rayft.graph.cypher.operators.base import (
     Execution,
     UnaryOperator,
@@ -36,10 +35,10 @@ from rayft.graph.cypher.operators.deferred_errors import (
     has_deferred_error,
 )
 from rayft.graph.cypher.operators.paths.methods.inputs import gathered
-from rayft.graph.cypher.operators.paths.shared_end import SharedEnd, walk_ends
+from rayft.graph.cypher.operators.paths.shared_end import PairsWithEnd, walk_ends
 from rayft.graph.cypher.operators.paths.steps import Steps
-from rayft.graph.errors import GraphError
 from rayft.graph.storage.base.distinct import among, distinct, numbered
+from rayft.graph.storage.overlay import Overlay
 from rayft.graph.traversal.frontiers import (
     NO_PAIRS,
     Frontiers,
@@ -48,6 +47,7 @@ from rayft.graph.traversal.frontiers import (
     distances_between,
     searches_max,
 )
+from rayft.graph.traversal.stored import StoredNetwork
 from rayft.graph.values.arrays import pieces, spans
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
@@ -62,8 +62,8 @@ _TARGETS_MAX = 4  # drawn: 1..8
 # the time of a few searches.
 _FEW_TRAILS = 1 << 15  # drawn: 0..16
 _FEW_HOPS = 8
-# From this number of node pairs with a common end, one complete search from that end pays off.
-_SHARED_END_ROWS_MIN = 2_048  # drawn: 1..16
+# The levels of many searches are output together, until they have this many rows for each search.
+_JOINED_ROWS = 16  # drawn: 0..16
 _UNBOUNDED = 1 << 62
 
 Reached = tuple[IntArray, IntArray, IntArray]  # rows of the chunk, nodes, lengths of the trails
@@ -101,7 +101,13 @@ class ReachOperator(UnaryOperator):
             chunks = gathered(chunks, execution)
         for chunk in (c for whole in chunks for c in slices(whole, size)):
             execution.budget.check()
-            for rows, nodes, lengths in self._reached(execution, chunk):
+            found = self._reached(execution, chunk)
+            # Each output chunk costs the later operators a fixed time. But a LIMIT, or an EXISTS
+            # for a few rows, may need only the first level.
+            may_stop = execution.soon and execution.argument.length == 1
+            if chunk.length > _FIRST_BATCH_ROWS and not self.into and not may_stop:
+                found = _joined(found, min(_JOINED_ROWS * chunk.length, execution.chunk_rows // 4))
+            for rows, nodes, lengths in found:
                 for start in range(0, len(rows), execution.chunk_rows):
                     execution.budget.check()
                     page = slice(start, start + execution.chunk_rows)
@@ -119,7 +125,7 @@ class ReachOperator(UnaryOperator):
             targets, valid = entity_ids(chunk.columns[self.target], Kind.NODE)
             usable = usable if valid is None else usable & valid
         rows = np.flatnonzero(usable)
-        if self.into and len(rows) >= _SHARED_END_ROWS_MIN:
+        if self.into and len(rows) > 1:
             lengths = self._by_shared_end(execution, chunk, sources[rows], targets[rows])
             if lengths is not None:
                 rows = rows[lengths >= 0]
@@ -166,23 +172,21 @@ class ReachOperator(UnaryOperator):
         if backwards and steps.test is not None:
             return None  # the test might fail for a step that no source reaches
         # A write may change the graph between two chunks.
-        cache = execution.context.cache if execution.writer is None else {}
-        end = near.item(0), backwards, avoided
-        kept: tuple[tuple[int, bool, list[int]], SharedEnd] | None = cache.get((self, SharedEnd))
-        if kept is None or kept[0] != end:
+        is_kept = execution.writer is None and not isinstance(execution.context.root, Overlay)
+        cache = execution.context.cache if is_kept else {}
+        key = near.item(0), backwards, avoided
+        pairs: PairsWithEnd | None = cache.get((self, PairsWithEnd))
+        if pairs is None or pairs.key != key:
+            pairs = PairsWithEnd(key, with_lengths=self.length is not None)
+            cache[self, PairsWithEnd] = pairs
+
+        def network_of() -> StoredNetwork:
             # Do not skip steps whose test raises an error: this search also serves later chunks,
             # whose matches may use those steps.
             network = replace(steps, recovery=None).network(execution, chunk, 0, self.reverse)
-            network = network.reversed() if backwards else network
-            kept = end, SharedEnd(network, end[0], steps, with_lengths=self.length is not None)
-            cache[self, SharedEnd] = kept
-        try:
-            return kept[1].lengths(far)
-        except GraphError as error:
-            if not is_value_error(error):
-                raise
-            del cache[self, SharedEnd]
-            return None
+            return network.reversed() if backwards else network
+
+        return pairs.lengths(far, steps, execution.budget, network_of)
 
     def _searched(
         self,
@@ -236,6 +240,28 @@ class ReachOperator(UnaryOperator):
             searches, nodes = np.divmod(np.concatenate(undecided), stepper.width)
             detours = _Detours(stepper, origins.rows[searches], nodes, self.length)
             yield from detours.step_aside(origins, searches, np.arange(len(nodes)))
+
+
+def _joined(found: Iterator[Reached], rows_min: int) -> Iterator[Reached]:
+    """Concatenate consecutive results until they have at least ``rows_min`` rows."""
+    waiting: list[Reached] = []
+    count = 0
+    for reached in found:
+        waiting.append(reached)
+        count += len(reached[0])
+        if count >= rows_min:
+            yield _concatenated(waiting)
+            waiting = []
+            count = 0
+    if waiting:
+        yield _concatenated(waiting)
+
+
+def _concatenated(parts: list[Reached]) -> Reached:
+    if len(parts) == 1:
+        return parts[0]
+    rows, nodes, lengths = map(np.concatenate, zip(*parts, strict=True))
+    return rows, nodes, lengths
 
 
 def _common_relationships(chunk: Chunk, names: tuple[str, ...]) -> list[int] | None:

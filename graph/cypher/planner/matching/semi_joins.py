@@ -78,5 +78,6 @@ def _through_one(
     context.in_semi_join = False
     found = Distinct(inner, (variable,), rows=inner.rows)
     leaf = applied(context, Argument(), found, scope, {variable: Kind.NODE})
+    leaf = replace(leaf, is_access_path=True)
     work = sum(step.rows for step in walk(inner) if not isinstance(step, Filter))
     return AccessPath(variable, inner.rows, True, (), leaf), work

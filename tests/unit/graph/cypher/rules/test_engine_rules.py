@@ -65,6 +65,11 @@ STATEMENTS = {
         "MATCH (m:M) WHERE m.i > 0 RETURN m.i, counter('c', 0) ORDER BY m.i DESC LIMIT 2",
         "MATCH (m:M) WHERE @ IS NOT NULL RETURN min(m.i), max(m.i)",
     ],
+    "semi_join_reducers": [
+        "MATCH (m:M) WITH m ORDER BY m.i MATCH (m)-->(t) WHERE t IN [null] RETURN @ LIMIT 2",
+        "MATCH (s:S) WITH collect(s) AS all MATCH (m:M) WITH all, m, @ AS u ORDER BY m.i DESC"
+        " WHERE EXISTS { (m)<-[*]-(x) WHERE x IN all } WITH u LIMIT 3 RETURN count(DISTINCT u)",
+    ],
     "limit_early": [
         "MATCH (m:M) WITH m, @ AS u SKIP 1 LIMIT 3 RETURN count(DISTINCT u)",
         "MATCH (m:M) RETURN counter('c', 0) SKIP 2",

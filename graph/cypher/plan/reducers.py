@@ -1,0 +1,56 @@
+"""Semi-join reducers: searches that find all the nodes of a scan that a later pattern can match.
+
+A reducer follows a chain of the pattern from a node that is known before the scan. It may find too
+many nodes, because the pattern itself stays in the plan. See ``rules/semi_join_reducers.py``.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from rayft.graph.cypher.syntax import Binary, Direction, Expression
+
+
+@dataclass(frozen=True, slots=True)
+class NodeLookup:
+    """The nodes whose ``keys`` equal ``values``, which an index on ``label`` finds."""
+
+    label: str
+    keys: tuple[str, ...]
+    values: tuple[Expression, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class ReducerHop:
+    """Replaces a set of nodes by the ends of the walks of ``minimum`` (0 or 1) to ``maximum`` hops.
+
+    Only the nodes that pass ``source_test``, which reads them as ``STEP``, are expanded. ``test``
+    and ``reverse`` are as in ``VariableExpand``.
+    """
+
+    types: tuple[str, ...]
+    direction: Direction
+    minimum: int
+    maximum: int | None
+    reverse: bool = False
+    test: Expression | None = None
+    source_test: Expression | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class ReducerChain:
+    """A search along ``hops``. Its ``start`` is a lookup, or a predicate ``STEP IN list``."""
+
+    start: Binary | NodeLookup
+    hops: tuple[ReducerHop, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Reducer:
+    """Finds the union of the nodes that its ``chains`` reach.
+
+    ``proves`` is the ``row`` of a later ``SemiApply`` that each of these nodes is sure to pass.
+    """
+
+    chains: tuple[ReducerChain, ...]
+    proves: str | None = None
