@@ -161,3 +161,25 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Requests fail by errors of the database itself. See server.log in the data directories.
+      - alert: RayftRequestsTimeOut
+        # More than 1 % of the statements. A timeout is no DatabaseError, so the alert above misses it.
+        expr: |
+          sum by (job, namespace, cluster) (rate(rayft_bolt_request_seconds_count{outcome="TimedOut"}[5m]))
+            > 0.01 * sum by (job, namespace, cluster) (rate(rayft_bolt_request_seconds_count{request="Run"}[5m]))
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: More than 1 % of the statements exceed their timeout.
+          description: log/query.log in the data directories names the statements. See also rayft status.
+      - alert: RayftRequestsAreSlow
+        # Set the seconds to what your application can wait. A few long statements on an idle cluster do not count.
+        expr: |
+          histogram_quantile(0.99, sum by (job, namespace, cluster, le) (
+            rate(rayft_bolt_request_seconds_bucket{request=~"Run|Pull|Commit"}[5m])
+          )) > 1
+            and sum by (job, namespace, cluster) (rate(rayft_bolt_request_seconds_count{request=~"Run|Pull|Commit"}[5m])) > 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The slowest 1 % of the requests take {{ $value | humanizeDuration }} or more.
+          description: SHOW TRANSACTIONS shows the statements that run, and log/query.log the slow ones.

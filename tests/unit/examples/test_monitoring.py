@@ -11,6 +11,7 @@ import pytest
 import yaml
 
 from rayft.actors.base.metrics import MetricKind, declared_metrics
+from rayft.actors.database.gateway.connections.request_times import SECONDS
 
 pytestmark = pytest.mark.extended(needs="other programs")
 
@@ -69,6 +70,17 @@ def of_job(job, metric, *values, kind="backup"):
     """A job's series on as many servers as there are values."""
     labels = f'job="{job}", kind="{kind}", id="x"'
     return {f'rayft_job_{metric}{{{labels}, server="{n}"}}': one for n, one in enumerate(values)}
+
+
+def requests(job, outcome, per_minute, seconds=0.1):
+    """The histogram of statements that all have one outcome, and take the same time."""
+    name = "rayft_bolt_request_seconds"
+    labels = f'job="{job}", instance="{seconds}", request="Run", outcome="{outcome}"'
+    series = {f"{name}_count{{{labels}}}": f"0+{per_minute}x30"}
+    for bound in (*SECONDS, "+Inf"):
+        counted = per_minute if seconds <= float(bound) else 0
+        series[f'{name}_bucket{{{labels}, le="{bound}"}}'] = f"0+{counted}x30"
+    return series
 
 
 SECRETS = {
@@ -132,6 +144,24 @@ CASES = [
     (
         "RayftServerIsOverloaded",
         gauges("a", overloaded_seconds="0+60x30") | gauges("b", overloaded_seconds="0x30"),
+        ["a"],
+    ),
+    (
+        "RayftRequestsTimeOut",
+        requests("a", "Success", 600)
+        | requests("a", "TimedOut", 12)
+        | requests("rarely", "Success", 600)
+        | requests("rarely", "TimedOut", 1)
+        | requests("mistakes", "ClientError", 600),
+        ["a"],
+    ),
+    (
+        "RayftRequestsAreSlow",
+        requests("a", "Success", 600)
+        | requests("a", "Success", 12, seconds=2)
+        | requests("rarely", "Success", 600)
+        | requests("rarely", "Success", 1, seconds=20)
+        | requests("idle", "Success", 2, seconds=20),
         ["a"],
     ),
     ("RayftCertificateExpires", SECRETS, ["expiring"]),

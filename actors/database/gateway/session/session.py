@@ -94,6 +94,15 @@ PEEKED_BYTES_MAX = 512
 _END_OF_PHASE = GatewayStep()
 
 
+def _outcome(code: str, is_interrupted: bool) -> str:
+    """Return the label under which the metrics count a request that has failed with ``code``."""
+    if is_interrupted:
+        return "Ignored"
+    if code in (codes.TRANSACTION_TIMED_OUT, codes.TRANSACTION_TIMED_OUT_BY_CLIENT):
+        return "TimedOut"
+    return code.split(".")[1]
+
+
 class Session:
     """One client's Bolt session, without I/O. ``delivery`` takes its requests to the servers."""
 
@@ -248,7 +257,7 @@ class Session:
     def _report(self, code: str = "", user: str | None = None, interrupted: bool = False) -> None:
         began, self.last_used, self.busy = self.last_used, self._clock(), False
         request, self._request = self._request, None
-        outcome = ("Ignored" if interrupted else code.split(".")[1]) if code else "Success"
+        outcome = _outcome(code, interrupted) if code else "Success"
         self._measure(type(request).__name__, outcome, self.last_used - began)
         if self._audited:
             name = self.client.login.name if user is None else user

@@ -1,10 +1,13 @@
 """What servers answer, and not the engine alone. The expected values are Neo4j 2026.08's."""
 
+from functools import partial
+
 import pytest
 from bolt_cluster import BoltCluster
 from neo4j.exceptions import ClientError
 
 from rayft.actors.database.execution.query_settings import QuerySettings
+from rayft.actors.database.gateway.connections.bolt_protocol import Services
 from tests.system.cluster.running import eventually
 
 ALTER = "ALTER DATABASE neo4j SET DEFAULT LANGUAGE CYPHER "
@@ -208,7 +211,10 @@ def test_a_transaction_reads_its_metadata(session):
     ("timeout", "ending"),
     [(0.05, "TimedOutClientConfiguration"), (60, "TimedOut"), (None, "TimedOut")],
 )
-def test_the_code_of_a_timeout_says_who_has_set_it(timeout, ending):
+def test_the_code_of_a_timeout_says_who_has_set_it(timeout, ending, monkeypatch):
+    outcomes = []
+    services = partial(Services, measure=lambda _request, outcome, _: outcomes.append(outcome))
+    monkeypatch.setattr("bolt_cluster.Services", services)
     queries = QuerySettings(seconds_max=0.2)
     with BoltCluster(1, queries=queries) as cluster, cluster.driver() as driver:
         cluster.leader()
@@ -219,3 +225,4 @@ def test_the_code_of_a_timeout_says_who_has_set_it(timeout, ending):
                 for _ in range(100_000):
                     tx.run("UNWIND [1] AS x RETURN x").consume()
             assert stopped.value.code == "Neo.ClientError.Transaction.Transaction" + ending
+    assert "TimedOut" in outcomes, "the metrics count a timeout apart from a client's errors"
