@@ -103,7 +103,9 @@ class ReducedRangeOperator(IndexRangeOperator):
         is_prepaid = any(hop.steps.maximum != 1 for hop in hops)
         room_bytes = execution.budget.spare_bytes() // _MEMORY_SHARE
         work_max = room_bytes // _WORK_BYTES // len(searches)
-        given, held, earned = [NO_IDS], HeldMemory(execution.budget), 0
+        given = [NO_IDS]
+        held = HeldMemory(execution.budget)
+        earned = 0
         for ids in scan:
             page_work = max(row_work, 1) * (len(ids) + _PAGE_ROWS)
             allowed = min((earned + is_prepaid * page_work) // len(self.reducers), work_max)
@@ -174,7 +176,8 @@ def _start_nodes(execution: Execution, chain: CompiledChain, row: Chunk) -> Grad
     root = execution.context.root
     values = [boxed(value.evaluate(row, execution.context))[0] for value in chain.values]
     if chain.lookup is not None:
-        parts, shape = [NO_IDS], RangeShape(equal=len(values))
+        parts = [NO_IDS]
+        shape = RangeShape(equal=len(values))
         sizes = page_sizes(execution.limited(1))
         for ids in root.index_pages(chain.lookup.index(root), shape, values, sizes):
             parts.append(ids)
@@ -206,11 +209,14 @@ def _in_index_order(
     execution: Execution, index: IndexInfo, shape: RangeShape, values: list[Any], nodes: IntArray
 ) -> IntArray:
     """Sort and filter the ascending ``nodes``, members of an index, as a scan of ``shape`` does."""
-    root, budget = execution.context.root, execution.budget
-    serving, (low, high) = root.serving_index(index), shape.bounds(values)
+    root = execution.context.root
+    budget = execution.budget
+    serving = root.serving_index(index)
+    low, high = shape.bounds(values)
     room_bytes = budget.spare_bytes() // _MEMORY_SHARE
     keys: list[bytes | None] = []
-    start, held = 0, HeldMemory(budget)
+    start = 0
+    held = HeldMemory(budget)
     while start < len(nodes):
         budget.check()
         some = nodes[start : start + execution.chunk_rows]

@@ -249,7 +249,7 @@ def _links_of(step: p.Step) -> list[_Link]:
             hop = p.ReducerHop(step.types, step.direction, 1, 1)
             return [_Link(step.source, target, hop, step.relationship)]
         case p.VariableExpand():
-            bounds = min(step.minimum, 1), step.maximum
+            bounds = (min(step.minimum, 1), step.maximum)
             hop = p.ReducerHop(step.types, step.direction, *bounds, step.reverse, step.test)
             return [_Link(step.source, step.target, hop)]
         case p.Extend() | p.Project():

@@ -57,7 +57,9 @@ _SCHEMA = [
     ],
     "CREATE INDEX FOR (d:Doc) ON (d.at)",
 ]
-_DOCS, _FOLDERS, _GROUPS = 6_000, 600, 200
+_DOCS = 6_000
+_FOLDERS = 600
+_GROUPS = 200
 GUEST, STAFF, NOBODY = range(3)
 
 
@@ -127,7 +129,8 @@ def test_a_reducer_that_does_not_fit_in_memory_is_left_out(tenant, monkeypatch):
 
 
 def test_a_deadline_that_passes_in_a_reducer_ends_the_statement(tenant, monkeypatch):
-    expansions, expand = [], StoredNetwork.expand
+    expansions = []
+    expand = StoredNetwork.expand
     monkeypatch.setattr(StoredNetwork, "expand", lambda *a: expansions.append(1) or expand(*a))
     graph = tenant.fork()
     graph.limits = replace(graph.limits, clock=lambda: len(expansions), deadline_s=0.5)
@@ -139,7 +142,8 @@ def test_a_deadline_that_passes_in_a_reducer_ends_the_statement(tenant, monkeypa
 
 @pytest.mark.parametrize("text", BATCHES)
 def test_a_batch_searches_from_its_user_once(tenant, text, monkeypatch):
-    searches, search = [], shared_end.gradual_walk_ends
+    searches = []
+    search = shared_end.gradual_walk_ends
     monkeypatch.setattr(reach, "distances_between", None)  # the search between pairs of nodes
     monkeypatch.setattr(
         shared_end, "gradual_walk_ends", lambda *a: searches.append(1) or search(*a)
@@ -269,8 +273,10 @@ def _last_rows(graph, texts, parameters):
     "seed", [*range(4), *[pytest.param(seed, marks=pytest.mark.slow) for seed in range(4, 40)]]
 )
 def test_the_answers_are_those_of_the_plain_plan(seed, monkeypatch):
-    random, used = Random(seed), Counter()
-    graph, sort = _random_graph(random), reducers._in_index_order
+    random = Random(seed)
+    used = Counter()
+    graph = _random_graph(random)
+    sort = reducers._in_index_order
     monkeypatch.setattr(reducers, "_in_index_order", lambda *a: used.update("r") or sort(*a))
     monkeypatch.setattr(index_order, "_PAGE_ROWS", 0)
     monkeypatch.setattr(shared_end, "_FEW_PAIRS", 2)
@@ -284,7 +290,8 @@ def test_the_answers_are_those_of_the_plain_plan(seed, monkeypatch):
             chunk_rows=random.choice([5, 2048]),
             restrictions=restrictions_of(privileges("ALL") | denied),
         )
-        text, before = _random_statement(random), []
+        text = _random_statement(random)
+        before = []
         if not denied and random.random() < 0.4:
             write = random.choice(_WRITES)
             if random.random() < 0.5:
