@@ -62,6 +62,8 @@ _TARGETS_MAX = 4  # drawn: 1..8
 # the time of a few searches.
 _FEW_TRAILS = 1 << 15  # drawn: 0..16
 _FEW_HOPS = 8
+# From this number of node pairs in a chunk, a search from their common end is considered.
+_SHARED_END_ROWS_MIN = 2  # drawn: 1..16
 # The levels of many searches are output together, until they have this many rows for each search.
 _JOINED_ROWS = 16  # drawn: 0..16
 _UNBOUNDED = 1 << 62
@@ -125,7 +127,7 @@ class ReachOperator(UnaryOperator):
             targets, valid = entity_ids(chunk.columns[self.target], Kind.NODE)
             usable = usable if valid is None else usable & valid
         rows = np.flatnonzero(usable)
-        if self.into and len(rows) > 1:
+        if self.into and len(rows) >= _SHARED_END_ROWS_MIN:
             lengths = self._by_shared_end(execution, chunk, sources[rows], targets[rows])
             if lengths is not None:
                 rows = rows[lengths >= 0]

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from rayft.graph.authorization.privileges import privileges, restrictions_of
 from rayft.graph.cypher.codegen import NEVER
-from rayft.graph.cypher.operators import apply, reducers
+from rayft.graph.cypher.operators import reducers
 from rayft.graph.cypher.operators.paths import reach, shared_end
 from rayft.graph.cypher.rules import index_order, rewrite
 from rayft.graph.cypher.runtime.budget import TIMED_OUT
@@ -111,9 +111,13 @@ def test_a_page_takes_few_rows_however_many_nodes_match(tenant, text, user):
 
 
 @pytest.mark.parametrize("text", PAGES[:4])
-def test_the_nodes_of_an_exact_reducer_are_not_tested_again(tenant, text, monkeypatch):
-    monkeypatch.setattr(apply, "exists", None)
-    assert tenant.run(text, u=GUEST, now=5) == _expected_page(GUEST)
+def test_the_nodes_of_an_exact_reducer_are_not_tested_again(tenant, text):
+    result = tenant.result(f"PROFILE {text}", {"u": GUEST, "now": 5})
+    assert result.rows() == _expected_page(GUEST)
+    step = result.plan
+    while not step["operatorType"].startswith("SemiApply"):
+        step = step["children"][0]
+    assert _most_rows(step["children"][1]) == 0
 
 
 def test_a_large_search_is_not_finished_if_the_scan_soon_has_enough(tenant, monkeypatch):
