@@ -6,10 +6,13 @@ all known gateways in turn, until one answers or the timeout passes.
 
 from __future__ import annotations
 
+import os
 import random
+import threading
 import time
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import replace
 from math import inf
@@ -37,6 +40,7 @@ IDLE_MAX = 64
 CONNECT_SECONDS_MAX = 2.0
 RETRY_SECONDS_MIN, RETRY_SECONDS_MAX = 0.05, 0.5
 _PASSWORD_CHARS_MAX = 1_000
+_LOOKUP_SECONDS_MIN = 0.05  # the least wait for the list of gateways, even after a deadline
 
 
 def check_password(password: object) -> None:
@@ -77,6 +81,8 @@ class ConnectionPool:
         self._learnt: tuple[Endpoint, ...] = ()
         self._last: Endpoint | None = None
         self._silent: dict[Endpoint, float] = {}  # when each gateway last let a deadline pass
+        # The last search for gateways that ran in a thread, and the process of that thread.
+        self._lookup: tuple[int, Future[Sequence[Endpoint]] | None] = 0, None
         # The cached result of ``portable_place``, and the gateway that supplied it.
         self._portable: tuple[Endpoint | None, Place] | None = None
         self._wanted: tuple[Endpoint, ...] = ()  # the gateways in the zone of the address's policy
@@ -190,7 +196,7 @@ class ConnectionPool:
         wait = RETRY_SECONDS_MIN
         while True:
             reasons: list[str] = []
-            for endpoint in self._endpoints(reasons):
+            for endpoint in self._endpoints(reasons, due_at):
                 try:
                     connection = BoltConnection(endpoint, self.connect_seconds_max, due_at)
                 except ConnectionLost as error:
@@ -228,18 +234,33 @@ class ConnectionPool:
                 return connection
         return first
 
-    def _endpoints(self, reasons: list[str]) -> list[Endpoint]:
+    def _endpoints(self, reasons: list[str], due_at: float = inf) -> list[Endpoint]:
         """Return all known endpoints, beginning with the one that answered most recently.
 
         Those that were silent come last. Errors are added to ``reasons``.
         """
         try:
-            found = list(self.place.endpoints())
+            found = list(self._look_up(due_at))
+        except TimeoutError:
+            reasons.append("the search for its gateways has not ended in time")
+            found = []
         except Exception as error:  # Ray raises nothing more specific
             reasons.append(str(error))
             found = []
         found = list(dict.fromkeys((*self._wanted, *found, *self._learnt)))
         return sorted(found, key=lambda one: (self._silent.get(one, -inf), one != self._last))
+
+    def _look_up(self, due_at: float) -> Sequence[Endpoint]:
+        """Ask the place for its endpoints. Raises ``TimeoutError`` if ``due_at`` passes first."""
+        if due_at == inf or isinstance(self.place, Fixed):
+            return self.place.endpoints()
+        # A request to Ray's head cannot be interrupted. Callers share the thread that waits for it.
+        process, lookup = self._lookup
+        if lookup is None or lookup.done() or process != os.getpid():
+            lookup = Future()
+            self._lookup = os.getpid(), lookup
+            threading.Thread(target=_fill, args=(lookup, self.place), daemon=True).start()
+        return lookup.result(max(due_at - time.monotonic(), _LOOKUP_SECONDS_MIN))
 
     def _met(self, connection: BoltConnection) -> None:
         """Remember a new connection's endpoint.
@@ -277,6 +298,13 @@ class JobPool(ConnectionPool):
 
     def _connect(self, deadline: float, due_at: float = inf) -> BoltConnection:
         return super()._connect(0.0, due_at)
+
+
+def _fill(lookup: Future[Sequence[Endpoint]], place: Place) -> None:
+    try:
+        lookup.set_result(place.endpoints())
+    except Exception as error:  # Ray raises nothing more specific
+        lookup.set_exception(error)
 
 
 def _gateways(table: dict[str, Any], roles: Sequence[str], like: Endpoint) -> tuple[Endpoint, ...]:

@@ -34,17 +34,19 @@ from rayft.client.blocks import refusal, refused_read, refused_write, running_bl
 from rayft.client.bolt_connection import BoltConnection, ConnectionLost, Overdue, Refused
 from rayft.client.cancellation import attach, check_not_given_up, detach
 from rayft.client.connection_pool import ConnectionPool
+from rayft.client.deadlines import deadline_after
 from rayft.client.errors import NotReachable, QueryError, timed_out
 from rayft.client.handle_result import FIRST_ROWS, Result, RowStream
 from rayft.client.interruption import NOT_DONE, STOPPED, Scope, await_command, end_write
 from rayft.client.parameters import packed
 from rayft.client.statement_kinds import (
+    attempted_keyword,
     cannot_write,
+    has_use_clause,
     is_changing_command,
     is_inquiry,
     is_reading_command,
     takes_key,
-    transaction_keyword,
 )
 from rayft.graph.cypher.syntax.commands import Command
 from rayft.graph.errors import ErrorText
@@ -85,7 +87,7 @@ class QueryOptions(NamedTuple):
     def started(self) -> QueryOptions:
         """Return these options with their timeout running, unless it runs already."""
         if self.timeout and self.due_at == inf:
-            return self._replace(due_at=time.monotonic() + self.timeout)
+            return self._replace(due_at=deadline_after(self.timeout))
         return self
 
     @property
@@ -146,13 +148,13 @@ class QueryRunner:
         """Run a statement, which commits by itself. Raises ``QueryError`` or ``NotReachable``."""
         options = options.started()
         command = classify(text)
-        if keyword := transaction_keyword(command):
+        if keyword := attempted_keyword(command):
             raise refusal(f"{keyword} {_NO_KEYWORDS}")
         if not self._is_in_block() or is_reading_command(command):
             return self._run(text, parameters, options, command)
         if is_changing_command(command):
             raise refused_write("This command")
-        self.check_read("This statement", options, any_database=bool(use_clauses(text)))
+        self.check_read("This statement", options, any_database=has_use_clause(text))
         if options.only_reads:
             return self._run(text, parameters, options, command)
         try:  # only the server knows whether a statement writes
@@ -188,18 +190,26 @@ class QueryRunner:
             raise refused_write(what)
 
     def check_read(
-        self, what: str, options: QueryOptions | None = None, *, any_database: bool = False
+        self,
+        what: str,
+        options: QueryOptions | None = None,
+        *,
+        any_database: bool = False,
+        branches: bool = False,
     ) -> None:
         """Raise ``QueryError`` if ``what`` would miss the writes of a block that the caller is in.
 
-        ``any_database`` says that it may read another database than this runner's.
+        ``any_database`` says that it may read another database than this runner's, and
+        ``branches`` that it reads the branches of this one.
         """
         for block in running_blocks():
             session = block.session
             if block.owner is not self.family or not session.has_written:
                 continue
             is_same = any_database or session.database == self.database
-            if is_same or session.written_database in ("", self._real_name(options)):
+            written = session.written_database
+            parent = written.partition("@")[0] if branches else written
+            if is_same or not written or self._real_name(options) in (written, parent):
                 raise refused_read(what)
 
     def _real_name(self, options: QueryOptions | None) -> str:
@@ -272,6 +282,10 @@ class QueryRunner:
                     if sent and not options.only_reads and error.code in _TURNED_AWAY:
                         _await_another_server(error, deadline)
                         continue
+                    # The time of this attempt may have run out before its key was looked up.
+                    is_late = error.code == codes.TRANSACTION_TIMED_OUT
+                    if sent and is_late and not _is_read(text, options):
+                        raise QueryError(codes.COMMIT_OUTCOME_UNKNOWN, _RESENT_TOO_LATE) from None
                     if not (own_key and not sent and error.code == _TOO_LARGE and calls_gds(text)):
                         raise
                     # Without a key, the result may be written in several transactions.
@@ -422,6 +436,10 @@ class QueryRunner:
 _ROWS_LOST = (
     "The connection was lost during the answer. The write is committed, but its rows are lost. "
     "Do not run this query again; read the data with another query."
+)
+_RESENT_TOO_LATE = (
+    "The connection was lost before the answer came, and the timeout has passed during the next "
+    "attempt. This may or may not have been done; check the data before you run it again."
 )
 _NO_KEYWORDS = (
     "is not a statement for a handle, because each of those commits by itself. Use a transaction: "

@@ -14,7 +14,7 @@ from rayft._lazy_modules import LazyModule
 from rayft.actors.base.errors import RayftError
 from rayft.client.arrays.selection import Names, Selection
 from rayft.client.asynchronous import ConcurrencyLimit
-from rayft.client.awaitable_methods import awaitable
+from rayft.client.awaitable_methods import awaitable, awaitable_with_timeout
 from rayft.client.blocks import Block
 from rayft.client.bulk.write_summary import WriteSummary
 from rayft.client.errors import QueryError
@@ -322,7 +322,7 @@ class Transaction:
     arun_script = awaitable(run_script, _aside)
     awrite = awaitable(write, _aside)
     aschema = awaitable(schema, _aside)
-    asubgraph = awaitable(subgraph, _aside)
+    asubgraph = awaitable_with_timeout(subgraph, _aside)
     acommit = awaitable(commit, _aside)
     arollback = awaitable(rollback, _aside)
 

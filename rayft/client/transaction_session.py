@@ -34,7 +34,7 @@ from rayft.client.query_runner import (
     reconnect_deadline,
     unknown_outcome,
 )
-from rayft.client.statement_kinds import cannot_write, is_changing_command, transaction_keyword
+from rayft.client.statement_kinds import attempted_keyword, cannot_write, is_changing_command
 
 ENDED: Final = (
     "The transaction is not open any more. Nothing was done. Use it inside its with block, or "
@@ -159,7 +159,7 @@ class TransactionSession:
                 raise RayftError(ENDED)
             self._check()
             command = classify(text)
-            if keyword := transaction_keyword(command):
+            if keyword := attempted_keyword(command):
                 self.fail(refusal(f"{keyword} {_NO_KEYWORDS}"))
             if only_reads and is_changing_command(command):
                 self.fail(QueryError(codes.STATEMENT_ACCESS_MODE, _WRITES))

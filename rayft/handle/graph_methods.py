@@ -12,6 +12,7 @@ from rayft.client.awaitable_methods import awaitable
 from rayft.client.handle_result import Result
 from rayft.client.query_runner import QueryOptions, QueryRunner
 from rayft.client.schema import Schema, read_schema
+from rayft.client.statement_kinds import has_use_clause
 from rayft.frames.frame import FrameError
 from rayft.handle.program_output import ProgramOutput
 
@@ -85,7 +86,7 @@ class GraphMethods:
             FrameError: the data cannot be written in this format.
             QueryError, NotReachable: the data could not be read.
         """
-        self._runner.check_read("An export")
+        self._runner.check_read("An export", any_database=has_use_clause(query))
         target = Path(os.path.abspath(Path(path).expanduser()))
         options = exporting.ExportOptions(target, query, parameters or {}, format, raw, replace)
         output = ProgramOutput({"replace": False, "format": ""}, force="replace")

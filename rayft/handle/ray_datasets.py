@@ -26,6 +26,7 @@ from rayft.actors.database.past.authors import job_metadata
 from rayft.client.bulk.batch_writer import row_batches
 from rayft.client.bulk.write_summary import WriteSummary, WriteTally
 from rayft.client.query_runner import QueryOptions, QueryRunner
+from rayft.client.statement_kinds import has_use_clause
 from rayft.client.transaction_session import TransactionSession
 from rayft.frames.extras import needed
 from rayft.frames.frame import Frame
@@ -216,7 +217,7 @@ def read_dataset(
     tensors: bool = False,
 ) -> Any:
     """Make the Dataset that ``Database.read`` or ``read_arrays`` returns."""
-    database._runner.check_read("A Dataset")
+    database._runner.check_read("A Dataset", any_database=has_use_clause(text))
     source = QueryDatasource(database.independent(), text, parameters, timeout, tensors)
     if blocks is None:
         if not ray.is_initialized():

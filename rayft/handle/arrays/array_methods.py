@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from rayft._lazy_modules import LazyModule
 from rayft.client.arrays.selection import Names, Selection
-from rayft.client.awaitable_methods import awaitable
+from rayft.client.awaitable_methods import awaitable, awaitable_with_timeout
 from rayft.client.query_runner import QueryRunner
 from rayft.frames.subgraphs import Features, Subgraph
 
@@ -80,5 +80,7 @@ class ArrayMethods:
         )
         return dataset
 
-    asubgraph = awaitable(subgraph)
+    asubgraph = awaitable_with_timeout(
+        subgraph, lambda db, work, due_at: db._aside.lane().aside(work, due_at=due_at)
+    )
     aread_arrays = awaitable(read_arrays)

@@ -5,18 +5,24 @@ The gateways here stay silent until the test ends, so a call that outlasts its d
 
 import asyncio
 import socket
+import sys
 import threading
 from contextlib import ExitStack, suppress
+from datetime import timedelta
 
 import pytest
 from test_sharing_a_handle import create, names
 
 import rayft
+from rayft.bolt import status as codes
 from rayft.client import asynchronous, bolt_connection, connection_pool, query_runner
 from rayft.client.bolt_connection import BoltConnection, ConnectionLost, Endpoint
 from rayft.client.connection_pool import ConnectionPool
 from rayft.client.discovery import Fixed
-from rayft.client.statement_kinds import cannot_write
+from rayft.client.query_runner import QueryRunner
+from rayft.client.statement_kinds import READING_PROCEDURES, cannot_write
+from rayft.graph.library.procedures.load_csv import NO_FILES
+from rayft.graph.registry.procedures import procedure_library
 
 pytestmark = pytest.mark.extended(needs="whole servers")
 
@@ -102,6 +108,7 @@ def has_timed_out(error):
         ("CALL db.labels()", True, "not done"),
         ("MATCH (n) RETURN n", False, "not done"),
         ("SHOW SERVERS", False, "not done"),
+        ("CALL db.index.fulltext.queryNodes('texts', 'word')", False, "not done"),
         ("CREATE ()", False, "unknown"),
     ],
 )
@@ -157,7 +164,12 @@ def test_the_wait_for_a_turn_counts(db):
     async def work():
         ahead = asyncio.create_task(db._aside.aside(go_on.wait))
         await asyncio.sleep(0)
-        calls = db.aquery("CREATE ()", timeout=0.05), enter()
+        calls = (
+            db.aquery("CREATE ()", timeout=0.05),
+            db.asubgraph(timeout=0.05),
+            db.transaction().asubgraph(timeout=0.05),
+            enter(),
+        )
         errors = await asyncio.gather(*calls, return_exceptions=True)
         go_on.set()
         await ahead
@@ -165,6 +177,54 @@ def test_the_wait_for_a_turn_counts(db):
 
     asyncio.run(work())
     assert names(db) == []
+
+
+def test_the_search_for_gateways_counts():
+    answered = threading.Event()
+    searches = []
+
+    class SilentHead:
+        def endpoints(self):
+            searches.append(self)
+            answered.wait()
+            return []
+
+    with rayft.Database._made(ConnectionPool(SilentHead())) as db:
+        for _ in range(2):
+            with pytest.raises(rayft.NotReachable, match="has not ended in time"):
+                db.query("RETURN 1", timeout=0.05)
+    answered.set()
+    assert len(searches) <= 1
+
+
+def test_a_resent_write_that_times_out_may_have_been_done(db, monkeypatch):
+    run_on = QueryRunner._run_on
+
+    def lose_answer(runner, *request):
+        run_on(runner, *request)
+        monkeypatch.setattr(QueryRunner, "_run_on", time_out)
+        lose()
+
+    def time_out(*_):
+        monkeypatch.setattr(QueryRunner, "_run_on", run_on)
+        raise rayft.QueryError(codes.TRANSACTION_TIMED_OUT_BY_CLIENT, "Nothing of it was done.")
+
+    monkeypatch.setattr(QueryRunner, "_run_on", lose_answer)
+    with pytest.raises(rayft.QueryError, match="may or may not") as caught:
+        db.query("CREATE ({name: 'kept'})", timeout=60)
+    assert caught.value.outcome == "unknown" and "Nothing" not in str(caught.value)
+    assert names(db) == ["kept"]
+
+
+@each_way
+def test_a_timeout_is_any_number_of_seconds(db, run):
+    with db.transaction() as tx:
+        for on in (db, tx):
+            for timeout in (0, sys.maxsize, float("inf")):
+                assert run(on, "RETURN 1", timeout=timeout).single()[0] == 1
+            for timeout in ("3", timedelta(seconds=3), float("nan")):
+                with pytest.raises((TypeError, ValueError), match="a number of seconds"):
+                    run(on, "RETURN 1", timeout=timeout)
 
 
 def lose(*_):
@@ -197,7 +257,36 @@ def test_a_lost_read_was_not_done(db, monkeypatch, read):
         ("TERMINATE TRANSACTIONS 'a'", False),
         ("USE other DROP INDEX a", False),
         ("DROP DATABASE other", False),
+        ("MATCH (n) RETURN {set: 1} AS delete", True),
+        ("WHEN true THEN RETURN 1 AS x", True),
+        ("{ RETURN 1 AS x } UNION { RETURN 2 AS x }", True),
+        ("USE other SHOW INDEXES", True),
+        ("SHOW TRIGGERS", True),
+        ("SHOW DATABASES YIELD name MATCH (n {name: name}) RETURN n", True),
+        ("SHOW DATABASES YIELD name CREATE ({name: name})", False),
+        ("SHOW TRANSACTIONS YIELD transactionId AS id TERMINATE TRANSACTIONS id", False),
+        ("LOAD CSV FROM 'file:///a.csv' AS row RETURN row", True),
+        ("CALL db.index.vector.queryNodes('a', 3, $v) YIELD node RETURN node", True),
+        ("CALL db.index.vector.queryNodes('a', 3, $v) YIELD node SET node.a = 1", False),
+        ("MATCH (n) CALL db.create.setNodeVectorProperty(n, 'v', $v)", False),
+        ("CALL db.index.vector.createNodeIndex('a', 'A', 'v', 3, 'cosine')", False),
+        ("CALL gds.pageRank.stream('g')", True),
+        ("CALL gds.pageRank.write('g', {writeProperty: 'p'})", False),
+        ("CALL dbms.listConnections()", True),
+        ("CALL dbms.killConnection('a')", False),
+        ("CALL my.own()", False),
+        ("PROFILE CREATE ()", False),
+        ("WHEN true THEN CREATE ()", False),
+        ("DROP GRAPH", False),
+        ("no statement", False),
     ],
 )
 def test_only_a_statement_that_cannot_write_counts_as_a_read(text, is_read):
     assert cannot_write(text) == is_read
+
+
+def test_no_procedure_that_counts_as_a_read_can_write():
+    procedures, _ = procedure_library({}, NO_FILES, {}, str)
+    reading = [one for name, one in procedures.items() if READING_PROCEDURES.fullmatch(name)]
+    assert len(reading) > 200
+    assert [one.name for one in reading if one.writes] == []

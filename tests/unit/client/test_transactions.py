@@ -95,6 +95,7 @@ def test_a_write_of_the_handle_is_refused(db, tmp_path, call, has_written):
         lambda db, _: db.schema(),
         lambda db, _: db.subgraph(),
         lambda db, path: db.export(path / "graph.jsonl", replace=True),
+        lambda db, path: db.use("other").export(path / "a.csv", "USE neo4j RETURN 1", replace=True),
         lambda db, path: db.backup(path / "backup"),
     ],
 )
@@ -228,7 +229,10 @@ def test_a_transaction_spans_the_cells_of_a_notebook(db, monkeypatch, tmp_path, 
 # --- the transaction -----------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("keyword", ["BEGIN", "begin;", "/* now */ COMMIT", "ROLLBACK"])
+@pytest.mark.parametrize(
+    "keyword",
+    ["BEGIN", "begin;", "/* now */ COMMIT", "ROLLBACK", "BEGIN TRANSACTION", "commit work"],
+)
 def test_keywords_are_no_statements(db, keyword):
     with pytest.raises(rayft.QueryError, match=r"tx = db\.transaction\(\)"):
         db.query(keyword)
