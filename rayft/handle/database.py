@@ -554,7 +554,8 @@ class Database(
                 passwords, roles and privileges.
             keep, forget_dropped, self_contained: for a folder, as the command's flags.
         """
-        self._runner.check_read("A backup", any_database=not self._chosen_database())
+        is_whole = not self._chosen_database()
+        self._runner.check_read("A backup", any_database=is_whole, branches=branches)
         options = making.BackupOptions(
             self._chosen_database(),
             users,

@@ -108,6 +108,14 @@ def test_a_read_of_the_handle_is_refused_once_the_block_has_written(db, tmp_path
             call(db, tmp_path)
 
 
+def test_a_backup_would_miss_the_writes_of_a_block_in_a_branch(db, tmp_path):
+    with db.branch() as branch, branch.transaction() as tx:
+        create(tx, "own")
+        with refused():
+            db.use("neo4j").backup(tmp_path / "backup")
+        db.use("neo4j").backup(tmp_path / "backup", branches=False)
+
+
 def test_what_cannot_miss_the_writes_is_not_refused(db):
     with db.transaction() as tx:
         create(tx, "own")
