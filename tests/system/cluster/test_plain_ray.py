@@ -5,7 +5,7 @@ import json
 import pytest
 from running import Cluster, Commands, Place, Servers, new_place
 
-pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
+pytestmark = [pytest.mark.slow, pytest.mark.cluster]
 
 
 @pytest.fixture(autouse=True)
@@ -22,7 +22,6 @@ def check(place: Place, servers: Servers) -> None:
     assert "quiet_agent" not in running and "worker_forks" not in running
 
 
-@pytest.mark.slow
 def test_three_servers_of_one_command() -> None:
     with new_place() as place:
         cluster = Cluster(place)

@@ -16,7 +16,7 @@ import pytest
 from neo4j.exceptions import ClientError, DatabaseError
 from running import PATIENCE_SECONDS, SERVERS, Cluster, eventually, new_place, values
 
-pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
+pytestmark = [pytest.mark.slow, pytest.mark.cluster]
 
 REGISTER = """
 import os, time, rayft

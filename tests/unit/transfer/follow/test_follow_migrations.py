@@ -9,7 +9,7 @@ from rayft.transfer.follow import position, replication, steps
 from rayft.transfer.follow.errors import Interrupted
 from tests.support.follow_workload import SHOP, dump, fresh_import, rows, until
 
-pytestmark = pytest.mark.extended(needs="other programs")
+pytestmark = pytest.mark.slow
 
 MORE = """
 CREATE TABLE tags (id int PRIMARY KEY, word text NOT NULL); INSERT INTO tags VALUES (1, 'x');
@@ -114,7 +114,6 @@ def test_a_drop_and_a_new_table_leave_the_graphs_own_data_alone(db, source):
         assert rows(db, "MATCH (n:PublicTag) RETURN n.id") == [[1]]
 
 
-@pytest.mark.slow
 def test_a_migration_takes_no_property_or_type_that_the_graph_has_added(db, source):
     source.run(SHOP)
     nodes = "MATCH (c:Customer {nr: 'own'}) RETURN c {.public_nr, .score, .public_score}"
@@ -174,7 +173,6 @@ def test_a_migration_goes_on_at_the_step_where_it_was_interrupted(db, source, mo
     assert rows(db, "MATCH (n:Order) RETURN DISTINCT n.mine") == [["Customer"]]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "change",
     [
@@ -203,7 +201,6 @@ def test_a_table_that_is_rewritten_after_the_snapshot_keeps_its_nodes(
         assert dump(db) == fresh_import(source.address) and not rows(db, UNMARKED)
 
 
-@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:the graph lacks")
 def test_a_mapping_file_keeps_its_names_and_edits(db, source, caplog):
     source.run(SHOP + MORE + "ALTER TABLE customers ADD zip int DEFAULT 7, ADD age int DEFAULT 3")
@@ -237,7 +234,6 @@ def test_a_mapping_file_keeps_its_names_and_edits(db, source, caplog):
         assert rows(db, people) == expected
 
 
-@pytest.mark.slow
 def test_flags_keep_their_meaning_under_new_names(db, source):
     source.run(SHOP + MORE)
     flags = {"column": ["name=:IGNORE", "orders.buyer=buyer:long"], "kind": "visits=skip"}
@@ -252,7 +248,6 @@ def test_flags_keep_their_meaning_under_new_names(db, source):
         db.follow(source.address, column="nmae=:IGNORE")
 
 
-@pytest.mark.slow
 def test_a_graph_type_keeps_its_names_and_its_required_properties(db, source):
     source.run(SHOP + "ALTER TABLE customers ADD zip int DEFAULT 7, ALTER name SET NOT NULL")
     graph_type = db.import_files(source.address, save_mapping="m.yaml").graph_type

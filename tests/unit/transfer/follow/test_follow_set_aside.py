@@ -7,7 +7,7 @@ from rayft.transfer.sources import spool
 from tests.support.follow_workload import SHOP, dump, fresh_import, rows, until
 
 pytestmark = [
-    pytest.mark.extended(needs="other programs"),
+    pytest.mark.slow,
     pytest.mark.filterwarnings("ignore:the graph lacks"),
 ]
 
@@ -23,7 +23,6 @@ INSERT INTO gifts VALUES (1, 2), (1, 2)
 ENDS = {"start": "giver=Customer", "end": "taker=Customer", "reference": "customer_id=Customer"}
 
 
-@pytest.mark.slow
 def test_references_come_and_go_with_their_nodes_without_a_refresh(db, source):
     source.run(SHOP + LOOSE)
     with db.follow(source.address, **ENDS) as follower:
@@ -63,7 +62,6 @@ def test_a_row_with_a_null_end_is_set_aside(db, source, identity, leave_out):
             assert rows(db, "MATCH ()-[r]->() RETURN r.id") == linked, change
 
 
-@pytest.mark.slow
 def test_waiting_warns_and_a_new_follower_knows_what_is_set_aside(db, source, caplog):
     source.run(SHOP + "ALTER TABLE orders DISABLE TRIGGER ALL; INSERT INTO orders VALUES (9, 3)")
     name = "orders (id = 9): it refers to no node :Customer with id = 3"
@@ -145,7 +143,6 @@ def test_a_list_counts_with_the_size_that_it_has_in_the_graph(db, source, monkey
         assert follower.catch_up() == 1 and rows(db, "MATCH (s:Series) RETURN s.id") == [[1]]
 
 
-@pytest.mark.slow
 def test_a_row_that_breaks_a_constraint_waits_until_it_fits(db, source):
     source.run(SHOP)
     db.query("CREATE CONSTRAINT names FOR (c:Customer) REQUIRE c.name IS UNIQUE")
@@ -161,7 +158,6 @@ def test_a_row_that_breaks_a_constraint_waits_until_it_fits(db, source):
         assert dump(db) == fresh_import(source.address)
 
 
-@pytest.mark.slow
 def test_a_row_that_a_trigger_refuses_is_found_among_others(db, source):
     source.run(SHOP)
     db.query(
@@ -177,7 +173,6 @@ def test_a_row_that_a_trigger_refuses_is_found_among_others(db, source):
         assert follower.catch_up() == 0 and dump(db) == fresh_import(source.address)
 
 
-@pytest.mark.slow
 def test_rows_whose_chosen_key_is_null_or_repeats_are_set_aside(db, source):
     source.run(SHOP + "ALTER TABLE customers REPLICA IDENTITY FULL")
     flags = {"table": "customers", "id": "name"}
@@ -194,7 +189,6 @@ def test_rows_whose_chosen_key_is_null_or_repeats_are_set_aside(db, source):
             assert dump(db) == fresh_import(source.address, **flags), change
 
 
-@pytest.mark.slow
 def test_a_table_that_cannot_be_followed_is_set_aside_and_can_be_updated(db, source):
     source.run(SHOP)
     with db.follow(source.address) as follower:

@@ -14,7 +14,7 @@ from rayft.transfer.sources import external
 from rayft.transfer.sources.postgresql import PostgresConnection
 from tests.support import sql_servers
 
-pytestmark = pytest.mark.extended(needs="other programs")
+pytestmark = pytest.mark.slow
 
 TABLES = """
 CREATE TABLE a (id int PRIMARY KEY); CREATE TABLE b (id int PRIMARY KEY, v int);
@@ -150,7 +150,6 @@ def test_a_mapping_that_reads_text_as_numbers_drops_no_zeros(db, source):
     assert db.query("MATCH (b:B) RETURN b.v").data() == stored
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("is_terminal", [False, True])
 def test_values_are_printed_only_to_a_terminal(db, source, capsys, monkeypatch, is_terminal):
     source.run("CREATE TABLE a AS SELECT 1 AS id, 'hash' AS password, 'words'::tsvector AS search")

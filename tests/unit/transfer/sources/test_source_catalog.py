@@ -14,7 +14,7 @@ from rayft.cli.transfer.import_command import import_files
 from rayft.transfer.sources.postgresql import PostgresConnection
 from tests.support import sql_servers
 
-pytestmark = pytest.mark.extended(needs="other programs")
+pytestmark = pytest.mark.slow
 
 SHOP = """
 CREATE TABLE shop_customers (id int PRIMARY KEY, name text NOT NULL, fax text, card text);
@@ -110,7 +110,6 @@ def edit(change):
     Path("m.yaml").write_text(yaml.safe_dump(document))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("comes_first", [True, False])
 def test_the_graph_type_allows_what_the_source_allows(db, source, comes_first):
     source.run(SHOP)
@@ -128,7 +127,6 @@ def test_the_graph_type_allows_what_the_source_allows(db, source, comes_first):
             db.query(f"CREATE {mistake}")
 
 
-@pytest.mark.slow
 def test_an_inferred_graph_type_lacks_only_what_is_empty(db, source):
     source.run(SHOP)
     db.import_files(source.address, save_mapping="m.yaml")
@@ -153,7 +151,6 @@ def test_the_command_writes_the_graph_type_as_a_script(db, source):
     assert import_files(["a.csv", "--save-graph-type", "type.cypher", *target]) == 1
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("way", ["together", "one by one", "mapping of 0.7.0"])
 def test_a_composite_foreign_key_may_include_another(db, source, way):
     source.run(TENANTS)
@@ -229,7 +226,6 @@ def test_a_nullable_foreign_key_makes_no_end_of_a_relationship(db, source):
     assert is_unchanged(db.refresh_files(source.address, leave_out="*"))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("is_older", [False, True])
 def test_each_table_keeps_its_name_in_a_refresh_of_its_own(db, source, is_older):
     source.run(SHOP)
@@ -243,7 +239,6 @@ def test_each_table_keeps_its_name_in_a_refresh_of_its_own(db, source, is_older)
     assert rows(db, "MATCH (:Order)-[:HAS_CUSTOMER]->(c:Customer) RETURN c.id") == [[2]]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("is_older", [False, True])
 def test_tables_of_one_name_in_two_schemas_are_not_confused(db, source, is_older):
     source.run("""CREATE TABLE auth.users (id int PRIMARY KEY);
@@ -328,7 +323,6 @@ def test_a_new_table_or_column_needs_a_word_in_a_closed_schema(db, source):
     assert is_unchanged(done)
 
 
-@pytest.mark.slow
 def test_a_missing_node_is_skipped_in_a_closed_schema(db, source):
     source.run(SHOP)
     db.import_files(source.address, save_mapping="m.yaml")
