@@ -299,8 +299,8 @@ def _explained(status: ClusterStatus, found: Diagnosis) -> ClusterStatus:
             one.server_id,
             one.member.address,
             one.state.value,
-            last_index=one.log.last_index if one.log else None,
-            last_term=one.log.last_term if one.log else None,
+            last_index=one.log.last_index if one.log and not one.hides_data else None,
+            last_term=one.log.last_term if one.log and not one.hides_data else None,
             text=member_text(one),
             # The reasons for these two states only repeat them.
             reason="" if one.state in (State.ROLLED_BACK, State.FORKED) else one.reason,

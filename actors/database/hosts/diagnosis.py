@@ -41,6 +41,14 @@ class MemberState(Struct, frozen=True):
     def reason(self) -> str:
         return (self.log and self.log.reason) or self.host.reason
 
+    @property
+    def hides_data(self) -> bool:
+        """Whether its host is there, and may have data that it has not described."""
+        if self.log is not None:
+            return _is_unreadable(self.log)
+        is_undescribed = self.host.has_data and not self.host.logs
+        return is_undescribed or self.state in (State.CLOSED, State.UNMOUNTED)
+
 
 class NewerData(NamedTuple):
     """A replica, and the entries by which it is ahead of another."""
@@ -101,6 +109,7 @@ class Diagnosis(Struct, frozen=True):
 def diagnose(reports: Sequence[HostReport], cluster_id: str = "", group: int = 0) -> Diagnosis:
     """Judge one group of a cluster. Without ``cluster_id``, that is the first one with a log."""
     logs = [Replica(host, log) for host in reports for log in host.logs if log.group == group]
+    nameless = [one for one in logs if not one.log.cluster_id and _is_unreadable(one.log)]
     logs = [one for one in logs if one.log.cluster_id]
     cluster_id = cluster_id or next((one.log.cluster_id for one in logs), "")
     replicas = [one for one in logs if one.log.cluster_id == cluster_id]
@@ -114,8 +123,12 @@ def diagnose(reports: Sequence[HostReport], cluster_id: str = "", group: int = 0
         silent=tuple(one for one in reports if one.is_silent),
         replicas=tuple(replicas),
         successors=tuple(one for one in logs if cluster_id in one.log.recovered_from),
-        members=tuple(_member_state(one, replicas, reports) for one in members),
+        members=tuple(_member_state(one, replicas, nameless, reports) for one in members),
     )
+
+
+def _is_unreadable(log: LogReport) -> bool:
+    return not (log.is_recoverable or log.last_index)
 
 
 def _newer_than(log: LogReport, replicas: Sequence[Replica]) -> list[NewerData]:
@@ -127,19 +140,29 @@ def _newer_than(log: LogReport, replicas: Sequence[Replica]) -> list[NewerData]:
 def _newest(candidates: Sequence[Replica], replicas: Sequence[Replica]) -> Replica | None:
     """The candidate that lacks the fewest entries. All callers choose the same among equals."""
 
-    def rank(candidate: Replica) -> tuple[int, bool, int, int, int]:
+    def rank(candidate: Replica) -> tuple[int, bool, int, int, bool, int]:
         log = candidate.log
         lacking = max((one.surplus.entry_count for one in _newer_than(log, replicas)), default=0)
         is_lost = RULES[log.state].outlook is Outlook.LOST
-        return lacking, is_lost, -log.last_term, -log.last_index, log.server_id
+        # A witness's machine may be too small for the graph.
+        is_witness = any(
+            (one.server_id, one.role) == (log.server_id, "witness") for one in log.members
+        )
+        return lacking, is_lost, -log.last_term, -log.last_index, is_witness, log.server_id
 
     return min(candidates, key=rank, default=None)
 
 
 def _member_state(
-    member: ConfiguredMember, replicas: Sequence[Replica], reports: Sequence[HostReport]
+    member: ConfiguredMember,
+    replicas: Sequence[Replica],
+    nameless: Sequence[Replica],
+    reports: Sequence[HostReport],
 ) -> MemberState:
-    """Find a member by its directory, since it may have moved, or else by its address."""
+    """Find a member by its directory, since it may have moved, or else by its address.
+
+    ``nameless`` are the directories of which not even the cluster can be read.
+    """
 
     def rank(replica: Replica) -> tuple[bool, bool, bool]:
         state = replica.log.state
@@ -155,6 +178,9 @@ def _member_state(
         is_copy = replica.log.state is State.OUTDATED and replica.host not in there
         if not (is_copy and host):
             return MemberState(member, replica.host, replica.log, replica.log.state)
+    for replica in nameless:
+        if replica.log.server_id == member.server_id and replica.host in there:
+            return MemberState(member, replica.host, replica.log, State.DAMAGED)
     if host is None:
         return MemberState(member, HostReport(member.address, State.SILENT), None, State.SILENT)
     return MemberState(member, host, None, _state_without_log(member, host))

@@ -28,7 +28,7 @@ class Command(Struct, frozen=True):
 
 
 class Step(Struct, frozen=True):
-    """What to do next. It has one command, unless servers must be stopped for a recovery."""
+    """What to do next. It has one command, unless servers must first be stopped or removed."""
 
     explanation: str
     commands: tuple[Command, ...] = ()
@@ -148,7 +148,8 @@ def _save_newer_data(found: Diagnosis) -> Step | None:
     if not (is_member and can_work) or found.newer_than(newest.log):
         return None
     logs = [one.log for one in voting if one.log]
-    if not logs or not all(found.newer_than(log) for log in logs):
+    # Without its terms, as from release 0.13.0, a log may have writes of its own that do not show.
+    if not logs or not all(log.runs and found.newer_than(log) for log in logs):
         return None
     lacking = min((found.newer_than(log)[0] for log in logs), key=lambda one: one.surplus[1])
     stops = [command for one in voting for command in _on(one.host, STOP)]
@@ -198,6 +199,17 @@ def _regain_majority(found: Diagnosis) -> Step | None:
             f"they had: {recovery.explanation}"
         )
         return _remedy(member, structs.replace(recovery, explanation=explanation))
+    for member in (one for one in found.members if one.hides_data):
+        explanation = (
+            f"Only if that directory is lost for good, with any writes that only it had: "
+            f"{recovery.explanation}"
+        )
+        return Step(
+            f"{_sentence(member)} It may have the newest data. Remove the cause that it reports, "
+            "and start it.",
+            _on(member.host, START),
+            structs.replace(recovery, explanation=explanation),
+        )
     explanation = f"Too few servers can take part to elect a leader. {recovery.explanation}"
     return structs.replace(recovery, explanation=explanation)
 
@@ -219,6 +231,11 @@ def _recovery(found: Diagnosis) -> Step:
     if newer := found.newer_than(newest.log):
         explanation += (
             f" But {newer_text(newer[0])} that it lacks, so rayft recover asks you to choose."
+        )
+    elif newest.log.state is State.ROLLED_BACK:
+        explanation += (
+            " But some server has seen a later state of it. If the cluster has hosts that are not "
+            "listed here, first run rayft status on those."
         )
     return Step(explanation, (recovery_command(newest),))
 
@@ -244,19 +261,16 @@ def _renewal(found: Diagnosis, old: MemberState, *, is_member: bool) -> Step:
     """Give a host a new server, which replaces its old one if that ``is_member``."""
     if old.host.replaces and old.host.state is not State.RUNNING:
         return _automatic_renewal(old)
-    group = f" --group {found.group}" if found.group else ""
     address = old.member.address or "HOST:RPC_PORT"
     running = [log.server_id for log in old.host.logs if log.state is State.RUNNING]
     if found.group and running and old.server_id not in running:
-        line = f"rayft replace-server {old.server_id} {running[0]} {address}{group} --wait"
-        return Step("Replace it by the server that its host runs now.", (Command("", line),))
+        commands = _admission(found, old, running[0], address, is_member=is_member)
+        return Step("Replace it by the server that its host runs now.", commands)
     if found.group and running:
-        remove = f"rayft remove-server {old.server_id}{group}"
-        add = f"rayft add-server {old.server_id} {address}{group} --wait"
         return Step(
             f"Take it out of the group. Stop its host, move group_{found.group}/server_"
             f"{old.server_id} away, start the host, and add it again.",
-            (Command("", remove),) * is_member + (Command("", add),),
+            _admission(found, old, old.server_id, address, is_member=is_member),
         )
     new_id = found.last_used_id + 1
     explanation = (
@@ -273,8 +287,22 @@ def _renewal(found: Diagnosis, old: MemberState, *, is_member: bool) -> Step:
             f"Add server {new_id} in its place. If each server has a command of its own, first "
             f"start the new one with --server_id {new_id} --join."
         )
-    verb = f"replace-server {old.server_id}" if is_member else "add-server"
-    return Step(explanation, (Command("", f"rayft {verb} {new_id} {address}{group} --wait"),))
+    return Step(explanation, _admission(found, old, new_id, address, is_member=is_member))
+
+
+def _admission(
+    found: Diagnosis, old: MemberState, new_id: int, address: str, *, is_member: bool
+) -> tuple[Command, ...]:
+    """The commands that admit a server in the role of ``old``, which leaves if it ``is_member``."""
+    group = f" --group {found.group}" if found.group else ""
+    role = old.member.role
+    role_flag = f" --{role}" if role in ("witness", "learner") else ""
+    new = f"{new_id} {address}{role_flag}{group} --wait"
+    # A replacement always votes, and needs another id.
+    if is_member and role != "learner" and new_id != old.server_id:
+        return (Command("", f"rayft replace-server {old.server_id} {new}"),)
+    remove = Command("", f"rayft remove-server {old.server_id}{group}")
+    return (remove,) * is_member + (Command("", f"rayft add-server {new}"),)
 
 
 def _automatic_renewal(old: MemberState) -> Step:

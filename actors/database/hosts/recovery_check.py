@@ -43,7 +43,9 @@ def check_recovery(
     losses = [f"{newer_text(one)} that this directory lacks" for one in newer] + unread
     if not losses:
         return RecoveryCheck()
-    needed = UNKNOWN if unread else str(newer[0].surplus.entry_count)
+    # The value names both kinds of loss, so that consent to one does not cover the other.
+    amounts = [str(one.surplus.entry_count) for one in newer[:1]] + [UNKNOWN] * bool(unread)
+    needed = "+".join(amounts)
     if discards.replace(",", "") == needed:
         return RecoveryCheck(discarded=tuple(losses))
     return RecoveryCheck(
@@ -87,13 +89,11 @@ def _fork_refusal(found: Diagnosis, own: LogReport) -> str:
 
 def _unread_texts(found: Diagnosis, own: LogReport) -> list[str]:
     """A text for each other member that can be reached, and may have data that it has not shown."""
-    unread = (State.CLOSED, State.UNMOUNTED)
     return [
         f"server {one.server_id} at {one.host.address} {RULES[one.state].description}, and may "
         "have newer data"
         for one in found.members
-        if one.server_id != own.server_id
-        if one.state in unread or (one.log is None and one.host.has_data and not one.host.logs)
+        if one.server_id != own.server_id and one.hides_data
     ]
 
 

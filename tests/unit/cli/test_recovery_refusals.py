@@ -90,6 +90,15 @@ def test_newer_data_is_discarded_only_by_its_count(directories, capsys):
     assert logs[1].origin.last_index == logs[0].last_index - 4
 
 
+def test_a_directory_that_cannot_be_read_is_not_absent(directories, capsys):
+    restore_snapshot(directories[3])
+    shutil.rmtree(directories[1])
+    (directories[2] / "identity.json").write_text("{")
+    assert run(directories[3])[0] == 1
+    assert "cannot use, and may have newer data" in capsys.readouterr().err
+    assert run(directories[3], "--discard-newer=unknown")[0] == 0
+
+
 def test_a_recovery_that_fails_leaves_no_file(directories, monkeypatch):
     def fail(_):
         raise DiskFailure("No space left on device")

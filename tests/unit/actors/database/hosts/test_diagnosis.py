@@ -32,8 +32,7 @@ def log(last_index, *runs, server_id=1, state=State.RUNNING, committed=None, **f
         last_index=last_index,
         commit_index=last_index if committed is None else committed,
         runs=tuple(TermRun(*one) for one in runs or FIRST_TERM),
-        members=MEMBERS,
-        **{"cluster_id": "ab", **fields},
+        **{"cluster_id": "ab", "members": MEMBERS, **fields},
     )
 
 
@@ -79,6 +78,12 @@ def test_each_state_has_a_rule():
     assert RULES.keys() == set(State)
 
 
+def unreadable(number, cluster_id=""):
+    """A host whose directory has the wrong owner, a later format, or a damaged file."""
+    found = LogReport(number, state=State.DAMAGED, cluster_id=cluster_id, is_recoverable=False)
+    return HostReport(f"db-{number}:7001", State.DAMAGED, has_data=True, logs=(found,))
+
+
 RESTORED = [host(1, State.ROLLED_BACK, 60), host(2, State.ROLLED_BACK, 70)]
 ELECTED = *FIRST_TERM, (61, 2)
 RECOVER_ON_3 = "db-3", "rayft stop && rayft recover /data/server_3 && rayft start"
@@ -106,6 +111,9 @@ def led(last_index, *runs):
         ),
         ([*led(100), host(3, State.ROLLED_BACK, 60)], [REPLACE_3]),
         ([*led(100), host(3, State.EMPTY)], [REPLACE_3]),
+        ([*led(100), unreadable(3)], [REPLACE_3]),
+        ([*RESTORED, unreadable(3)], [("db-3", "rayft start")]),
+        ([*RESTORED, unreadable(3, "ab")], [("db-3", "rayft start")]),
         ([*led(70, *FIRST_TERM, (61, 2, 7)), host(3, State.FORKED, 100)], [REPLACE_3]),
         (
             [*led(61, *ELECTED), host(3, State.FORKED, 100)],
@@ -120,6 +128,43 @@ def led(last_index, *runs):
 def test_the_next_commands(reports, commands):
     step = next_step(diagnose(reports))
     assert (step and [(one.host, one.line) for one in step.commands]) == commands
+
+
+def with_role(server_id, role):
+    return tuple(
+        structs.replace(one, role=role) if one.server_id == server_id else one for one in MEMBERS
+    )
+
+
+@pytest.mark.parametrize(
+    ("role", "lines"),
+    [
+        ("witness", ["rayft replace-server 3 4 db-3:7001 --witness --wait"]),
+        ("learner", ["rayft remove-server 3", "rayft add-server 4 db-3:7001 --learner --wait"]),
+    ],
+)
+def test_a_replacement_keeps_the_role(role, lines):
+    members = with_role(3, role)
+    running = [host(one, State.RUNNING, 100, leader=1, members=members) for one in (1, 2)]
+    step = next_step(diagnose([*running, host(3, State.EMPTY)]))
+    assert [one.line for one in step.commands] == lines
+
+
+@pytest.mark.parametrize(("witness_index", "chosen"), [(100, 2), (101, 1)])
+def test_a_witness_is_recovered_only_if_it_has_more(witness_index, chosen):
+    members = with_role(1, "witness")
+    witness = host(1, State.STOPPED, witness_index, members=members)
+    found = diagnose([witness, host(2, State.STOPPED, 100, members=members)])
+    assert found.newest.log.server_id == chosen
+
+
+def test_servers_of_the_last_release_are_not_stopped_for_a_fork():
+    """They do not report their terms, so their last ten entries may be writes of their own."""
+    running = [
+        structs.replace(one, logs=(structs.replace(one.logs[0], runs=()),)) for one in led(70)
+    ]
+    step = next_step(diagnose([*running, host(3, State.FORKED, 100)]))
+    assert [(one.host, one.line) for one in step.commands] == [REPLACE_3]
 
 
 def test_a_fork_is_named_with_its_size():
@@ -148,6 +193,13 @@ RECOVERED = {"cluster_id": "cd", "recovered_from": ("ab",)}
         ([host(3, State.UNMOUNTED)], "", "waits for its volume"),
         ([HostReport("db-3:7001", has_data=True)], "", "may have newer data"),  # of release 0.13.0
         ([host(3, State.CLOSED)], "unknown", ""),
+        ([unreadable(3)], "", "--discard-newer=unknown"),
+        ([unreadable(3, "ab")], "", "--discard-newer=unknown"),
+        ([unreadable(3)], "unknown", ""),
+        ([host(3, State.DAMAGED, 60)], "", ""),
+        ([host(2, State.OUTDATED, 100), unreadable(3)], "unknown", "--discard-newer=40+unknown"),
+        ([host(2, State.OUTDATED, 100), unreadable(3)], "40", "--discard-newer=40+unknown"),
+        ([host(2, State.OUTDATED, 100), unreadable(3)], "40+unknown", ""),
         ([host(2, State.CLOSED), host(3, State.CLOSED)], "unknown", "may still have a majority"),
         ([host(3, State.RUNNING, 70, **RECOVERED)], "10", "recovered already"),
         ([host(3, State.STOPPED, 70, **RECOVERED)], "", "Start that server instead"),
