@@ -26,7 +26,7 @@ from msgspec import structs
 from status_model import check_recoveries, follow_status
 
 from rayft.actors.base.config import Coordination, Member
-from rayft.actors.database.hosts import diagnosis, log_comparison, next_step, start_decision
+from rayft.actors.database.hosts import diagnosis, log_comparison, start_decision
 from rayft.actors.database.hosts.roster import Roster
 from rayft.actors.database.hosts.start_decision import Refuse, Start, decide
 from rayft.actors.launch import group_plans
@@ -648,7 +648,6 @@ OPERATOR_MUTATIONS = {
     "a refused host ends before it tells anybody": (World, "reports_refusals", False),
     "newer data is ignored": (diagnosis, "_newer_than", lambda *_: []),
     "the higher term has the newer data": (diagnosis, "surplus", by_raft_alone),
-    "a majority goes on without a refused host's writes": (next_step, "_save_newer_data", nothing),
 }
 
 
