@@ -160,13 +160,14 @@ def stored_origin(path: Path) -> LogReport | None:
     return None
 
 
-def _file_signatures(path: Path) -> Iterator[tuple[str, int, int, int]]:
+def _file_signatures(path: Path) -> Iterator[tuple[str, int, int]]:
+    """Each file of a log only grows, or is replaced by another."""
     for folder in (path / "raft", path / "snapshots"):
         with suppress(FileNotFoundError), os.scandir(folder) as files:
             for file in files:
                 if file.name.endswith((".wal", ".snapshot")):
                     status = file.stat()
-                    yield file.name, status.st_ino, status.st_size, status.st_ctime_ns
+                    yield file.name, status.st_ino, status.st_size
 
 
 @lru_cache(maxsize=_CACHED_LOGS_MAX)
