@@ -46,7 +46,7 @@ def _problem(plan: LaunchPlan) -> str:
             except DirectoryRefused as error:
                 return f"server {server.member.server_id} refused to start. {error}"
     for server in plan.servers:
-        if reason := _listening_problem(plan.bolt_address, server.bolt_port):
+        if reason := listening_problem(plan.bolt_address, server.bolt_port):
             return (
                 f"Bolt cannot listen on {plan.bolt_address}:{server.bolt_port}: {reason}. Stop "
                 "the program that uses it, or choose another --port."
@@ -55,7 +55,7 @@ def _problem(plan: LaunchPlan) -> str:
         member = plan.servers[0].member
         # Ray takes this port on all addresses of the host.
         host = "" if is_loopback(member.host) else host_key(member.host)
-        if _listening_problem(host, member.rpc_port) == os.strerror(errno.EADDRINUSE):
+        if listening_problem(host, member.rpc_port) == os.strerror(errno.EADDRINUSE):
             return (
                 f"port {member.rpc_port}, the RPC port of server {member.server_id}, is in use. "
                 "Stop the program that uses it, or choose another port in the coordination file "
@@ -64,7 +64,7 @@ def _problem(plan: LaunchPlan) -> str:
     return ""
 
 
-def _listening_problem(host: str, port: int) -> str:
+def listening_problem(host: str, port: int) -> str:
     """Try to listen on an address, and return the error text, or "" on success."""
     try:
         name = None if host in ("", "::") else host

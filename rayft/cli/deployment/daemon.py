@@ -38,7 +38,7 @@ from typing import Any
 import click
 import psutil
 
-from rayft.actors.base.config import ConfigurationError, is_loopback, load_coordination
+from rayft.actors.base.config import ConfigurationError, host_key, is_loopback, load_coordination
 from rayft.actors.base.errors import RayftError
 from rayft.actors.database.hosts.directories import REPORTS, WAITS
 from rayft.actors.database.hosts.hint_files import read_hints
@@ -46,7 +46,7 @@ from rayft.actors.database.hosts.start_decision import current_directory
 from rayft.actors.launch.help_page import program_name
 from rayft.actors.launch.log_relay import as_text
 from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, LaunchPlan, check, parse
-from rayft.actors.launch.preflight import check_host, check_room
+from rayft.actors.launch.preflight import check_host, check_room, listening_problem
 from rayft.actors.launch.ray_token import put_token_back
 from rayft.actors.platform.prctl import end_with_parent, set_name
 from rayft.cli.deployment import at_boot, last_start
@@ -306,17 +306,27 @@ def _start_daemon(request: _StartRequest, files: DaemonFiles) -> int:
 
 def _check_ports(plan: LaunchPlan) -> None:
     """Raise ``RayftError`` if the server's ports are in use, and name a server that runs here."""
+    running = [
+        (server_id, files)
+        for root in dict.fromkeys((last_start.last_directory(), at_boot.boot_directory()))
+        if root is not None
+        for server_id, files in _daemons(root).items()
+        if files.is_kept()
+    ]
+    port = plan.servers[0].channel_port
     try:
         check_host(plan)
+        # A refused host holds only this port, and would go on answering in the new server's place.
+        has_reporter = any(files.only_reports() for _, files in running)
+        if has_reporter and port and listening_problem(host_key(plan.servers[0].member.host), port):
+            raise RayftError(f"port {port} is in use, since a refused server reports its data.")
     except RayftError as error:
-        running = [
-            f" Server {server_id} runs on this host with the directory {root}; rayft stop ends it."
-            for root in dict.fromkeys((last_start.last_directory(), at_boot.boot_directory()))
-            if root is not None
-            for server_id, files in _daemons(root).items()
-            if files.is_kept()
-        ]
-        raise RayftError(f"{error}{''.join(running)} Nothing was changed.") from None
+        named = "".join(
+            f" Server {server_id} runs on this host with the directory {files.record.parent}; "
+            "rayft stop ends it."
+            for server_id, files in running
+        )
+        raise RayftError(f"{error}{named} Nothing was changed.") from None
 
 
 def _wait_and_record(
@@ -338,6 +348,9 @@ def _wait_and_record(
     finally:
         if progress in (_Progress.STARTED, _Progress.STARTING):
             request.record()
+        elif progress is _Progress.REFUSED and last_start.last_directory() is None:
+            # On a new machine, nothing else would lead rayft status and rayft stop to that host.
+            last_start.point_to(request.plan.durability_directory)
         elif progress is _Progress.FAILED and on_failure is not None:
             on_failure()
     return 0 if progress is _Progress.STARTED else NOT_DONE_STATUS

@@ -2,16 +2,21 @@
 
 import json
 import os
+import socket
 import subprocess
 import sys
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
+from rayft.actors.base.errors import RayftError
+from rayft.actors.database.hosts.directories import REPORTS
 from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.database.storage.start_records import store_name
-from rayft.cli.deployment import daemon
+from rayft.actors.launch.options import check, parse
+from rayft.cli.deployment import at_boot, daemon, last_start
 from rayft.cli.deployment.daemon import DaemonFiles, is_ray_stop
 from rayft.cli.stop_command import stop
 
@@ -79,6 +84,42 @@ def test_another_name_is_not_saved_for_a_running_server_with_data(
         assert daemon.start(flags) == status
     assert ("--name shop" in capsys.readouterr().err) is bool(status)
     assert (data / "last_start.sh").exists() is not bool(status)
+
+
+@pytest.fixture
+def refused(tmp_path, monkeypatch):
+    """A start in the directory ``data``, and the files of its daemon, which only reports."""
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setattr(at_boot, "boot_directory", lambda: None)
+    (tmp_path / "c.json").write_text('[[1, "127.0.0.1", 7001]]')
+    flags = [f"--coordination_config_file={tmp_path}/c.json", f"--raft_config_file={RAFT}"]
+    flags += [f"--durability_directory={tmp_path}/data", "--server_id=1"]
+    files = DaemonFiles.of(tmp_path / "data", 1)
+    with open(files.lock(), "w") as record:
+        print('{"pid": 7}', file=record, flush=True)
+        files.log.write_text(REPORTS)
+        yield daemon._StartRequest(check(parse(flags)), flags, is_at_boot=False), files
+
+
+@pytest.mark.parametrize("earlier", [None, "earlier"])
+def test_a_refused_start_is_found_on_a_new_machine(refused, tmp_path, earlier):
+    if earlier:
+        last_start.point_to(tmp_path / earlier)
+    assert daemon._wait_and_record(*refused) == 1
+    assert last_start.last_directory() == tmp_path / (earlier or "data")
+    assert last_start.read_start(tmp_path / "data") is None
+
+
+def test_no_start_takes_the_port_of_a_refused_directory(refused, tmp_path, monkeypatch):
+    monkeypatch.setattr(daemon, "check_host", lambda _: None)
+    last_start.point_to(tmp_path / "data")
+    plan = refused[0].plan
+    with socket.create_server(("127.0.0.1", 0)) as reporter:
+        server = replace(plan.servers[0], channel_port=reporter.getsockname()[1])
+        plan = replace(plan, servers=(server,))
+        with pytest.raises(RayftError, match=f"{tmp_path}/data; rayft stop ends it"):
+            daemon._check_ports(plan)
+    daemon._check_ports(plan)
 
 
 def test_a_joining_host_finds_its_id_among_any(tmp_path: Path) -> None:
