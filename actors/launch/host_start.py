@@ -22,7 +22,12 @@ from rayft.actors.base.config import Member
 from rayft.actors.base.errors import DirectoryRefused, RayftError
 from rayft.actors.base.group_places import group_directory
 from rayft.actors.database.hosts.directories import REPORTS, WAITS
-from rayft.actors.database.hosts.hint_files import remember_holders, remember_members
+from rayft.actors.database.hosts.hint_files import (
+    known_peers,
+    remember_holders,
+    remember_members,
+    remember_peers,
+)
 from rayft.actors.database.hosts.log_reports import host_logs
 from rayft.actors.database.hosts.report import HostReport
 from rayft.actors.database.hosts.start_decision import (
@@ -37,6 +42,7 @@ from rayft.actors.database.hosts.start_decision import (
     decide,
     holders_after,
     own_report,
+    unnamed_peers,
 )
 from rayft.actors.database.hosts.states import State
 from rayft.actors.database.hosts.survey import result_of
@@ -160,6 +166,8 @@ class HostStart:
         if host.missing_volume:
             return host
         directory = current_directory(host)
+        if directory is not None:
+            remember_peers(Path(directory.path), unnamed_peers(directory, peers))
         if directory is not None and isinstance(decision, Refuse) and decision.is_lasting:
             store_refusal(Path(directory.path), directory.cluster_id, decision.reason)
         if directory is not None and isinstance(decision, Start):
@@ -202,9 +210,15 @@ class HostStart:
         next_call_at = 0.0
         while not (self._stopped.wait(ROUND_SECONDS) or self._is_repaired(host)):
             if host.directories and time.monotonic() > next_call_at:
-                # A host that does not list this one hears of its data only by a call.
-                survey(self._plan, host, (), CONFIRM_SECONDS_MAX)
+                self._call_others(host)
                 next_call_at = time.monotonic() + REFUSED_ROUND_SECONDS
+
+    def _call_others(self, refused: Host) -> None:
+        """Call the hosts that may not list this one, and record those that it does not know."""
+        peers = self._survey(refused, CONFIRM_SECONDS_MAX)
+        if directory := current_directory(refused):
+            path = Path(directory.path)
+            remember_peers(path, {*known_peers(path), *unnamed_peers(directory, peers)})
 
     def _is_repaired(self, refused: Host) -> bool:
         """Whether the directory has changed, and the command that has changed it has ended."""

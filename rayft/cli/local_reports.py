@@ -1,6 +1,6 @@
 """Gathers the hosts' reports for a command that runs on one of them, without any server's help.
 
-The durability directory has the cluster's token, and its logs name the other hosts.
+The durability directory has the cluster's token, and its logs and hints name the other hosts.
 """
 
 import os
@@ -13,7 +13,7 @@ from msgspec import structs
 from rayft.actors.base.addresses import parse_address
 from rayft.actors.base.errors import DirectoryRefused
 from rayft.actors.database.hosts.directories import read_directories
-from rayft.actors.database.hosts.hint_files import known_holders, read_hints
+from rayft.actors.database.hosts.hint_files import known_holders, known_peers, read_hints
 from rayft.actors.database.hosts.log_reports import stored_logs
 from rayft.actors.database.hosts.report import HostReport, LogReport
 from rayft.actors.database.hosts.start_decision import Directory
@@ -41,7 +41,9 @@ def local_reports(root: Path, locked: LogReport | None = None) -> list[HostRepor
     logs = [*filter(None, [locked]), *(log for host in stored for log in host.logs)]
     addresses = {one.address for log in logs for one in log.members}
     addresses.update(address for one in directories for address in one.members.values())
-    answers = _ask_hosts(root, addresses)
+    endpoints = set(known_holders(root))
+    endpoints.update(at for one in directories for at in known_peers(Path(one.path)))
+    answers = _ask_hosts(root, addresses, endpoints)
     answered = {one.address: one for one in answers if not one.is_silent}
     # A host that runs knows better than its files why it does not serve.
     reports = [answered.get(one.address, one) if _is_in(one, answers) else one for one in stored]
@@ -83,10 +85,9 @@ def _is_in_use(log: LogReport, locked: LogReport | None) -> bool:
     return False
 
 
-def _ask_hosts(root: Path, addresses: set[str]) -> list[HostReport]:
+def _ask_hosts(root: Path, addresses: set[str], endpoints: set[str]) -> list[HostReport]:
     """Ask with the secrets of this host, also with those that ``rayft start`` has saved."""
-    holders = known_holders(root)
-    if not (addresses or holders):
+    if not (addresses or endpoints):
         return []
     if last := last_start.read_start(root):
         for name, value in last.variables.items():
@@ -95,10 +96,10 @@ def _ask_hosts(root: Path, addresses: set[str]) -> list[HostReport]:
     ray_node.prepare_node(root, creates_token=False)
     from rayft.actors.database.hosts.survey import gather_reports  # it loads Ray, after the above
 
-    ports = {parse_address(one.removeprefix("tcp:"))[1] for one in holders}
+    ports = {parse_address(one.removeprefix("tcp:"))[1] for one in endpoints}
     for file in root.glob("server_*.ports"):
         with suppress(ValueError, TypeError):
             ports.update(map(int, read_hints(file).values()))
     return gather_reports(
-        (), addresses, lambda port: {*ports, channel_port(port)}, ANSWER_SECONDS_MAX, holders
+        (), addresses, lambda port: {*ports, channel_port(port)}, ANSWER_SECONDS_MAX, endpoints
     )

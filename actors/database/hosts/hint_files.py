@@ -4,6 +4,7 @@ A host starts without them, too. So neither a damaged file nor a full disk is an
 """
 
 import json
+from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -49,6 +50,19 @@ def remember_holders(root: Path, endpoints: tuple[str, ...]) -> None:
 def known_holders(root: Path) -> tuple[str, ...]:
     """The endpoints that ``remember_holders`` has recorded."""
     return tuple(filter(_is_endpoint, read_hints(root / HOLDERS_FILE)))
+
+
+def remember_peers(directory: Path, endpoints: Iterable[str]) -> None:
+    """Record the endpoints of hosts with data of a directory's cluster that its log does not name.
+
+    They may have joined after the directory's snapshot was taken. No start depends on this hint.
+    """
+    write_hints(directory.with_suffix(".peers"), dict.fromkeys(sorted(endpoints), True))
+
+
+def known_peers(directory: Path) -> tuple[str, ...]:
+    """The endpoints that ``remember_peers`` has recorded."""
+    return tuple(filter(_is_endpoint, read_hints(directory.with_suffix(".peers"))))
 
 
 def _is_endpoint(text: str) -> bool:

@@ -204,6 +204,16 @@ def holders_after(host: Host, peers: Sequence[HostReport]) -> tuple[str, ...]:
     return tuple(sorted({*host.holders, *suspected, *reported} - cleared - {""}))
 
 
+def unnamed_peers(directory: Directory, peers: Sequence[HostReport]) -> set[str]:
+    """The endpoints of those peers that continue a directory's cluster, and are new to it."""
+    return {
+        one.endpoint
+        for one in peers
+        if one.cluster_id and directory.cluster_id in (one.cluster_id, *one.recovered_from)
+        if one.address not in directory.members.values()
+    }
+
+
 def current_directory(host: Host) -> Directory | None:
     """The host's own directory with the highest id. One that has data comes first."""
     return max(_own(host), key=lambda one: (one.has_data, one.server_id), default=None)

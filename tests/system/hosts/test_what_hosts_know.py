@@ -68,6 +68,10 @@ def test_a_snapshot_from_before_the_cluster_grew_serves_nobody():
         database.switch_on(rig[1])
         assert is_refused(database, 1, "is older than other servers have seen it")
         assert [count(database, host) for host in (2, 3)] == [written] * 2
+        # Its log names no other host, but both commands ask those that have called it.
+        assert "rayft replace-server 1 4" in rayft(rig[1], "status", status=1)
+        refusal = rayft(rig[1], "recover", "rayft_data/server_1", "--yes-lose-data=x", status=1)
+        assert "still has a majority" in refusal
 
         # It reaches nobody this time, so it elects itself, in a higher term than the others have.
         rig[1].cut_power()

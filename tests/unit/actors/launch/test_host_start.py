@@ -36,6 +36,7 @@ from rayft.actors.launch import host_start, ray_node
 from rayft.actors.launch.host_start import HostStart
 from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, plan_launch, read_options
 from rayft.cli.launch_command import NextStart, Shutdown, _decide_start
+from rayft.cli.local_reports import local_reports
 from rayft.cli.refusal_command import forget_refusal
 
 OLD = "a" * 32
@@ -437,6 +438,31 @@ def test_a_report_ends_when_its_refusal_is_taken_back(hosts):
         assert forget(hosts.root / "1").exit_code == 0
         thread.join(120)
         assert not thread.is_alive()
+
+
+@pytest.mark.parametrize("is_refused", [False, True], ids=["starting", "refused"])
+@pytest.mark.parametrize("cluster_id", [OLD, NEW], ids=["same cluster", "another"])
+def test_commands_ask_a_caller_that_has_joined_after_the_snapshot(
+    hosts, monkeypatch, is_refused, cluster_id
+):
+    hosts.give_data(1, OLD)
+    hosts.give_data(2, cluster_id)
+    restored = hosts.start(1, [1])
+    start = restored.wait()
+    hosts.start(2, (1, 2)).wait()
+    if is_refused:
+        restored._call_others(restored._host)
+    else:
+        restored.confirm(start)
+    asked = []
+
+    def note_endpoints(root, addresses, endpoints):
+        asked.extend(endpoints)
+        return []
+
+    monkeypatch.setattr("rayft.cli.local_reports._ask_hosts", note_endpoints)
+    local_reports(hosts.root / "1")
+    assert asked == ([f"tcp:127.0.0.1:{hosts.ports[2]}"] if cluster_id == OLD else [])
 
 
 def test_a_refusal_is_forgotten_whole_or_not_at_all(hosts):
