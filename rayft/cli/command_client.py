@@ -28,6 +28,7 @@ from rayft.actors.launch.flags import flags
 from rayft.backup.remote_directory import check_server
 from rayft.bolt import status as codes
 from rayft.cli.subcommand import NOT_DONE_STATUS
+from rayft.client.base_handle import BaseHandle
 from rayft.client.bolt_connection import BoltConnection, ConnectionLost, Endpoint, Refused
 from rayft.client.cluster_address import (
     ADDRESS_VARIABLES,
@@ -340,7 +341,7 @@ def _logged_on(db: Database) -> Database:
 
 
 @contextmanager
-def on_own_host(db: Database) -> Iterator[Database]:
+def on_own_host(db: BaseHandle) -> Iterator[BaseHandle]:
     """Yield a handle on the Unix socket of the gateway of ``db``, or ``db`` if this user has none.
 
     Only that socket takes functions, whatever the login (``security/handle_access.py``).
@@ -355,7 +356,7 @@ def on_own_host(db: Database) -> Iterator[Database]:
     yield db
 
 
-def _processes(db: Database) -> set[tuple[str, int]]:
+def _processes(db: BaseHandle) -> set[tuple[str, int]]:
     """Identify the servers that answer. A copy of a directory has the same cluster id."""
     with suppress(NotReachable):  # the socket of a gateway that has ended
         return {(one["cluster_id"], one["pid"]) for one in db.use(SYSTEM_DATABASE).raft_info()}

@@ -1,4 +1,4 @@
-"""A plugin for ``@pytest.mark.sampled(n)``: CI runs n cases of a test, and ``make slow`` the others.
+"""A plugin for ``@pytest.mark.sampled(n)``: CI runs n cases of a test, and ``make slow`` the rest.
 
 The mark is for parameters that repeat one check, such as seeds or all combinations of options. The
 choice depends only on the ids of the cases, so every run takes the same ones.
