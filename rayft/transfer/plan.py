@@ -193,8 +193,9 @@ class ImportPlan:
         parts = (mappings, options.delimiter, options.encoding, options.dialect, self.append)
         text = msgspec.json.encode(parts, order="deterministic").decode()
         switches = ("trims_members", "keeps_misfits", "many", "joined", "force_null")
+        checks = ("refuses_zeros", "is_id")  # these follow from the rest of a mapping
         for unused in (
-            *(f',"refuses_zeros":{value}' for value in ("false", "true")),  # it changes no value
+            *(f',"{name}":{value}' for name in checks for value in ("false", "true")),
             ',"properties":[]',
             ',"century":0',
             *(f',"{name}":false' for name in switches),

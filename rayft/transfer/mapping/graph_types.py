@@ -131,7 +131,8 @@ def with_graph_types(database: JobHandle, table: Table, mapping: TableMapping) -
         is_number = kind in ("long", "double") and isinstance(cells, TypedCells)
         may_differ = (is_number or kind in ("date", "localdatetime")) and name not in mapping.key
         if kind not in ("", "string") and (may_differ or TextCells.of(cells)):
-            columns[name] = replace(column, type=kind, keeps_misfits=True)
+            is_id = name in mapping.key
+            columns[name] = replace(column, type=kind, keeps_misfits=True, is_id=is_id)
     return replace(mapping, columns=columns)
 
 

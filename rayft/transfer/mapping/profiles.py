@@ -103,6 +103,9 @@ class TableProfile:
         self.columns = dict(zip(table.header, header, strict=True))
         for name, new in flagged_columns(table, options.column).items():
             (self.columns[name],) = parse_header([new], table.origin, options.reading)
+        ids = flagged_columns(table, (*options.id, *options.start, *options.end))
+        references = flagged_columns(table, options.reference)
+        ids |= {name: target for name, target in references.items() if target != "none"}
         for name, column in self.columns.items():
             kind = column.type if column.declared or table.is_text else NATIVE
             is_untyped_id = column.role == "ID" and not column.declared
@@ -119,6 +122,7 @@ class TableProfile:
                 trimmed=trimmed,
                 trims_members=options.trim_strings and (column.is_list or trimmed),
                 force_null=bool(options.null) and trimmed,
+                is_id=name in ids,
             )
         table.read_as = {name: column.type for name, column in self.columns.items()}
         if not self.is_neo4j:

@@ -65,6 +65,15 @@ TEXT_NAMES: Final = {
     "double": re.compile(r"(version|release|code|sku)$", re.IGNORECASE),
     "boolean": re.compile(r"(sex|gender)$", re.IGNORECASE),
 }
+# The name of a column of ids. The ids 1.1 and 1.10 differ, so neither is a float.
+ID_NAME: Final = re.compile(r"(?:^|[\W_])(?i:id)$|[a-z]I[dD]$")
+WHOLE_NUMBER: Final = re.compile(r"-?\d+(?:\.0)?")  # pandas writes 12.0 in a column with nulls
+
+
+def is_named_as_text(name: str, kind: str) -> bool:
+    """Whether a column of this name stays text, although its cells look like the type ``kind``."""
+    is_id = kind == "double" and ID_NAME.search(name)
+    return bool(is_id or (kind in TEXT_NAMES and TEXT_NAMES[kind].search(name)))
 
 
 def forms_of_text(text: str) -> list[Form]:

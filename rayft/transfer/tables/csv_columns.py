@@ -33,7 +33,13 @@ from rayft.graph.values.temporal.vector import TemporalVector, as_cells
 from rayft.graph.values.temporal.vector_parse import parsed_bytes
 from rayft.graph.values.vector import Kind, Vector
 from rayft.transfer.entities import FileProblem
-from rayft.transfer.tables.cell_forms import PATTERNS, TEXT_NAMES, types_of_text
+from rayft.transfer.tables.cell_forms import (
+    ID_NAME,
+    PATTERNS,
+    TEXT_NAMES,
+    WHOLE_NUMBER,
+    types_of_text,
+)
 from rayft.transfer.tables.native_values import native_value
 from rayft.transfer.typed_text import (
     DEFAULT_READING,
@@ -80,6 +86,12 @@ class ImportColumn:
     force_null: bool = False  # the marks of missing values count within quotes, too
     # A number such as 007 is an error, because the user has not chosen the type for these cells.
     refuses_zeros: bool = field(default=False, compare=False)
+    is_id: bool = field(default=False, compare=False)  # its cells are ids, whatever its name is
+
+    @property
+    def has_ids(self) -> bool:
+        """Whether the cells identify something, so that 1.1 and 1.10 must stay different."""
+        return self.is_id or ID_NAME.search(self.name) is not None
 
     @property
     def is_list(self) -> bool:
@@ -198,6 +210,8 @@ class ImportColumn:
             return None
         if self.refuses_zeros and cells.matching(_PADDED).any():
             return None
+        if self.refuses_zeros and self.has_ids and kind == "double":
+            return None
         # Arrow would also read 0x1F and nan(1).
         if any(map(data.tobytes().__contains__, b"xX(")):
             return None
@@ -233,6 +247,8 @@ class ImportColumn:
                 f"a number would lose the leading zero of {cell!r}. Give the column the type "
                 f"string, or choose {self.type} with --column, or in a mapping with round: true"
             )
+        if self.refuses_zeros and self.type == "double":
+            self._refuse_changed_id(cell)
         is_day = self.type == "date" and len(cell) < 30
         return (_parse_recurring if is_day else parse_scalar)(cell, self.type, self.reading)
 
@@ -255,7 +271,9 @@ class ImportColumn:
 
     def _text_value(self, cell: str) -> Any:
         kinds = types_of_text(cell, self.reading)
-        if kinds == ["double"] and self.type != "double" and self._is_code(cell):
+        if self.type == "double":
+            self._refuse_changed_id(cell)
+        elif kinds == ["double"] and (self._is_code(cell) or self._is_changed_id(cell)):
             return cell
         # Try the column's own type first only where that is safe. The parsers are lenient: they
         # would read 007 as a number, and 2024 as a date.
@@ -266,6 +284,20 @@ class ImportColumn:
             with suppress(ValueError):
                 return parse_scalar(cell, kind, self.reading)
         return cell
+
+    def _is_changed_id(self, cell: str) -> bool:
+        """Whether a cell is an id that a float would spell differently, as it would 1.10."""
+        if not self.has_ids or WHOLE_NUMBER.fullmatch(cell):
+            return False
+        return PATTERNS["double", "."].fullmatch(cell) is not None and repr(float(cell)) != cell
+
+    def _refuse_changed_id(self, cell: str) -> None:
+        if self._is_changed_id(cell):
+            raise ValueError(
+                f"{self.name!r} is a Float in the graph or the mapping, so the id {cell!r} would "
+                f"become {float(cell)!r}. Convert that property to text with toString(). If the "
+                "id is a number, give its column the type double, with round: true in a mapping"
+            )
 
     def _is_code(self, cell: str) -> bool:
         """Whether a cell only looks like a float, as the id 12E3 and the version 1.10 do."""

@@ -34,7 +34,7 @@ from rayft.transfer.column_texts import (
 )
 from rayft.transfer.driver_values import with_local_times
 from rayft.transfer.export_cells import is_finite, typed_array, untyped_cells
-from rayft.transfer.tables.cell_forms import PATTERNS, TEXT_NAMES, forms_of_text
+from rayft.transfer.tables.cell_forms import PATTERNS, forms_of_text, is_named_as_text
 from rayft.transfer.tables.csv_columns import seems_typed
 from rayft.transfer.tables.csv_types import EMPTY_ROW, types_header
 from rayft.transfer.tables.footers import TOTAL
@@ -166,7 +166,7 @@ class _ColumnSurvey:
             return False
         if self._types == {"string"}:
             return self._has_words
-        return not (self.type in TEXT_NAMES and TEXT_NAMES[self.type].search(self.name))
+        return not is_named_as_text(self.name, self.type)
 
     def see(self, forms: Sequence[Any]) -> None:
         filled = [form for form in forms if form is not None]

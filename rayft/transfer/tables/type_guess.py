@@ -23,7 +23,14 @@ from rayft.frames.text_cells import TextCells, null_mask
 from rayft.frames.typed_cells import TypedCells, arrow_bits
 from rayft.graph.values.lazy_driver import driver
 from rayft.graph.values.vector import IntArray, Kind
-from rayft.transfer.tables.cell_forms import PATTERNS, TEXT_NAMES, Form, is_rounded
+from rayft.transfer.tables.cell_forms import (
+    PATTERNS,
+    TEXT_NAMES,
+    WHOLE_NUMBER,
+    Form,
+    is_named_as_text,
+    is_rounded,
+)
 from rayft.transfer.tables.csv_blocks import NULL_WORDS
 from rayft.transfer.tables.csv_columns import NATIVE, ImportColumn
 from rayft.transfer.tables.native_values import native_value, rounded_member
@@ -57,6 +64,7 @@ _AMOUNT: Final = re.compile(r"[$€£¥] ?-?[\d.,]+|-?[\d.,]+ ?(?:[$€£¥%]|[A
 _DATE_NAME: Final = re.compile(r"(?<![a-z])(?i:date|born)|Date|(?i:birth|datum)")
 _NUMBERS: Final = frozenset({int, float, Decimal})
 _SEPARATED: Final = re.compile(r"(?s:.*\d[.,/-]\d.*)", re.ASCII)
+_FRACTION: Final = re.compile(r"\d+\.[1-9]\d*")
 _FLOAT_DIGITS: Final = 15  # a float keeps every number with so many digits
 _GROUPING: Final = re.compile(r"[^\w.+-]")
 _ANY_FORM: Final = re.compile("|".join(one.pattern for one in PATTERNS.values()), re.ASCII)
@@ -106,6 +114,8 @@ class TypeGuess:
         self._seen = 0  # the text cells, counting repeats once per block; it stops past _SAMPLE
         self._sample: list[str] = []  # the first text cells, truncated
         self._separated = ""  # the first cell with a separator between digits
+        self._has_fraction = False  # whether a text cell is a number that is not whole
+        self._has_repeats = False  # whether a text occurs twice in one of the sampled blocks
         self._first: Any = None  # the first cell that has a value
         self._misfits: dict[Form, tuple[int, str]] = {}  # the first line and cell without a form
         # For each decimal separator, a number that a float would round; for "", a typed one.
@@ -145,6 +155,7 @@ class TypeGuess:
             sample = distinct[: _SAMPLE - self._seen]
             self._sample += [cell[:_SAMPLE_CHARS] for cell in sample]
             self._seen += len(distinct)
+            self._has_repeats |= len(distinct) < len(texts)
         first = texts[0]
         are_digits = texts.are_numerals(_INTEGER_DIGITS)  # plain integers have no separator
         # The forms that begin with a year take any digit in the place of another.
@@ -165,6 +176,8 @@ class TypeGuess:
             searched = texts if self._forms else sample
             self._separated = next(iter(searched.take(searched.matching(_SEPARATED))[:1]), "")
         for way in (way for kind, way in self._forms if kind == "double"):
+            if not (self._has_fraction or are_digits):
+                self._has_fraction = not texts.matching(WHOLE_NUMBER).all()
             if way not in self._rounded and (found := _first_rounded(texts, way)):
                 self._rounded[way] = found
 
@@ -218,14 +231,21 @@ class TypeGuess:
         if way is None:
             return self._open(column, self.conventions)
         kind = self._type(next((kind for kind, how in self._forms if how == way), ""))
-        if not self._natives and kind in TEXT_NAMES and TEXT_NAMES[kind].search(column.name):
-            # pandas writes integers as 12.0 in columns with nulls.
-            kind = kind if all(cell.removesuffix(".0").isdigit() for cell in self._sample) else ""
+        if kind == "double" and self._has_fraction:
+            column = replace(column, is_id=column.is_id or self._are_unique_only_as_text())
+            kind = "" if column.is_id or is_named_as_text(column.name, kind) else kind
+        elif kind == "boolean" and is_named_as_text(column.name, kind):
+            kind = ""
         found = self._typed(column, kind, way)
         rounded = self._rounded.get(way) or self._rounded.get("", "")
         if kind != "double" and Decimal not in self._natives:
             rounded = ""
         return Guessed(found, self._note(found, bool(kind)), rounded=rounded)
+
+    def _are_unique_only_as_text(self) -> bool:
+        """Whether all cells differ, but two are the same number, as sections 1.1 and 1.10 are."""
+        texts = set(filter(_FRACTION.fullmatch, self._sample))
+        return not self._has_repeats and len({text.rstrip("0") for text in texts}) < len(texts)
 
     def _with_short_years(self, column: ImportColumn) -> Guessed | None:
         """Read dates such as 11/8/16, if the user has given their order. They might be versions."""
@@ -245,6 +265,7 @@ class TypeGuess:
     def result_as(self, kind: str, column: ImportColumn, settled: set[str]) -> Guessed:
         """Give the column the type ``kind``, which its property has in the graph."""
         guessed = self.result(column, settled)
+        column = replace(column, is_id=guessed.column.is_id)
         is_due = guessed.open_flag == "century" and "date" in kind
         if is_due or (guessed.column.type == kind and not guessed.open_flag):
             return guessed

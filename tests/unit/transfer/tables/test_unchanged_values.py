@@ -1,0 +1,69 @@
+"""No reader changes a value: ids that look like floats, encodings, and rows like a header."""
+
+from pathlib import Path
+
+import pytest
+
+import rayft
+from tests.unit.transfer.import_run import Command, command
+
+__all__ = ["command"]
+
+
+@pytest.mark.parametrize(
+    ("name", "ids", "flags"),
+    [
+        ("id", ["1.1", "1.2", "1.9", "1.10"], ""),
+        ("chapterId", ["1.10", "2.5"], ""),
+        ("id", [*map(str, range(1_100)), "1.10"], ""),
+        ("section", ["1.1", "1.2", "1.10"], ""),
+        ("section", ["1.10", "2.5"], "--id section"),
+    ],
+    ids=range(5),
+)
+def test_ids_with_a_fraction_are_text(command: Command, name: str, ids, flags: str) -> None:
+    command.write({"chapters.csv": f"{name},title\n" + "".join(f"{one},x\n" for one in ids)})
+    for refresh in ("", "", "--refresh"):
+        command(f"chapters.csv {flags} {refresh}")
+        assert [node[name] for node in command.nodes()] == ids
+
+
+def test_amounts_and_whole_ids_stay_numbers(command: Command) -> None:
+    command.write({"a.csv": "paid,old_id\n2.5,-1.0\n2.50,7.0\n2.5,\n"})
+    command("a.csv")
+    assert command.nodes() == [
+        {"paid": 2.5, "old_id": -1},
+        {"paid": 2.5, "old_id": 7},
+        {"paid": 2.5},
+    ]
+
+
+@pytest.mark.parametrize("flags", ["", "--id id", "--refresh"])
+@pytest.mark.parametrize("name", ["id", "section"])
+def test_floats_of_an_earlier_import_are_not_doubled(command: Command, name, flags: str) -> None:
+    flags = flags.replace(" id", f" {name}")
+    command.write({"chapters.csv": f"{name},title\n1.1,Roots\n1.2,Bark\n"})
+    command(f"chapters.csv --column {name}={name}:double")
+    before = command.nodes()
+    command(f"chapters.csv {flags}")
+    command.write({"chapters.csv": f"{name},title\n1.1,Roots\n1.2,Bark\n1.10,Seeds\n"})
+    command(f"chapters.csv {flags}", status=1)
+    assert "'1.10' would become 1.1" in command.said and command.nodes() == before
+
+
+def test_a_saved_type_changes_no_id(command: Command) -> None:
+    entry = "{table: a, files: [a.csv], labels: [A], columns: {id: double}}"
+    command.write({"a.csv": "id\n1.2\n1.10\n", "m.yaml": f"tables: [{entry}]"})
+    command("--mapping m.yaml", status=1)
+    assert "'1.10' would become 1.1" in command.said and not command.nodes()
+
+
+def test_the_text_keys_of_a_frame_stay_apart() -> None:
+    rows = [{"key": "1.1"}, {"key": "1.10"}]
+    with rayft.open() as db:
+        db.query("CREATE (:Whole {key: 1}), (:Fraction {key: 1.1})")
+        db.import_nodes(rows, "Whole", key="key")
+        with pytest.raises(rayft.FrameError, match=r"'1\.10' would become 1\.1"):
+            db.import_nodes(rows, "Fraction", key="key")
+        found = db.query("MATCH (n) RETURN toString(n.key) AS key ORDER BY id(n)").data()
+        assert [row["key"] for row in found] == ["1", "1.1", "1.1", "1.10"]
