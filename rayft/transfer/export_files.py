@@ -14,6 +14,7 @@ from rayft.transfer.cypher_writer import CypherWriter
 from rayft.transfer.exporter import ExportReader
 from rayft.transfer.graphml import GraphMLWriter
 from rayft.transfer.json_lines import JsonLinesWriter
+from rayft.transfer.sources.spool_directory import spool_directory
 from rayft.transfer.tables.csv_writer import SCHEMA_FILE, CsvWriter, is_export_file
 from rayft.transfer.tables.parquet_files import ParquetWriter
 
@@ -69,7 +70,7 @@ def write_graph(
         if form == "cypher":
             return reader.write(CypherWriter(file, reader.schema()), progress, as_objects=True)
         if form == "graphml":
-            with tempfile.TemporaryFile("w+", encoding="utf-8") as spool:
+            with tempfile.TemporaryFile("w+", encoding="utf-8", dir=spool_directory()) as spool:
                 return reader.write(GraphMLWriter(file, spool), progress)
         return reader.write(JsonLinesWriter(file), progress)
 

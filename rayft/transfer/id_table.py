@@ -24,6 +24,7 @@ from rayft.frames.text_cells import in_utf8
 from rayft.frames.text_hashes import fingerprints
 from rayft.graph.values.vector import BoolArray, IntArray
 from rayft.transfer.entity_batches import KEY_SEPARATOR, Keys
+from rayft.transfer.sources.spool_directory import spool_directory
 
 # The placeholder for the id of a node that does not exist, or was rejected.
 NOWHERE: Final = -1
@@ -134,7 +135,7 @@ def _zeros(*shape: int) -> npt.NDArray[np.int64]:
     """Allocate an array in memory if it is small enough, and else in a file without a name."""
     if 8 * math.prod(shape) <= _available_bytes() // _MEMORY_PARTS:
         return np.zeros(shape, np.int64)
-    with tempfile.TemporaryFile(prefix="rayft-import-") as file:
+    with tempfile.TemporaryFile(prefix="rayft-import-", dir=spool_directory()) as file:
         if hasattr(os, "posix_fallocate"):  # otherwise, a full disk would kill the process
             os.posix_fallocate(file.fileno(), 0, 8 * math.prod(shape))
         return np.asarray(np.memmap(file, np.int64, "w+", shape=shape))

@@ -19,6 +19,7 @@ from urllib.parse import quote, unquote
 from rayft.actors.base.http_client import DownloadRules, download
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.sources.address import SourceAddress, library, reading
+from rayft.transfer.sources.spool_directory import spool_directory
 from rayft.transfer.tables.lake_folders import METADATA_FOLDERS
 from rayft.transfer.tables.part_names import is_nameless, table_name
 
@@ -38,7 +39,7 @@ class Downloads:
 
     @cached_property
     def _folder(self) -> Path:
-        folder = Path(tempfile.mkdtemp(prefix="rayft-import-")).resolve()
+        folder = Path(tempfile.mkdtemp(prefix="rayft-import-", dir=spool_directory())).resolve()
         self.close = weakref.finalize(self, shutil.rmtree, folder, ignore_errors=True)
         self._addresses[f"{folder / 's3'}/"] = "s3://"
         return folder

@@ -30,6 +30,7 @@ from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.vector import Kind, Vector
 from rayft.transfer.entities import FileProblem, Origin, Skipped
 from rayft.transfer.entity_batches import Batch, Keys, Matching, NodeIdentity
+from rayft.transfer.sources.spool_directory import spool_directory
 from rayft.transfer.tables.csv_blocks import TableBlock
 
 _MEMORY_BYTES: Final = 16 * 2**20  # a spool up to this size needs no disk
@@ -41,7 +42,9 @@ class SpoolFile:
     """A file without a name, which no other account can read and which does not survive a kill."""
 
     def __init__(self) -> None:
-        self._file = SpooledTemporaryFile(_MEMORY_BYTES, prefix="rayft-import-")  # noqa: SIM115
+        self._file = SpooledTemporaryFile(  # noqa: SIM115
+            _MEMORY_BYTES, prefix="rayft-import-", dir=spool_directory()
+        )
         self._lock = threading.Lock()
         self._kept: dict[object, list[tuple[range, int]]] = {}
         self._close = weakref.finalize(self, self._file.close)

@@ -34,6 +34,7 @@ from rayft.transfer.column_texts import (
 )
 from rayft.transfer.driver_values import with_local_times
 from rayft.transfer.export_cells import is_finite, typed_array, untyped_cells
+from rayft.transfer.sources.spool_directory import spool_directory
 from rayft.transfer.tables.cell_forms import PATTERNS, forms_of_text, is_named_as_text
 from rayft.transfer.tables.csv_columns import seems_typed
 from rayft.transfer.tables.csv_types import EMPTY_ROW, types_header
@@ -81,7 +82,7 @@ def typed_csv_lines(
     surveys = list(map(_ColumnSurvey, columns))
     has_empty_rows = False
     sizes = []
-    with tempfile.SpooledTemporaryFile(_IN_MEMORY_BYTES_MAX) as spool:
+    with tempfile.SpooledTemporaryFile(_IN_MEMORY_BYTES_MAX, dir=spool_directory()) as spool:
         for batch in batches:
             pieces = list(map(_surveyed, surveys, batch))
             has_empty_rows |= not np.any([one.present() for one in batch], axis=0).all()

@@ -18,6 +18,7 @@ from rayft.bolt.columns import WireColumn
 from rayft.graph.values.lazy_driver import driver
 from rayft.transfer.column_texts import encode_json
 from rayft.transfer.entities import FileProblem
+from rayft.transfer.sources.spool_directory import spool_directory
 from rayft.transfer.tables.csv_rows import form_type, typed_form
 from rayft.transfer.tables.csv_types import TYPES_SHEET
 from rayft.transfer.typed_text import JSON, VALUE_KEY
@@ -51,7 +52,7 @@ def write_workbook_rows(
     rows = (row for batch in batches for row in zip(*[one.values() for one in batch], strict=True))
     types: list[set[str]] = [set() for _ in columns]
     with (
-        tempfile.TemporaryDirectory() as spool,
+        tempfile.TemporaryDirectory(dir=spool_directory()) as spool,
         path.open("wb") as file,
         xlsxwriter.Workbook(file, {"constant_memory": True, "tmpdir": spool}) as book,
     ):
